@@ -1,3 +1,5 @@
+/** Identifiers and limits of the causality protocol. */
+
 /** Protocol id for confirming and repairing causal order. Uses the `control` lane. */
 export const CAUSALITY = '/phoenix/causality/1.0.0'
 

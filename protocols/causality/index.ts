@@ -1,3 +1,5 @@
+/** Exports of the causality protocol. */
+
 export * from './block-decoder.ts'
 export * from './block-encoder.ts'
 export * from './codec.ts'

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the consensus client protocol. */
+
 /** Protocol id for clients of a consensus group. `follow` uses the `bulk` lane, all other calls `normal`. */
 export const CONSENSUS = '/phoenix/consensus/1.0.0'
 

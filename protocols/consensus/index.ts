@@ -1,3 +1,5 @@
+/** Exports of the consensus client protocol. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export type * from './messages.ts'

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the datagram protocol. */
+
 /** Protocol id of the `control` link that sets up UDP datagrams for small real-time messages. */
 export const PROTOCOL = '/phoenix/datagram/1.0.0'
 

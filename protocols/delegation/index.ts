@@ -1,3 +1,5 @@
+/** Exports of the delegation format. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export type * from './messages.ts'

@@ -1,3 +1,5 @@
+/** Encodes and decodes requests for a relayed path to a peer. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MAX_PEER_BYTES, MAX_RELAYS, MAX_REQUEST_BYTES } from './constants.ts'

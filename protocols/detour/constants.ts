@@ -1,3 +1,5 @@
+/** Identifiers and limits of the multi-hop relay protocol. */
+
 /** Protocol id for multi-hop relaying. Uses a raw libp2p stream, which carries a whole connection. */
 export const DETOUR = '/phoenix/detour/1.0.0'
 

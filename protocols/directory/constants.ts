@@ -1,3 +1,5 @@
+/** Identifiers and limits of the directory protocol. */
+
 /** Protocol id of the agent directory, a Kademlia DHT that is separate from the public one. */
 export const KAD_PROTOCOL = '/phoenix/kad/1.0.0'
 

@@ -1,3 +1,5 @@
+/** Validates host records from the DHT and selects the newest one. */
+
 import { MeshError } from '../errors.ts'
 import type { OverlayRecord } from '../overlay/messages.ts'
 import { decodeSignedRecord, type Verify, verifySignedRecord } from '../overlay/record.ts'

@@ -1,3 +1,5 @@
+/** Exports of the directory protocol. */
+
 export {
   AGENT_PREFIX,
   HOST_PREFIX,

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the discovery protocol. */
+
 /** Discovery protocol id. The lane is always `normal`. */
 export const DISCOVERY = '/phoenix/discovery/1.0.0'
 

@@ -1,3 +1,5 @@
+/** Types of discovery queries and agent descriptions. */
+
 /** A JSON Schema document, by default of draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 

@@ -1,3 +1,5 @@
+/** Encodes and decodes the messages of the Erlang distribution handshake. */
+
 import { MeshError } from '../errors.ts'
 import type { HandshakeMessage, Identity } from './messages.ts'
 

@@ -1,1 +1,3 @@
+/** Exports of the Erlang distribution protocol. */
+
 export { atom, type Marked, tuple } from './marks.ts'

@@ -1,3 +1,5 @@
+/** Encodes, decodes and validates the attribute sets that messages share. */
+
 import { MeshError } from '../errors.ts'
 import { isLineage, type Lineage } from './id.ts'
 import type { DeliveryGuarantee, Message, QosRequirements, RoutingMetadata, SecurityContext } from './message.ts'

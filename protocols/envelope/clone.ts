@@ -1,3 +1,5 @@
+/** Deep-copies message data for delivery within one node. */
+
 import { copyFrom } from './copy.ts'
 import { isBytes, Kind, survey } from './kinds.ts'
 import { plainForm } from './plain-form.ts'

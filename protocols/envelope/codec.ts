@@ -1,3 +1,5 @@
+/** Encodes and decodes whole messages, including their attributes. */
+
 import { isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
 import { fromCloudEvent, toCloudEvent } from './cloudevents.ts'

@@ -1,3 +1,5 @@
+/** Limits on payload compression. */
+
 /**
  * Largest payload that is compressed, in bytes. Both directions are synchronous: at this size zstd took 2.5 ms to
  * compress and 0.8 ms to decompress. Send larger payloads as streams.

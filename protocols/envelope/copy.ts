@@ -1,3 +1,5 @@
+/** Copies byte arrays, with pooled memory for small ones. */
+
 import { markAsUntransferable } from 'node:worker_threads'
 
 /**

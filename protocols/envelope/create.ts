@@ -1,3 +1,5 @@
+/** Creates a message envelope with default attributes. */
+
 import { newId } from './id.ts'
 import type { Message } from './message.ts'
 import { characteristicsOf } from './taxonomy.ts'

@@ -1,3 +1,5 @@
+/** Encodes and decodes a message's data in each supported format. */
+
 import { MeshError } from '../errors.ts'
 import * as erlang from './erlang-term/data.ts'
 import * as json from './json.ts'

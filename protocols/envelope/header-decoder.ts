@@ -1,3 +1,5 @@
+/** Decodes the binary message headers received on a link. */
+
 import { isUtf8 } from 'node:buffer'
 import { BlockDecoder } from '../causality/block-decoder.ts'
 import { MeshError } from '../errors.ts'

@@ -1,3 +1,5 @@
+/** Encodes the binary message headers sent on a link. */
+
 import { BlockEncoder } from '../causality/block-encoder.ts'
 import { MeshError } from '../errors.ts'
 import { type AttributeSet, encodeAttributes, MAX_INTERNED_BYTES, MAX_SLOTS, packMap } from './attributes.ts'

@@ -1,3 +1,5 @@
+/** Exports of the message envelope. */
+
 export { type CloudEventShape, fromCloudEvent, toCloudEvent } from './cloudevents.ts'
 export { decode, encode } from './codec.ts'
 export { createMessage, DEFAULT_SOURCE, DEFAULT_TYPE, type MessageAttributes } from './create.ts'

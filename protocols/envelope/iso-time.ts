@@ -1,3 +1,5 @@
+/** Converts between epoch milliseconds and RFC 3339 timestamps. */
+
 const DIGITS = Array.from({ length: 1_000 }, (_, n) => `${n}`.padStart(3, '0'))
 
 let lastMs = -1

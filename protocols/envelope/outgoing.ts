@@ -1,3 +1,5 @@
+/** The form of a message that the header encoder accepts, and the wire codes of its data. */
+
 import type { OutgoingStamp } from '../causality/messages.ts'
 import type { AttributeSet } from './attributes.ts'
 import type { Message, TraceContext } from './message.ts'

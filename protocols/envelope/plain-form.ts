@@ -1,3 +1,5 @@
+/** Converts lazily decoded messages to plain objects. */
+
 import { isDate } from 'node:util/types'
 import { isBytes, MAX_WIRE_DEPTH, refuse } from './kinds.ts'
 import { containerOf, isAnyBytes } from './realm.ts'

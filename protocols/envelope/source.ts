@@ -1,3 +1,5 @@
+/** Detects a message whose `source` names a host other than its sender. */
+
 const SCHEME = 'phoenix://'
 
 /** Extracts the PeerId from an agent's source, `phoenix://<PeerId>/<name>`. Returns undefined for other sources. */

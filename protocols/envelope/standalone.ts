@@ -1,3 +1,5 @@
+/** Encodes and decodes messages that do not depend on a link's header state. */
+
 import type { AttributeSet } from './attributes.ts'
 import { HeaderDecoder } from './header-decoder.ts'
 import { HeaderEncoder } from './header-encoder.ts'

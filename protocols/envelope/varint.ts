@@ -1,3 +1,5 @@
+/** Reads and writes LEB128 varints and the fields built from them. */
+
 import { MeshError } from '../errors.ts'
 
 /**

@@ -1,3 +1,5 @@
+/** The lazily decoded form of a received message. */
+
 import { Protection } from '../secure-channel/constants.ts'
 import type { AttributeSet } from './attributes.ts'
 import { inflatedLength } from './compression.ts'

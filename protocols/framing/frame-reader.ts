@@ -1,3 +1,5 @@
+/** Splits a byte stream into length-prefixed frames. */
+
 import { MeshError } from '../errors.ts'
 
 export type OnFrame = (kind: number, body: Uint8Array) => void

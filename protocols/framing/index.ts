@@ -1,3 +1,5 @@
+/** Exports of the link framing. */
+
 export * from './constants.ts'
 export * from './frame-reader.ts'
 export * from './frame-writer.ts'

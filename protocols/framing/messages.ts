@@ -1,3 +1,5 @@
+/** Encodes and decodes a link's hello and credit frames. */
+
 import type { Compression, Format } from '../envelope/message.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'

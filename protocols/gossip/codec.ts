@@ -1,3 +1,5 @@
+/** Encodes and decodes gossip frames. */
+
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'

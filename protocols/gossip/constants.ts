@@ -1,3 +1,5 @@
+/** Identifiers and limits of the gossip protocol. */
+
 /** Gossip protocol id, on the `bulk` lane. Also the name of its broadcast channel. */
 export const GOSSIP = '/phoenix/gossip/1.0.0'
 

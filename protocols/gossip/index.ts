@@ -1,3 +1,5 @@
+/** Exports of the gossip protocol. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export { decodeChanges, encodeChanges } from './map-codec.ts'

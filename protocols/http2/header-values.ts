@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer'
 
 /**
- * Attributes as header values (CloudEvents HTTP binding §3.1.3.2): spaces, `"`, `%` and whatever is not printable ASCII are
- * percent-encoded UTF-8.
+ * Attributes as header values (CloudEvents HTTP binding §3.1.3.2): spaces, `"`, `%` and characters that are not
+ * printable ASCII are percent-encoded UTF-8.
  */
 const PLAIN = /^[\x21\x23\x24\x26-\x7e]*$/
 const OTHERS = /[^\x21\x23\x24\x26-\x7e]+/g

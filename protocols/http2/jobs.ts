@@ -1,3 +1,5 @@
+/** Parses the failure reports that HTTP workers send. */
+
 import { parsePlain } from '../envelope/json.ts'
 import { MeshError } from '../errors.ts'
 

@@ -1,3 +1,5 @@
+/** Converts between mesh errors and HTTP problem details. */
+
 import { isErrorCode, MeshError, meshErrorOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../errors.ts'
 import { HANDLER_STATUS, STATUS } from './status.ts'
 

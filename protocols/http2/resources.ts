@@ -1,3 +1,5 @@
+/** Maps URL paths to the HTTP gateway's routes, and back. */
+
 /** A route for callers. `type` is the optional last segment, which a plain call may use instead of `?type=`. */
 export type Resource =
   | { readonly kind: 'messages' | 'requests' | 'streams'; readonly agent: string; readonly type?: string }

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the HyParView protocol. */
+
 /** Protocol id for neighbour selection. Uses the `control` lane. */
 export const HYPARVIEW = '/phoenix/hyparview/1.0.0'
 

@@ -1,1 +1,3 @@
+/** Exports of the jobs protocol. */
+
 export * from './reservation.ts'

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the agent key protocol. */
+
 /** Protocol id for agent certificates and revocations. Uses the `control` lane. */
 export const KEYS = '/phoenix/keys/1.0.0'
 

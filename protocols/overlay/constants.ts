@@ -1,3 +1,5 @@
+/** Identifiers and limits of the membership protocol. */
+
 /** Membership protocol id. Uses the `control` lane, so that bulk traffic cannot cause false failure detection. */
 export const OVERLAY_PROTOCOL = '/phoenix/overlay/1.0.0'
 

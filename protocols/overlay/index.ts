@@ -1,3 +1,5 @@
+/** Exports of the membership protocol. */
+
 export { decodeMessage, encodeMessage, type Frame } from './codec.ts'
 export { KIND, MAX_FRAME_BYTES, OVERLAY_PROTOCOL } from './constants.ts'
 export type * from './messages.ts'

@@ -1,3 +1,5 @@
+/** Exports of the pipeline protocol. */
+
 export { PIPELINE_TYPE, pipelineAgent } from './constants.ts'
 export {
   type PipelineStats,

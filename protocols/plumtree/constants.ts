@@ -1,3 +1,5 @@
+/** Identifiers and limits of the Plumtree protocol. */
+
 /** Plumtree protocol id. Payloads use the `normal` lane, other frames `control`. */
 export const PLUMTREE = '/phoenix/plumtree/1.0.0'
 

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the point-to-point protocol. */
+
 /** Point-to-point protocol id. The lane name is appended on the wire. */
 export const PROTOCOL = '/phoenix/point-to-point/1.0.0'
 

@@ -1,3 +1,5 @@
+/** Exports of the point-to-point protocol. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export * from './messages.ts'

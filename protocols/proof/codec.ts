@@ -1,3 +1,5 @@
+/** Encodes and decodes message proofs, and builds the bytes that their signatures cover. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import {

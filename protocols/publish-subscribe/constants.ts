@@ -1,3 +1,5 @@
+/** Identifiers and limits of the publish-subscribe protocol. */
+
 /** Publish-subscribe protocol id for direct links. Uses the `normal` lane. */
 export const PUBLISH_SUBSCRIBE = '/phoenix/publish-subscribe/1.0.0'
 

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the Raft protocol. */
+
 /** Protocol id for Raft replicas. README.md specifies the wire format. */
 export const RAFT = '/phoenix/raft/1.0.0'
 

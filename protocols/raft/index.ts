@@ -1,3 +1,5 @@
+/** Exports of the Raft protocol. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export * from './entries.ts'

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the shared rate limit protocol. */
+
 /** Shared rate limits; the lane is always `control`. */
 export const RATE_LIMITS = '/phoenix/rate-limits/1.0.0'
 

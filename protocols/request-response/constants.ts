@@ -1,3 +1,5 @@
+/** Identifiers and limits of the request-response protocol. */
+
 /** Request-response protocol id. The lane name is appended on the wire. */
 export const PROTOCOL = '/phoenix/request-response/1.0.0'
 
@@ -8,7 +10,10 @@ export const Kind = {
   reply: 0x11,
   /** Server to client, ends the call. Body: MessagePack [call, name, code, message, retryable, thrown]. */
   fail: 0x12,
-  /** One element of a stream: of the replies (server) or of the request's data (client). Counted. Body: call, header, data. */
+  /**
+   * One element of a stream: of the replies (server) or of the request's data (client). Counted. Body: call, header,
+   * data.
+   */
   part: 0x13,
   /** The stream of parts is complete. Body: call. */
   end: 0x14,

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the sealed message protocol. */
+
 /** Protocol id for requesting group keys from a publisher. Uses the `control` lane. */
 export const SEALED = '/phoenix/sealed/1.0.0'
 

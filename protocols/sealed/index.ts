@@ -1,3 +1,5 @@
+/** Exports of the sealed message protocol. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export type * from './messages.ts'

@@ -1,3 +1,5 @@
+/** Identifiers and limits of the secure-channel protocol. */
+
 /** Protocol id suffix of a secure channel, as in `/phoenix/point-to-point/1.0.0/normal/secure/1`. */
 export const SECURE = '/secure/1'
 

@@ -1,3 +1,5 @@
+/** Exports of the secure-channel protocol. */
+
 export * from './codec.ts'
 export * from './constants.ts'
 export * from './messages.ts'

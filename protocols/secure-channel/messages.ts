@@ -1,3 +1,5 @@
+/** Message types of the secure channel handshake. */
+
 /** The initiator's first message in the secure channel handshake. */
 export interface Offer {
   /** The target agent, and the requested `Protection` flags. */

@@ -177,8 +177,8 @@ export class Agent {
   }
 
   /**
-   * Withdraws this agent's scheduled, queued or running send, and aborts the `ctx.signal` of a running handler. The send
-   * settles with `ERR_ABORTED` and does not become a dead letter. Resolves with true if it was still unsettled.
+   * Withdraws this agent's scheduled, queued or running send, and aborts the `ctx.signal` of a running handler. The
+   * send settles with `ERR_ABORTED` and does not become a dead letter. Resolves with true if it was still unsettled.
    * Rejects with `ERR_CONFIG`, `ERR_STOPPED` or `ERR_STORAGE`.
    *
    * @example

@@ -1,3 +1,5 @@
+/** The job type that handlers process, and helpers to classify and refuse jobs. */
+
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Inbound } from '../messaging/inbound.ts'

@@ -225,7 +225,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     call.onCancel = () => {
       if (run.phase === 'reply') finish()
       if (over) return
-      // A generator that awaits a quiet source cannot be ended. Such streams must not use up a limit that nobody set.
+      // A generator that awaits a quiet source cannot be ended. Such streams must not use up the default limit.
       const release = run.phase === 'stream' && this.#defaultConcurrency ? finish : undefined
       returned = this.abandon(call.message, startedAt, call.signal.reason, release)
       // An iterator may finish without settling the `next()` that is pending.
@@ -233,7 +233,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     }
   }
 
-  /** The default of `maxDuration` applies only to calls without a deadline, and not to a stream, which may be endless. */
+  /**
+   * The default of `maxDuration` applies only to calls without a deadline, and not to a stream, which may be endless.
+   */
   #limit(run: Run): Timer | undefined {
     const { call } = run
     const limit = this.#maxDuration ?? (call.deadline === undefined ? DEFAULT_MAX_DURATION_MS : Infinity)
@@ -361,6 +363,6 @@ async function close(iterator: AsyncIterator<unknown>): Promise<void> {
   try {
     await iterator.return?.()
   } catch {
-    // The call is over, so nobody can be told.
+    // The call is over, so there is no caller to notify.
   }
 }

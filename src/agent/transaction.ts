@@ -16,8 +16,8 @@ export class Transaction implements AgentState {
   readonly #reads = new Map<string, number>()
 
   /**
-   * `stateBackend` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit because it
-   * fails with them, but not for a reply.
+   * `stateBackend` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit
+   * because it fails with them, but not for a reply.
    */
   constructor(space: AgentStateStore, stateBackend: StateBackend = space.stateBackend, early = true) {
     this.#space = space

@@ -1,3 +1,5 @@
+/** Keeps one caller's `AsyncLocalStorage` context from leaking into other callers' callbacks. */
+
 import { AsyncResource } from 'node:async_hooks'
 import type { AsyncScope, Clock } from './ports.ts'
 

@@ -1,3 +1,5 @@
+/** Distributes events to multiple readers, each with a bounded buffer. */
+
 import { QueuedIterator } from './queued-iterator.ts'
 
 /** Maximum events buffered per reader. The oldest are dropped first. */

@@ -22,7 +22,10 @@ export class TimerQueue<T extends Due> {
   /** When a stall was last detected, in monotonic ms. */
   #stalledAt = Number.NEGATIVE_INFINITY
 
-  /** Set `graceAfterStall` if unread input, such as an acknowledgement, may have met a deadline. It enables the grace period. */
+  /**
+   * Set `graceAfterStall` if unread input, such as an acknowledgement, may have met a deadline. It enables the grace
+   * period.
+   */
   constructor(clock: Clock, due: (item: T) => void, graceAfterStall = false) {
     const next = () =>
       Math.max(this.#stalledAt + GRACE_MS, Math.ceil(this.#deadlines.next / RESOLUTION_MS) * RESOLUTION_MS)

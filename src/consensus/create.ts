@@ -1,3 +1,5 @@
+/** Builds the consensus feature from the node's options and components. */
+
 import { type Limits, maxFrameOf } from '../base/limits.ts'
 import type { Disk } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'

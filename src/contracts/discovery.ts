@@ -1,3 +1,5 @@
+/** Queries nodes for their agents' contracts and caches the answers. */
+
 import { decodeAnswer } from '../../protocols/discovery/codec.ts'
 import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
 import type { Query } from '../../protocols/discovery/messages.ts'

@@ -1,3 +1,5 @@
+/** Builds the UDP datagram transport from the node's options and components. */
+
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Datagrams, Gatekeeper } from '../base/ports.ts'

@@ -1,3 +1,5 @@
+/** Builds the link table from the node's options and components. */
+
 import { type Limits, maxFrameOf } from '../base/limits.ts'
 import type { Gatekeeper } from '../base/ports.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'

@@ -78,7 +78,8 @@ export class LinkReceiver {
       return
     }
     if (kind >= COUNTED) {
-      if (!this.credit.receive(body.length)) throw new MeshError('ERR_PROTOCOL', `${link.peer} sends beyond its credit`)
+      if (!this.credit.receive(body.length))
+        throw new MeshError('ERR_PROTOCOL', `${link.peer} exceeded its flow-control credit`)
     } else {
       // Otherwise a sender could bypass flow control by clearing the counted bit.
       if (this.#handler.counted?.has(kind) === true) {

@@ -142,7 +142,9 @@ export class LinkSender implements Flushable {
     else this.#schedule()
   }
 
-  /** Starts a frame of at most `bound` body bytes in the batch being built; returns where in `buffer` the body begins. */
+  /**
+   * Starts a frame of at most `bound` body bytes in the batch being built; returns where in `buffer` the body begins.
+   */
   begin(kind: number, bound: number): number {
     const { peer } = this.#link
     if (this.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${peer} is closed`)

@@ -71,7 +71,7 @@ export class StreamOpener {
       const channel = await host.open(peer, id, { signal, transport })
       this.#backOff.open(target)
       this.#backOff.open(protocolKey(link))
-      if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while it opened'))
+      if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while opening'))
       else link.attach(channel)
       return undefined
     } catch (error) {

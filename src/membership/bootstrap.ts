@@ -1,3 +1,5 @@
+/** Reads and parses files of bootstrap addresses. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { expandHostPort } from '../network/host-port.ts'
 import { readTextFile } from '../system/text-file.ts'

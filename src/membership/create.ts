@@ -1,3 +1,5 @@
+/** Builds the membership service from the node's options and components. */
+
 import type { Limits } from '../base/limits.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'

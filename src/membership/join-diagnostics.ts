@@ -1,3 +1,5 @@
+/** Explains why a node has not joined the mesh, from the results of its dials. */
+
 import type { Member } from './core/types.ts'
 
 const MAX_OUTCOMES = 1_024

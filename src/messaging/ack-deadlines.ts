@@ -19,8 +19,8 @@ const MIN_HOLD_MS = 50
 /**
  * Heartbeats distinguish a long queue from a dead receiver. See `protocols/point-to-point/README.md`.
  *
- * Invariants: a sweep is scheduled while any sent message is unsettled. A heartbeat is due within the shortest `intervalMs`
- * while any received message is unsettled. Every registered link has protocol state.
+ * Invariants: a sweep is scheduled while any sent message is unsettled. A heartbeat is due within the shortest
+ * `intervalMs` while any received message is unsettled. Every registered link has protocol state.
  */
 export class AckDeadlines {
   readonly #clock: Clock

@@ -30,7 +30,7 @@ export interface Inbound {
   readonly attempt: number
   /** The sending node's peer ID. */
   readonly peer: string
-  /** The sender's attempt timeout in ms; undefined for a message that nobody waits for. */
+  /** The sender's attempt timeout in ms; undefined for an unacknowledged message. */
   readonly timeout: number | undefined
   /** Its approximate size in memory. */
   readonly bytes: number

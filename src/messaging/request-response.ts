@@ -183,7 +183,7 @@ export class RequestResponse implements LinkHandler {
     const timeout = cursor.varint()
     const flags = cursor.byte()
     const message = link.decoder.read(body, cursor.position).detach()
-    if (calls.server.get(id) !== undefined) throw new MeshError('ERR_PROTOCOL', `call ${id} is open already`)
+    if (calls.server.get(id) !== undefined) throw new MeshError('ERR_PROTOCOL', `call ${id} is already open`)
     if (calls.server.size >= MAX_CALLS) throw new MeshError('ERR_LIMIT', `more than ${MAX_CALLS} calls at once`)
     const due = timeout === 0 ? Number.POSITIVE_INFINITY : this.#clock.monotonic() + timeout
     const call = new RemoteCall(

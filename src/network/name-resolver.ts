@@ -1,3 +1,5 @@
+/** DNS resolution for multiaddrs. */
+
 import dns, { type LookupAddress } from 'node:dns'
 import type { Transport } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'

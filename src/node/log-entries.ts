@@ -1,3 +1,5 @@
+/** Converts node events into log entries: a level, a message and fields. */
+
 import { describeThrown } from '../../protocols/errors.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { NodeEvent } from './events.ts'

@@ -1,3 +1,5 @@
+/** Builds the overlay and its relay from the node's options and components. */
+
 import type { Limits } from '../base/limits.ts'
 import type { Network } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'

@@ -115,7 +115,10 @@ export class QueueMembers {
     this.#report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
   }
 
-  /** Offers a plain batch to the members if its publisher does not support queue groups. Returns how many took a message. */
+  /**
+   * Offers a plain batch to the members if its publisher does not support queue groups. Returns how many took a
+   * message.
+   */
   offerPlain(publisher: string, batch: Uint8Array): number {
     if (this.#members.size === 0) return 0
     const known = this.#c.membership.member(publisher)

@@ -1,3 +1,5 @@
+/** Publish-subscribe counters. */
+
 import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 
 export interface PubSubStats {

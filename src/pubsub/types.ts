@@ -299,7 +299,8 @@ export interface PubSub {
   /**
    * Begins a graceful stop: queue group members here take no more work from other nodes. May be called again.
    * Resolves when connected subscribers have received what this node published and its queue group members are idle.
-   * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never rejects.
+   * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never
+   * rejects.
    */
   drained(): Promise<void>
   lag(): SubscriptionLag[]

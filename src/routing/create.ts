@@ -1,3 +1,5 @@
+/** Builds the routing table and name resolver from the node's options and components. */
+
 import type { Limits } from '../base/limits.ts'
 import type { Directory } from '../directory/types.ts'
 import type { MembershipDriver } from '../membership/types.ts'

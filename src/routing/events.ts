@@ -1,3 +1,5 @@
+/** Events about agent instances and peers. */
+
 /** An agent instance registered, went away or moved to another node. */
 export type AgentChange =
   | { kind: 'agent-up' | 'agent-down'; name: string; instance: string; peer: string }

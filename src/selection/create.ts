@@ -1,3 +1,5 @@
+/** Builds the transport selector from the node's options and components. */
+
 import { tierOf } from '../base/core/locality.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/types.ts'

@@ -52,7 +52,9 @@ export interface RestoreOptions {
   onProgress(done: number, total: number): void
 }
 
-/** Unpacks a backup into an empty or missing folder and returns the number of files. A failure leaves nothing behind. */
+/**
+ * Unpacks a backup into an empty or missing folder and returns the number of files. A failure leaves nothing behind.
+ */
 export async function restoreBackup(file: string, target: string, options: RestoreOptions): Promise<number> {
   const { size } = await stat(file)
   await assertEmpty(target)

@@ -13,8 +13,8 @@ export interface Store {
   /** False for the in-memory store. */
   readonly durable: boolean
   /**
-   * True while the disk is full. Call `reclaimSpace` before an `intake` write then: a write that fails takes the others of
-   * its group with it.
+   * True while the disk is full. Call `reclaimSpace` before an `intake` write then: a write that fails takes the others
+   * of its group with it.
    */
   readonly full?: boolean
   /** Reclaims space. Rejects with `ERR_STORAGE` unless so many more bytes fit. */

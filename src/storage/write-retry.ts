@@ -1,3 +1,5 @@
+/** The retry policy for failed disk writes. */
+
 import type { MeshError } from '../../protocols/errors.ts'
 
 /** The delay between attempts to write to a disk that has refused a write. */

@@ -1,3 +1,5 @@
+/** Creates private folders and syncs folders to disk. */
+
 import { mkdir, open, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 

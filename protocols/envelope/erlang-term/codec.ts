@@ -1,3 +1,5 @@
+/** Encodes and decodes standalone terms in Erlang's external term format. */
+
 import { deflateSync, inflateSync } from 'node:zlib'
 import { MAX_UNFOLDED, Tag, VERSION } from './constants.ts'
 import { malformed, TermInput } from './input.ts'

@@ -1,3 +1,5 @@
+/** Tags and limits of Erlang's external term format. */
+
 /** The version byte that precedes a standalone Erlang term. */
 export const VERSION = 131
 

@@ -1,3 +1,5 @@
+/** Bounds-checked byte reader for decoding Erlang terms. */
+
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
 import { MAX_WIRE_DEPTH } from '../kinds.ts'

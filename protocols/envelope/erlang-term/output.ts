@@ -1,3 +1,5 @@
+/** Byte writer for encoding Erlang terms. */
+
 import { MeshError } from '../../errors.ts'
 import { Tag } from './constants.ts'
 

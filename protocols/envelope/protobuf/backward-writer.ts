@@ -1,3 +1,5 @@
+/** Protobuf writer that fills its buffer from the end, so that lengths are known before they are written. */
+
 /** Size of the slab that small messages share, copied from Node's buffer pool. It fills from the end. */
 const SLAB_BYTES = 8_192
 

@@ -1,3 +1,5 @@
+/** Decodes Protobuf string fields. */
+
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
 import { cachedString } from '../string-cache.ts'

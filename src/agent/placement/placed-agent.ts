@@ -42,8 +42,8 @@ const GROUP_TIMEOUT_MS = 5_000
  * Exactly-once effects rely on delivery locks and state versions, not on this hand-over. Even while both nodes consider
  * themselves active, only one can commit a given message.
  *
- * Invariant: until `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads `#record` before each
- * step.
+ * Invariant: until `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads `#record` before
+ * each step.
  */
 export class PlacedAgent {
   readonly #components: PlacedAgentComponents

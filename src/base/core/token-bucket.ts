@@ -1,3 +1,5 @@
+/** Token bucket rate limiter. */
+
 /**
  * The parameters of a token bucket. It starts with `capacity` tokens and gains `refillRate` per second, up to
  * `capacity + burst`. In any `w` seconds, at most `capacity + burst + refillRate · w` tokens can be taken.

@@ -1,3 +1,5 @@
+/** Tests whether a topic pattern matches a topic or covers another pattern. */
+
 /** Whether a valid pattern matches a valid topic. To match many patterns, use `PatternTrie`. */
 export function matches(pattern: string, topic: string): boolean {
   if (pattern === '>' || pattern === topic) return true

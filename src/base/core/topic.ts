@@ -26,7 +26,10 @@ function tokens(text: string, what: 'topic' | 'pattern'): string[] {
   return list
 }
 
-/** Throws `ERR_INVALID_TOPIC` unless `topic` is 1 to 16 dot-separated tokens, 256 characters at most, without wildcards or spaces. */
+/**
+ * Throws `ERR_INVALID_TOPIC` unless `topic` is 1 to 16 dot-separated tokens, 256 characters at most, without wildcards
+ * or spaces.
+ */
 export function validateTopic(topic: string): void {
   tokens(topic, 'topic')
 }

@@ -30,7 +30,10 @@ const MAX_LISTENERS = 4_096
  */
 const EXCLUSION_MS = 60_000
 
-/** How long a refusal of the protocol is remembered. It expires because the peer may only have been starting or stopping. */
+/**
+ * How long a refusal of the protocol is remembered. It expires because the peer may only have been starting or
+ * stopping.
+ */
 const UNSUPPORTED_MS = 10_000
 
 type Effects = Sink<CausalEffect<never>>

@@ -74,7 +74,7 @@ function text(explanation: Explanation): string {
   const { member, runnersUp, transport, publication, sent } = explanation
   for (const other of transport.runnersUp) rows.push(['not taken', other.transport, other.reason])
   if (publication !== undefined) rows.push(...rowsOf(publication))
-  else if (member === undefined) rows.push(['member', 'nobody', ''])
+  else if (member === undefined) rows.push(['member', 'none', ''])
   else rows.push(['member', member.peer, `instance ${member.instance}`])
   for (const { peer, reason } of runnersUp) rows.push(['runner-up', peer, reason])
   if (sent !== undefined) {

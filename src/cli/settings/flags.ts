@@ -1,3 +1,5 @@
+/** Converts command-line flags into a layer of node settings. */
+
 import { addressesOrFile, DEFAULT_DATA } from '../session.ts'
 import type { Layer } from './layers.ts'
 

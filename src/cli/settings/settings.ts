@@ -1,3 +1,5 @@
+/** Merges flags, environment variables and the configuration file into a command's node options. */
+
 import { environmentLayer } from './environment.ts'
 import { fileLayer } from './file.ts'
 import { commandDefaults, flagLayer, type NodeFlags } from './flags.ts'

@@ -1,3 +1,5 @@
+/** The client side of one consensus group. */
+
 import { FOLLOW_BYTES } from '../../../protocols/consensus/constants.ts'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
 import { cloneData } from '../../../protocols/envelope/clone.ts'

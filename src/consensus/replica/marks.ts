@@ -1,3 +1,5 @@
+/** Reads and writes the marker files that a replica keeps outside its store. */
+
 import type { Disk } from '../../base/ports.ts'
 import { readCheckedFile, writeCheckedFile } from '../../storage/checked-file.ts'
 import { storageError } from '../../storage/errors.ts'

@@ -42,8 +42,8 @@ export class LeaderProposals {
   }
 
   /**
-   * The commands of this turn, to be `accepted` or `refused` next. They are copied into one exact buffer, because the log
-   * keeps them and the originals are views of frames or encoder buffers.
+   * The commands of this turn, to be `accepted` or `refused` next. They are copied into one exact buffer, because the
+   * log keeps them and the originals are views of frames or encoder buffers.
    */
   get gathered(): Uint8Array[] {
     if (this.#gathered.length === 0) return []

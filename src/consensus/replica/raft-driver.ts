@@ -134,8 +134,9 @@ export class RaftDriver {
   }
 
   /**
-   * Applies the whole log, committed or not, and replaces it with the snapshot of a new epoch above `previous`. Resolves
-   * with the epoch once that is on disk; the replica then still abstains. The caller must withhold messages meanwhile.
+   * Applies the whole log, committed or not, and replaces it with the snapshot of a new epoch above `previous`.
+   * Resolves with the epoch once that is on disk; the replica then still abstains. The caller must withhold messages
+   * meanwhile.
    */
   async startEpoch(configuration: Configuration, previous: number): Promise<number> {
     const { clock, state } = this.#components

@@ -95,8 +95,8 @@ export interface RecoveryRecord extends RecoveryState {
   /** The latest restore of the data folder that this group has noticed. */
   readonly restoreId: string
   /**
-   * Set if the operator has confirmed a recovery, which the next open completes. It holds the folder's restore id at that
-   * time, so that restoring a backup cannot replay the request.
+   * Set if the operator has confirmed a recovery, which the next open completes. It holds the folder's restore id at
+   * that time, so that restoring a backup cannot replay the request.
    */
   readonly request: string | undefined
 }

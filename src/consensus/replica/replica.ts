@@ -38,7 +38,9 @@ export class Replica {
     this.#recovery = new Recovery(components, this.#engine)
   }
 
-  /** Applies the entries known to be committed and completes a requested recovery. Call it before ticks and messages. */
+  /**
+   * Applies the entries known to be committed and completes a requested recovery. Call it before ticks and messages.
+   */
   async start(): Promise<void> {
     await this.reached(this.#engine.view.commit)
     await this.#recovery.start()

@@ -1,3 +1,5 @@
+/** The sender's queue of jobs that are waiting for a worker. */
+
 /** A job that waits at its sender for a worker. */
 export interface BacklogEntry {
   /** Rises in the order of sending. */

@@ -8,8 +8,8 @@ const MAX_PREFETCH = 1_024
 const GAIN = 1 / 8
 
 /**
- * Prefetch estimator. It decides how many unstarted jobs a pool worker keeps: as many as its handler starts in twice the
- * time that fetching more takes. That is none for a slow handler and hundreds for a fast one.
+ * Prefetch estimator. It decides how many unstarted jobs a pool worker keeps: as many as its handler starts in twice
+ * the time that fetching more takes. That is none for a slow handler and hundreds for a fast one.
  */
 export class Prefetch {
   readonly #concurrency: number

@@ -117,8 +117,8 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   }
 
   /**
-   * A handler on this node that ends the process leaves nobody to count the crash. So the crash of a durable message is
-   * recorded before the handler starts, and taken back when it stops.
+   * A handler on this node that ends the process leaves no sender to count the crash. So the crash of a durable message
+   * is recorded before the handler starts, and taken back when it stops.
    */
   progress(trackedSend: TrackedSend, running: boolean): Promise<unknown> | undefined {
     if (running === trackedSend.precharged || trackedSend.gone) return undefined

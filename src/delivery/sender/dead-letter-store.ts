@@ -135,7 +135,8 @@ export class DeadLetterStore {
   }
 
   /**
-   * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call `release`.
+   * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call
+   * `release`.
    */
   take(id: string): StoredDeadLetter {
     const entry = this.#byId.get(id)

@@ -4,7 +4,8 @@ import type { SentIds, SentIdsComponents } from './sent-ids.ts'
 
 /**
  * Idempotency keys for actions other than sends, such as a publication posted over HTTP. They share the storage and
- * retention of sent ids. An id is recorded after its action, so a crash in between repeats the action and loses nothing.
+ * retention of sent ids. An id is recorded after its action, so a crash in between repeats the action and loses
+ * nothing.
  */
 export class IdempotentActions {
   readonly #ids: SentIds

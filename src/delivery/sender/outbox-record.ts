@@ -33,8 +33,8 @@ const COORDINATED = 2
 let head = Buffer.allocUnsafeSlow(1_024)
 
 /**
- * Layout: version byte; varints accepted, attempts, uncounted and number; length-prefixed peer, content and, in version 2,
- * group; then the message with its full header.
+ * Layout: version byte; varints accepted, attempts, uncounted and number; length-prefixed peer, content and, in version
+ * 2, group; then the message with its full header.
  */
 export function encodeRecord(
   { accepted, attempts, uncounted, peer = '', number, content, coordinated }: SendProgress,

@@ -104,7 +104,9 @@ export class OutboxStore {
     return { ...progress, accepted: reference?.accepted ?? progress.accepted, draft }
   }
 
-  /** Returns the stored messages in the order of sending, except the records in `dead`, which belong to dead letters. */
+  /**
+   * Returns the stored messages in the order of sending, except the records in `dead`, which belong to dead letters.
+   */
   async recover(
     dead: ReadonlySet<string>,
     unreadable: (key: string, error: unknown) => void

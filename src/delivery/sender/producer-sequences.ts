@@ -95,7 +95,9 @@ export class ProducerSequences {
     }
   }
 
-  /** Ensures that later numbers have a higher epoch than this collided one. Returns false if no epoch is left to try. */
+  /**
+   * Ensures that later numbers have a higher epoch than this collided one. Returns false if no epoch is left to try.
+   */
   supersede(peer: string, claim: Claim): boolean {
     const { allocator, history } = this.#sequenceOf(peer)
     if (history.isSuperseded(claim.at)) return true

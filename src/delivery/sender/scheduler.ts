@@ -59,7 +59,9 @@ export class Scheduler implements HandoffOwner {
     return this.#size
   }
 
-  /** Restores the durable sends of an earlier run, except the records that the outbox or a dead letter has `adopted`. */
+  /**
+   * Restores the durable sends of an earlier run, except the records that the outbox or a dead letter has `adopted`.
+   */
   async load(adopted: ReadonlySet<string>): Promise<void> {
     const { store, limits, protect, clock } = this.#components
     const templates = new Map<AttributeSet, Template>()

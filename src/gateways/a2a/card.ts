@@ -1,3 +1,5 @@
+/** Builds the A2A agent card of a mesh agent. */
+
 import { AgentCard } from '@a2a-js/sdk'
 import { fingerprint } from '../../base/core/fingerprint.ts'
 import type { AgentDescription } from '../../contracts/types.ts'

@@ -1,3 +1,5 @@
+/** Connects to a remote A2A agent. */
+
 import { AGENT_CARD_PATH, type AgentCard } from '@a2a-js/sdk'
 import {
   type Client,

@@ -1,3 +1,5 @@
+/** Serves mesh agents over A2A on the node's HTTP listener. */
+
 import {
   A2A_VERSION_HEADER,
   AGENT_CARD_PATH,

@@ -1,3 +1,5 @@
+/** Tracks a task that runs on a remote A2A agent. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type Artifact,

@@ -1,3 +1,5 @@
+/** Implements the A2A server operations with mesh calls. */
+
 import { randomUUID } from 'node:crypto'
 import {
   type AgentCard,

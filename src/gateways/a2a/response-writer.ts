@@ -1,3 +1,5 @@
+/** Adapts the A2A SDK's Express responses to web-standard responses. */
+
 import { HEARTBEAT } from '../../../protocols/http2/event-stream.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 

@@ -1,3 +1,5 @@
+/** Stores a node's A2A tasks and evicts old ones. */
+
 import { randomUUID } from 'node:crypto'
 import { Task, TaskState, TaskStatus } from '@a2a-js/sdk'
 import { describeThrown, MeshError, toRemoteShape } from '../../../protocols/errors.ts'

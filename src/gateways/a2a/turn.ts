@@ -1,3 +1,5 @@
+/** Runs one turn of an A2A task as a mesh call. */
+
 import { randomUUID } from 'node:crypto'
 import { Artifact, Part, type StreamResponse, TaskState, type TaskStatus } from '@a2a-js/sdk'
 import { propertyOf } from '../../../protocols/errors.ts'

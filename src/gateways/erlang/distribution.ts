@@ -127,7 +127,7 @@ export class Distribution {
       const { peer, rest } = await performHandshake(socket.setNoDelay(), handshake)
       const isOther = dialled === undefined && !certificateCoversNode(socket, peer.node)
       if (this.#stopped || isOther) socket.destroy()
-      if (isOther) throw new MeshError('ERR_UNTRUSTED', `${peer.node} showed a certificate for another host`)
+      if (isOther) throw new MeshError('ERR_UNTRUSTED', `${peer.node} presented a certificate for another host`)
       if (!this.#stopped) adopt(socket, peer, rest)
     } finally {
       this.#handshaking.delete(socket)

@@ -57,7 +57,8 @@ export class MonitorTable {
 
   /**
    * Tells monitors and links that an agent is gone. The monitor of a call in flight is left out: a draining agent still
-   * answers, and a 'DOWN' would make `gen_server:call` exit first. If the agent died, the call is answered with an error.
+   * answers, and a 'DOWN' would make `gen_server:call` exit first. If the agent died, the call is answered with an
+   * error.
    */
   gone(agent: string, signals: () => SignalWriter): void {
     for (const [key, { agent: name, from, to, reference, onEnd }] of this.#monitors) {

@@ -1,3 +1,5 @@
+/** Reads the Erlang cookie. */
+
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { readSecret } from '../../system/secret-file.ts'

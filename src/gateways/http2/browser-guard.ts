@@ -3,8 +3,8 @@ import { isLoopback } from '../listener-config.ts'
 import type { HttpExchange } from './exchange.ts'
 
 /**
- * Protection against cross-site request forgery and DNS rebinding. A web page can reach a loopback port, and the browser
- * may add a client certificate, but the page cannot choose the Host, Origin and Sec-Fetch-Site headers.
+ * Protection against cross-site request forgery and DNS rebinding. A web page can reach a loopback port, and the
+ * browser may add a client certificate, but the page cannot choose the Host, Origin and Sec-Fetch-Site headers.
  */
 export class BrowserGuard {
   readonly #loopbackOnly: boolean

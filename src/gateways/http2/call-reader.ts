@@ -1,3 +1,5 @@
+/** Parses HTTP requests into mesh calls. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { receivedTrace } from '../../../protocols/envelope/trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'

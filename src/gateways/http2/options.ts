@@ -29,8 +29,8 @@ export function targetOf(name: string, { routing }: Pick<Message, 'routing'>): T
 }
 
 /**
- * The part of a guarantee that crosses a gateway. `lease` and `durable` describe the sending node, and released gateways
- * reject them. A leased timeout is left out, because the other side would take it for a limit on the handler.
+ * The part of a guarantee that crosses a gateway. `lease` and `durable` describe the sending node, and released
+ * gateways reject them. A leased timeout is left out, because the other side would take it for a limit on the handler.
  */
 export function requestedGuarantee({ lease, durable: _, timeout, ...rest }: DeliveryGuarantee): DeliveryGuarantee {
   return lease === true || timeout === undefined ? rest : { ...rest, timeout }

@@ -108,7 +108,9 @@ export class SseSubscription {
     this.#id = formatProgress({ since: this.#since, places: [...this.#offsets.values()] })
   }
 
-  /** Also sends an id, so that a client that has had no event can resume without depending on the publishers' clocks. */
+  /**
+   * Also sends an id, so that a client that has had no event can resume without depending on the publishers' clocks.
+   */
   #beat(subscription: Subscription): void {
     this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat(subscription))
     if (this.#exchange.whenWritable() !== undefined) return

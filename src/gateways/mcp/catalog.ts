@@ -1,3 +1,5 @@
+/** Lists the agents that an MCP client may call. */
+
 import type { Agent } from '../../agent/agent.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
 import { isExposed } from '../expose.ts'

@@ -1,3 +1,5 @@
+/** Serves the resources and prompts of hosted MCP servers. */
+
 import {
   type CompleteRequestParams,
   type CompleteResult,

@@ -1,3 +1,5 @@
+/** Starts a hosted MCP server and restarts it with backoff. */
+
 import { MeshError, propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import { backoff } from '../../base/core/retry.ts'

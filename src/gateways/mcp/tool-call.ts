@@ -1,3 +1,5 @@
+/** Runs an MCP tool call on the mesh. */
+
 import type { CallToolResult, Progress, ServerContext } from '@modelcontextprotocol/server'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'

@@ -58,7 +58,9 @@ function uniqueName({ definition, agent, type, kind }: MeshTool): string {
   return `${definition.name.slice(0, MAX_NAME_LENGTH - hash.length - 1)}_${hash}`
 }
 
-/** `x-mcp-header` would oblige this server to check headers. The hosting node sets them for a server that needs them. */
+/**
+ * `x-mcp-header` would oblige this server to check headers. The hosting node sets them for a server that needs them.
+ */
 function withoutHeaderHints(schema: Schema): Schema {
   return JSON.parse(JSON.stringify(schema, (key, value: unknown) => (key === 'x-mcp-header' ? undefined : value)))
 }

@@ -1,3 +1,5 @@
+/** The client connection to a hosted MCP server. */
+
 import type { Readable } from 'node:stream'
 import {
   Client,

@@ -147,7 +147,7 @@ export class DialScheduler {
   }
 
   /**
-   * In a sparse overlay, nobody notices a member that dies together with all its neighbours. Each node therefore dials
+   * In a sparse overlay, no node notices a member that dies together with all its neighbours. Each node therefore dials
    * one random member per interval, as a SWIM probe. Each member is probed about once per interval at any mesh size.
    * Some of the dead neighbours would be noticed, so the interval is long while no death is known.
    */

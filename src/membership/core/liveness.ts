@@ -23,8 +23,8 @@ export function silence(view: MembershipView, member: MemberEntry): number {
 
 /** True if no contact has sent anything recently. */
 export function allContactsSilent(view: MembershipView): boolean {
-  const lately = view.steady - STAGE.probe * view.options.failureTimeout
-  for (const contact of view.contacts.values()) if (contact.heardAt > lately) return false
+  const cutoff = view.steady - STAGE.probe * view.options.failureTimeout
+  for (const contact of view.contacts.values()) if (contact.heardAt > cutoff) return false
   return true
 }
 

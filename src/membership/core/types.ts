@@ -16,7 +16,9 @@ export interface MemberRecord {
   incarnation: number
 }
 
-/** What a member announces, under keys such as `agent/<name>/<instance>`, `subscription/<id>`, `load`, `pipeline/<id>`. */
+/**
+ * What a member announces, under keys such as `agent/<name>/<instance>`, `subscription/<id>`, `load`, `pipeline/<id>`.
+ */
 export interface Entry {
   key: string
   /** Any MessagePack value. Undefined marks a tombstone. */

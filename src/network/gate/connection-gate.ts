@@ -264,7 +264,7 @@ export class ConnectionGate implements Gatekeeper {
       return undefined
     }
     if (entry !== undefined) this.#admission.charge(entry.subnets, REJECTION_PENALTY, systemClock.monotonic())
-    return permitted ? new MeshError('ERR_LIMIT', `${open} connections of one peer`) : forbidden(origin)
+    return permitted ? new MeshError('ERR_LIMIT', `too many connections from one peer (${open})`) : forbidden(origin)
   }
 
   #rejectsAddress(ip: string): boolean {

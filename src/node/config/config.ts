@@ -149,7 +149,9 @@ export interface NodeOptions {
    * Default: warnings and errors go to standard error.
    */
   logger?: Logger | false | undefined
-  /** The lowest level logged. Default: `'debug'` with `logger` or `debug`, otherwise `PHOENIX_LOG_LEVEL` or `'warn'`. */
+  /**
+   * The lowest level logged. Default: `'debug'` with `logger` or `debug`, otherwise `PHOENIX_LOG_LEVEL` or `'warn'`.
+   */
   logLevel?: LogLevel | undefined
   /**
    * The Raft group that records agent placement, coordinated deliveries and membership changes. Give every node the

@@ -50,7 +50,7 @@ const controlPlane = v.strictObject(
     voters: v.optional(
       v.pipe(
         v.array(peer, 'must be a list of PeerIds'),
-        v.maxLength(MAX_MEMBERS, `must name ${MAX_MEMBERS} PeerIds at most`),
+        v.maxLength(MAX_MEMBERS, `must name at most ${MAX_MEMBERS} PeerIds`),
         v.check((peers) => new Set(peers).size === peers.length, 'must not name a PeerId twice')
       ),
       []

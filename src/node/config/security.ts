@@ -47,7 +47,7 @@ export interface SecurityConfig {
 const PASSPHRASE = 'must be a string of at least 8 characters'
 
 const ms = (least: number) => {
-  const message = `must be a whole number of milliseconds, ${least} at least`
+  const message = `must be a whole number of milliseconds, at least ${least}`
   return v.pipe(v.number(message), v.safeInteger(message), v.minValue(least, message))
 }
 

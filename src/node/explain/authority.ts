@@ -36,7 +36,7 @@ export function authorityOf(
   if (source === undefined) return NO_SOURCE
   const action = routing?.pattern === 'request-response' ? 'request' : 'send'
   const { refusal } = authority.check(action, principalOf({ source }, self), name, type, security?.delegation)
-  const explanation = refusal === undefined ? `a rule lets it ${action}` : refusal.message
+  const explanation = refusal === undefined ? `a rule allows it to ${action}` : refusal.message
   if (at !== self) return { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${explanation}` }
   return { chosen: refusal === undefined ? 'allowed' : 'refused', reason: explanation }
 }
@@ -56,7 +56,7 @@ export function authorityToPublish(
   if (source === undefined) return NO_SOURCE
   const { refusal } = authority.check('publish', principalOf({ source }, self), topic, type, security?.delegation)
   if (refusal !== undefined) return { chosen: 'refused', reason: refusal.message }
-  const explanation = 'a rule lets it publish'
+  const explanation = 'a rule allows it to publish'
   return isHeard
     ? { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${explanation}` }
     : { chosen: 'allowed', reason: explanation }

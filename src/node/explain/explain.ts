@@ -87,7 +87,7 @@ function guaranteeOf({ delivery }: Characteristics, type: string, pattern: Patte
   if (pattern === 'request-response')
     return { chosen: delivery, reason: 'a request gets one reply or an error, and the caller retries' }
   const isImplied = delivery === characteristicsOf(type).delivery
-  return { chosen: delivery, reason: isImplied ? `implied by the type ${type}` : 'the message asks for it' }
+  return { chosen: delivery, reason: isImplied ? `implied by the type ${type}` : 'requested by the sender' }
 }
 
 export function orderingChoice(
@@ -100,7 +100,7 @@ export function orderingChoice(
   const { ordering: asked, group: named, mode: delivery = implied.delivery } = guarantee ?? {}
   const { pattern, priority, topic, key } = routing ?? {}
   if (pattern === 'request-response') return { chosen: 'none', reason: 'requests are not ordered' }
-  const why = asked === undefined ? `implied by the type ${type}` : 'the message asks for it'
+  const why = asked === undefined ? `implied by the type ${type}` : 'requested by the sender'
   const group = groupFor(named === undefined ? undefined : { name: named })
   if (asked === 'total' && group === undefined) {
     return { chosen: 'none', reason: 'total order needs a consensus group: sending would fail with ERR_NO_CONSENSUS' }

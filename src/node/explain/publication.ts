@@ -56,7 +56,7 @@ function inGroup(
   const entry = groupEntry(group)
   const reasonFor = (peer: string): string =>
     membership.member(peer)?.entries.has(entry) === false
-      ? `it gets nothing: it has not opened the group ${group}`
+      ? `not delivered: the node has not opened the group ${group}`
       : `it reads the log of the group ${group}`
   return {
     path: {

@@ -77,7 +77,7 @@ function streamNow({ host, paths }: TransportComponents, peer: string, lane: Lan
   const others = selection?.runnersUp ?? paths.lacking(peer)
   const runnersUp = others.filter(({ transport }) => transport !== (open ?? 'tcp'))
   if (open === undefined) return { chosen: 'tcp', reason: 'not connected: the peer will be dialled', runnersUp }
-  return { chosen: open, reason: open === 'relay' ? RELAYED : 'the connection that is open', runnersUp }
+  return { chosen: open, reason: open === 'relay' ? RELAYED : 'uses the existing connection', runnersUp }
 }
 
 const RELAYED = 'the peer cannot be dialled directly: a common peer relays, end-to-end encrypted'
@@ -94,7 +94,7 @@ function streamThen(
     return { chosen: transport, reason: selection.reason, runnersUp: selection.runnersUp }
   }
   const runnersUp = paths.lacking(peer).filter((other) => other.transport !== transport)
-  return { chosen: transport, reason: transport === 'relay' ? RELAYED : 'the connection that was open', runnersUp }
+  return { chosen: transport, reason: transport === 'relay' ? RELAYED : 'used the existing connection', runnersUp }
 }
 
 /** Why a real-time message does not use a datagram, or undefined if it does. */

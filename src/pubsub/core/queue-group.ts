@@ -59,8 +59,8 @@ export function memberKey(peer: string, member: number): string {
 }
 
 /**
- * Work dispatcher for one queue group at one publisher. Jobs stay in the backlog until a member has credit, and a member
- * grants credit only while one of its loops is idle.
+ * Work dispatcher for one queue group at one publisher. Jobs stay in the backlog until a member has credit, and a
+ * member grants credit only while one of its loops is idle.
  *
  * A job that was involved in a crash is no longer batched. Before the deciding crash it is a suspect, and its member
  * gets no further work, so that one poison job does not take others with it.
@@ -320,7 +320,8 @@ export class QueueGroup {
     this.#members.delete(member.key)
     if (member.delivery === 'at-least-once' && member.inFlight.size > 0) {
       for (const [tag, job] of member.inFlight) if (this.#chargeCrash(job, member)) member.inFlight.delete(tag)
-      // Other members may have died at the same time. They must answer a probe before they can be charged to these jobs.
+      // Other members may have died at the same time. They must answer a probe before they can be charged to these
+      // jobs.
       for (const other of this.#members.values()) other.credit = other.probeAt = 0
     }
     this.#reclaim(member, () => true)

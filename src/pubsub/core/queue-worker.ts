@@ -135,7 +135,9 @@ export class QueueWorker {
     }
   }
 
-  /** Returns unstarted tasks to their publishers and discards those that cannot go back. Returns how many it discarded. */
+  /**
+   * Returns unstarted tasks to their publishers and discards those that cannot go back. Returns how many it discarded.
+   */
   close(): number {
     this.state = 'closed'
     this.returnUnstarted()

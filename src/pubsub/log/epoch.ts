@@ -6,8 +6,8 @@ const NAME = 'epoch'
 const BYTES = 8
 
 /**
- * Returns the epoch of the log in this folder, storing `fresh` if there is none. A new epoch for an existing log is safe:
- * its readers start again from the oldest entry. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`.
+ * Returns the epoch of the log in this folder, storing `fresh` if there is none. A new epoch for an existing log is
+ * safe: its readers start again from the oldest entry. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`.
  */
 export async function readEpoch(disk: Disk, fresh: number): Promise<number> {
   try {

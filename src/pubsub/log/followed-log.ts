@@ -21,7 +21,9 @@ export interface FollowedLogComponents {
   exhausted?(): void
   /** The publisher is gone and no peer holds these entries. */
   unavailable(from: number, to: number, publisher: string): void
-  /** True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries. */
+  /**
+   * True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries.
+   */
   isFeed: boolean
 }
 

@@ -63,11 +63,12 @@ function reason(group: TargetGroup, member: Member, chosen: Member | undefined, 
     return circuit.state === 'open' ? `circuit open for another ${wait} ms` : 'circuit half open, probes in flight'
   }
   if (keyed) return member === chosen ? 'owns the key' : 'another member owns the key'
-  if (member === chosen) return group.busy(member) ? `${tier}, cheapest of busy ones` : `${tier}, nearest that is free`
+  if (member === chosen)
+    return group.busy(member) ? `${tier}, lowest cost among busy instances` : `${tier}, nearest free instance`
   if (chosen === undefined) return 'does not match the target'
   const nearer = chosen.target.place.tier
   if (place.tier > nearer) return `farther away than the chosen one (${TIER_NAMES[nearer]})`
   if (group.busy(member)) return `${tier}, busy`
   if (place.tier < nearer) return `${tier}, does not match the target`
-  return group.cost(member) > group.cost(chosen) ? `${tier}, costs more` : `${tier}, not drawn this time`
+  return group.cost(member) > group.cost(chosen) ? `${tier}, costs more` : `${tier}, not sampled this time`
 }

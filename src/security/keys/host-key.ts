@@ -1,3 +1,5 @@
+/** Signs with the host's identity key and verifies other hosts' signatures. */
+
 import { createPublicKey, hkdfSync, type KeyObject, sign, verify } from 'node:crypto'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { privateKeyOf } from '../../system/private-key.ts'

@@ -119,7 +119,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 
 function unwritable(what: 'made' | 'written', path: string, code = 'no reason given'): MeshError {
   const folder = resolve(dirname(path))
-  const remedy = REMEDIES[code] ?? 'let this user write there'
+  const remedy = REMEDIES[code] ?? 'give this user write access'
   const message = `dataDir: the folder ${folder} cannot be ${what} (${code}); ${remedy}, or choose another dataDir`
   return new MeshError('ERR_CONFIG', message, { details: { key: 'dataDir', path: folder, reason: code } })
 }

@@ -1,3 +1,5 @@
+/** Generates keys, X.509 certificates and revocation lists for the built-in certificate authority. */
+
 // @peculiar/x509 needs this polyfill loaded first, so only this file imports the library.
 import 'reflect-metadata'
 

@@ -261,7 +261,7 @@ describe('total order of sends', () => {
     const total = { mode: 'at-least-once', ordering: 'total', group: 'config' } as const
     assert.deepEqual(why({ guarantee: total, routing: { key: 'k' } }), {
       chosen: 'total',
-      reason: 'the message asks for it: the group config numbers everything sent to worker under the key k'
+      reason: 'requested by the sender: the group config numbers everything sent to worker under the key k'
     })
     assert.match(
       why({ guarantee: { ...total, mode: 'at-most-once' }, routing: { topic: 'a.b' } }).reason,

@@ -72,7 +72,7 @@ describe('explaining a publication', () => {
       assert.match(publication!.runnersUp[0]!.reason, /^without total order: over links/)
       const reasonAt = (node: Node) => publication!.readers.find(({ peer }) => peer === String(node.peerId))!.reason
       assert.match(reasonAt(second!), /^it reads the log/)
-      assert.match(reasonAt(stranger!), /^it gets nothing/)
+      assert.match(reasonAt(stranger!), /^not delivered/)
     })
   })
 

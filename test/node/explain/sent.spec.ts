@@ -47,7 +47,7 @@ describe('explaining a sent message', () => {
       const local = node!.explain(await sender.send('sender', { TEXT }, { delivery: 'at-most-once' }))
       assert.deepEqual(
         [local.transport.chosen, local.format.chosen, local.guarantee.chosen, local.guarantee.reason],
-        ['local', 'none', 'at-most-once', 'the message asks for it']
+        ['local', 'none', 'at-most-once', 'requested by the sender']
       )
       const waiting = node!.explain(await sender.send('nobody', 1, { durable: true }))
       assert.deepEqual([waiting.sent?.status, waiting.transport.chosen, waiting.member], ['stored', 'none', undefined])
@@ -105,7 +105,7 @@ describe('explaining a sent message', () => {
       await mesh.advance(600_000)
       assert.deepEqual(near!.explain(second).transport, transports[1], 'whenever it is asked')
       const now = near!.explain(await sender.send('worker', 1)).transport
-      assert.deepEqual([now.chosen, now.reason], ['tcp', 'the connection that was open'])
+      assert.deepEqual([now.chosen, now.reason], ['tcp', 'used the existing connection'])
     })
   })
 

@@ -316,7 +316,7 @@ describe('Router: explain', () => {
     const { chosen, candidates } = router.explain('worker', 0)
     assert.deepEqual(chosen, { peer: 'self', instance: 'near' })
     const reasons = Object.fromEntries(candidates.map((candidate) => [candidate.instance, candidate.reason]))
-    assert.equal(reasons.near, 'same node, nearest that is free')
+    assert.equal(reasons.near, 'same node, nearest free instance')
     assert.match(reasons.broken!, /^circuit open for another \d+ ms$/)
     assert.equal(reasons.far, 'farther away than the chosen one (same node)')
     assert.ok(candidates.every((candidate) => candidate.score > 0))

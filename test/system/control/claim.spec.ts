@@ -53,7 +53,7 @@ describe('the data folder lock', () => {
     EROFS: /mount it writable/,
     EACCES: /grant write access/,
     ENOSPC: /free some space/,
-    EIO: /let this user/
+    EIO: /give this user write access/
   }
   for (const [reason, remedy] of Object.entries(remedies)) {
     it(`names the option, folder and fix if the folder is not writable (${reason})`, async () => {

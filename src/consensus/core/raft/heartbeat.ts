@@ -19,8 +19,8 @@ export function onHeartbeat(state: RaftState, { from, commit, round }: MessageOf
   const { last } = state.log
   if (commit > last)
     throw new RangeError(`Committed entry ${commit} was acknowledged here, but the log ends at ${last}.`)
-  // A log that went back in time may hold entries that this leader has since replaced. Only an entry of the current term
-  // proves that the log matches. Until there is one, appends carry the commit index.
+  // A log that went back in time may hold entries that this leader has since replaced. Only an entry of the current
+  // term proves that the log matches. Until there is one, appends carry the commit index.
   if (state.log.lastTerm === state.term) state.commit = Math.max(state.commit, commit)
   state.send(from, { kind: 'heartbeat-reply', round })
 }

@@ -1,3 +1,5 @@
+/** Raft leadership transfer, on request or when the leader's disk stalls. */
+
 import { isVoter } from './configuration.ts'
 import { replicate } from './replication.ts'
 import type { RaftState } from './state.ts'

@@ -1,3 +1,5 @@
+/** Tracks a job that is leased to an HTTP worker. */
+
 import { randomUUID } from 'node:crypto'
 import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json.ts'

@@ -1,3 +1,5 @@
+/** Assigns an agent's jobs to the HTTP workers that poll for them. */
+
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
@@ -34,8 +36,8 @@ interface Pull {
 }
 
 /**
- * The HTTP workers of one agent, as a single instance whose free slots are the waiting pulls. Jobs therefore wait in the
- * ordinary handler queues or at their senders, and never behind a busy worker.
+ * The HTTP workers of one agent, as a single instance whose free slots are the waiting pulls. Jobs therefore wait in
+ * the ordinary handler queues or at their senders, and never behind a busy worker.
  */
 export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly clock: Clock

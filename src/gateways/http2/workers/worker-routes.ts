@@ -1,3 +1,5 @@
+/** The HTTP routes that workers use to fetch and complete jobs. */
+
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { parseFailure } from '../../../../protocols/http2/jobs.ts'
