@@ -107,11 +107,6 @@ export function readHistory(from: ByteReader): LogHistory {
   return Array.from({ length: from.number(MAX_HISTORY_RUNS) }, () => ({ run: from.number(), sequence: from.number() }))
 }
 
-/** The text form of a history, which a fetch carries in place of its pattern. */
-export function formatHistory(history: LogHistory): string {
-  return history.map(({ run, sequence }) => `${run.toString(36)}.${sequence.toString(36)}`).join()
-}
-
 /** Throws `ERR_MALFORMED`. */
 export function parseHistory(text: string): LogHistory {
   if (text === '') return []

@@ -221,3 +221,8 @@ export interface QueueReport {
   readonly complete: boolean
   readonly outcomes: readonly (readonly [tag: number, outcome: QueueOutcome])[]
 }
+
+/** The text form of a history, which a fetch carries in place of its pattern. */
+export function formatHistory(history: LogHistory): string {
+  return history.map(({ run, sequence }) => `${run.toString(36)}.${sequence.toString(36)}`).join()
+}

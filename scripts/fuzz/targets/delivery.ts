@@ -16,6 +16,7 @@ import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
+import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
 import * as requestResponse from '../../../protocols/request-response/codec.ts'
 import { type Target, target, Unequal } from './target.ts'
@@ -307,7 +308,7 @@ export const delivery: readonly Target[] = [
   target({
     name: 'publish-subscribe history',
     read: (input) => log.parseHistory(Buffer.from(input).toString()),
-    write: (history) => Buffer.from(log.formatHistory(history)),
+    write: (history) => Buffer.from(formatHistory(history)),
     inputs: [Buffer.from('0.9,k3x.1a')]
   }),
   target({

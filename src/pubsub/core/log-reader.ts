@@ -1,6 +1,5 @@
 /** Subscriber-side state for fetching one publisher's log, with credit-based flow control. */
 
-import { formatHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type {
   Entries,
   Fetch,
@@ -8,6 +7,7 @@ import type {
   LogHistory,
   StartPosition
 } from '../../../protocols/publish-subscribe/messages.ts'
+import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { LogCursor } from './log-cursor.ts'
 import { extendHistory, runOf } from './log-history.ts'
 
