@@ -112,7 +112,7 @@ describe('attack: a stream that is abused', () => {
   }
 
   it('by more than its credit allows, while nothing is answered', () =>
-    costs('ERR_PROTOCOL', /beyond its credit/, asking('never', Number.POSITIVE_INFINITY), calls.PROTOCOL))
+    costs('ERR_PROTOCOL', /exceeded its flow-control credit/, asking('never', Number.POSITIVE_INFINITY), calls.PROTOCOL))
 
   it('by whoever asks and does not read: a slow read, which holds up nobody who asks the same', async () => {
     const client = await other.agent('client')
