@@ -21,9 +21,10 @@ import { RESIDENTS } from './workload.ts'
 const SAMPLES = 30
 /**
  * Compiled code is part of the heap. At this pace V8 would go on optimising and discarding functions throughout the
- * run, which can both mimic and hide a leak. These flags compile each function once, on its first call.
+ * run, which can both mimic and hide a leak. These flags compile each function once, to bytecode only. Machine code
+ * would add about a kilobyte for each rarely used function, which V8 normally only interprets.
  */
-const STEADY_CODE_SIZE = ['--max-opt=1', '--always-sparkplug', '--no-lazy-feedback-allocation', '--no-flush-bytecode']
+const STEADY_CODE_SIZE = ['--max-opt=0', '--no-lazy-feedback-allocation', '--no-flush-bytecode']
 
 const { values } = argumentsOf(import.meta.url, { options: { minutes: { type: 'string', default: '30' } } })
 const minutes = Number(values.minutes)
