@@ -12,6 +12,7 @@ const { Flag, FORMAT_SHIFT, LAST_FLAGGED, MAX_EXTRA_BYTES, MAX_ID_BYTES, TRACE_B
 
 const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/
 const FIXED_BYTES = 1 + MAX_VARINT * 8 + TRACE_BYTES
+const INITIAL_SLOTS = 32
 
 /** Cache of encoded attribute sets, shared by all streams. */
 const definitions = new WeakMap<AttributeSet, Uint8Array>()
@@ -39,6 +40,9 @@ export type Reading = 'stream' | 'standalone' | 'datagrams'
 export class HeaderEncoder {
   readonly #slots = new Map<AttributeSet, number>()
   readonly #owners: AttributeSet[] = []
+  /** Streams only: how many slots are in rotation, and the sets that have lost theirs. */
+  #capacity = INITIAL_SLOTS
+  #evicted: WeakSet<AttributeSet> | undefined
   #next = 0
   #ms = 0
   #counter = 0
@@ -185,17 +189,28 @@ export class HeaderEncoder {
     return bytes
   }
 
-  /** Assigns slots round-robin. `MAX_SLOTS` means that the set applies to this message only. */
+  /** Assigns a slot. `MAX_SLOTS` means that the set applies to this message only. */
   #allocate(attributes: AttributeSet, bytes: number): number {
     if (bytes > MAX_INTERNED_BYTES) return MAX_SLOTS
     if (this.#reading === 'standalone') return 0
     if (this.#reading === 'datagrams') return this.#tell(attributes)
-    const slot = this.#next
-    this.#next = (slot + 1) % MAX_SLOTS
-    const former = this.#owners[slot]
-    if (former !== undefined) this.#slots.delete(former)
+    // Both ends keep every set that has a slot. The table grows only when an evicted set is needed again, so the sets
+    // of short-lived agents do not fill it.
+    const grows = this.#capacity < MAX_SLOTS && this.#evicted?.delete(attributes)
+    const slot = grows ? this.#capacity++ : this.#recycleSlot()
     this.#owners[slot] = attributes
     this.#slots.set(attributes, slot)
+    return slot
+  }
+
+  /** Frees the next slot in round-robin order. */
+  #recycleSlot(): number {
+    const slot = this.#next
+    this.#next = (slot + 1) % this.#capacity
+    const former = this.#owners[slot]
+    if (former === undefined) return slot
+    this.#slots.delete(former)
+    if (this.#capacity < MAX_SLOTS) (this.#evicted ??= new WeakSet()).add(former)
     return slot
   }
 

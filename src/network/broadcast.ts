@@ -5,6 +5,7 @@ import type { Libp2p } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
 import { idOf } from '../../protocols/plumtree/codec.ts'
 import type { Broadcast, Verdict } from '../base/ports.ts'
+import { unpooled } from '../base/unpooled.ts'
 import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
 import { batchWindowUpdates } from './patches/window-updates.ts'
@@ -17,7 +18,7 @@ import { scores } from './scores.ts'
 export function gossip(limits: HostLimits, refusals: (peer: string) => number) {
   return gossipsub({
     globalSignaturePolicy: 'StrictNoSign',
-    msgIdFn: ({ data }) => Buffer.from(idOf(data.subarray(0, -1)), 'latin1'),
+    msgIdFn: ({ data }) => unpooled(Buffer.from(idOf(data.subarray(0, -1)), 'latin1')),
     allowPublishToZeroTopicPeers: true,
     ignoreDuplicatePublishError: true,
     fallbackToFloodsub: false,

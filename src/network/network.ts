@@ -30,7 +30,7 @@ import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { fastNoise } from './patches/fast-noise.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
-import { unpoolPeerId } from './patches/internals.ts'
+import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { protectorOf } from './private-network.ts'
 import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
@@ -139,7 +139,10 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   discovery.attach(libp2p, (peer) => host.isMember(peer))
   libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
   libp2p.services.pruner.onPruned = (peer) => host.forget(peer)
-  libp2p.addEventListener('connection:open', ({ detail }) => unpoolPeerId(detail.remotePeer))
+  libp2p.addEventListener('connection:open', ({ detail }) => {
+    unpoolPeerId(detail.remotePeer)
+    unpoolAddress(detail.remoteAddr)
+  })
   nat.onVerdict = (verdict) => host.setReachability(verdict)
   return {
     libp2p,

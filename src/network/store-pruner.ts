@@ -1,6 +1,6 @@
 /** Removes departed peers and expired DHT records from libp2p's in-memory datastore. */
 
-import type { Startable } from '@libp2p/interface'
+import type { PeerId, Startable } from '@libp2p/interface'
 import type { KadDHTComponents } from '@libp2p/kad-dht'
 import { MAX_HOST_RECORD_LIFETIME } from '../../protocols/directory/constants.ts'
 import type { Clock, Timer } from '../base/ports.ts'
@@ -15,6 +15,7 @@ type Key = Parameters<StorePrunerComponents['datastore']['put']>[0]
 const SWEEP_INTERVAL_MS = 60_000
 /** An isolated node redials this many former members, so their addresses stay. */
 const RECENT_PEERS = 128
+const MESH_PROTOCOL_PREFIX = '/phoenix'
 const PROVIDER_PREFIX = '/dht/provider'
 const RECORD_PREFIX = '/dht/record/'
 
@@ -46,7 +47,11 @@ export class StorePruner implements Startable {
       return put(key, unpooled(value), options)
     }
     events.addEventListener('peer:update', ({ detail }) => this.#touch(detail.peer.id.toString()))
-    events.addEventListener('peer:disconnect', ({ detail }) => this.#touch(detail.toString()))
+    events.addEventListener('peer:disconnect', ({ detail }) => {
+      this.#touch(detail.toString())
+      // This fails if the peer was never stored.
+      this.#forgetMeshProtocols(detail).catch(() => {})
+    })
   }
 
   start(): void {
@@ -64,6 +69,17 @@ export class StorePruner implements Startable {
   #touch(peer: string): void {
     this.#peers.delete(peer)
     this.#peers.set(peer, this.#clock.monotonic())
+  }
+
+  /**
+   * The names of the mesh's protocols are the largest part of a peer's entry, and identify sends them again on the next
+   * connection. Other protocols stay, because libp2p searches the store for relays.
+   */
+  async #forgetMeshProtocols(peer: PeerId): Promise<void> {
+    const { peerStore, connectionManager } = this.#components
+    const { protocols } = await peerStore.get(peer)
+    if (connectionManager.getConnections(peer).length > 0) return
+    await peerStore.patch(peer, { protocols: protocols.filter((name) => !name.startsWith(MESH_PROTOCOL_PREFIX)) })
   }
 
   async sweep(now: number): Promise<void> {

@@ -43,6 +43,20 @@ describe('libp2p state of departed peers', () => {
     assert.deepEqual(node.host.offers(String(peers[0])), ['tcp'])
   })
 
+  it('keeps addresses but not mesh protocols, which return with the peer', async () => {
+    const [node, peer] = [await loopback.start(LOOPBACK), await loopback.start(LOOPBACK)]
+    const protocol = '/phoenix/example/1.0.0'
+    await peer.libp2p.handle(protocol, () => {})
+    const stored = async (): Promise<string[]> => (await node.libp2p.peerStore.get(peer.peerId)).protocols
+    await node.host.dial(peer.host.addresses()[0]!)
+    await until(async () => (await stored()).includes(protocol))
+    await node.libp2p.hangUp(peer.peerId)
+    await until(async () => !(await stored()).includes(protocol))
+    assert.ok((await stored()).includes('/meshsub/1.1.0'))
+    await node.libp2p.dial(peer.peerId)
+    await until(async () => (await stored()).includes(protocol))
+  })
+
   it('loses DHT records once they have expired', async () => {
     const nodes = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
     for (const { routing } of nodes) routing.validate('/test/', async () => true)
@@ -57,9 +71,10 @@ describe('libp2p state of departed peers', () => {
   it('holds no views into pooled buffers', async () => {
     const [node, peer] = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
     await until(() => node.libp2p.peerStore.has(peer.peerId))
-    const { remotePeer } = node.libp2p.getConnections()[0]!
+    const { remotePeer, remoteAddr } = node.libp2p.getConnections()[0]!
     const held = [remotePeer.toMultihash().digest, remotePeer.publicKey!.raw, ...(await storedValues(node, '/peers'))]
-    for (const bytes of held) assert.equal(bytes.buffer.byteLength, bytes.length)
+    assert.equal(String(multiaddr(remoteAddr.bytes)), String(remoteAddr))
+    for (const bytes of [...held, remoteAddr.bytes]) assert.equal(bytes.buffer.byteLength, bytes.length)
   })
 
   it('does not use up relay reservations', async () => {

@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net'
 import type { Connection, PeerId } from '@libp2p/interface'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { unpooled } from '../../base/unpooled.ts'
 import type { NativeConnection } from '../quic/native.ts'
 
@@ -18,6 +19,15 @@ export function localPortOf(connection: Connection): number | undefined {
 /** The connection inside a muxer factory of `@chainsafe/libp2p-quic`. */
 export function nativeConnectionOf(muxerFactory: unknown): NativeConnection {
   return (muxerFactory as { init: { connection: NativeConnection } }).init.connection
+}
+
+/**
+ * An address caches its binary form, which is a view into a pooled buffer. That costs up to 64 KiB per connection. Call
+ * this before anything reads `bytes`.
+ */
+export function unpoolAddress(address: Multiaddr): void {
+  const get = (): Uint8Array => unpooled(multiaddr(address.toString()).bytes)
+  Object.defineProperty(address, 'bytes', { get, configurable: true })
 }
 
 /** The DHT and gossipsub keep a PeerId after its connection has closed. Its bytes are views into pooled buffers. */

@@ -9,6 +9,8 @@ export interface LogTailLimits {
 
 /** The tail is evicted one block at a time, so a full tail holds 15/16 to 16/16 of its limits. */
 const STEPS = 16
+/** Allows for entries that are larger than a block's average so far. */
+const HEADROOM = 17 / 16
 
 /**
  * Consecutive entries in columnar form, with all payloads in one buffer. An object per entry would cost more in garbage
@@ -56,8 +58,10 @@ class Block {
     this.#topics[i] = topic
   }
 
+  /** Doubles the buffer, up to the size that the full block is expected to need. */
   #grow(needed: number): void {
-    const grown = new Uint8Array(Math.min(this.capacity, Math.max(needed, 2 * this.#bytes.length)))
+    const expected = Math.ceil((needed / (this.length + 1)) * this.#maxMessages * HEADROOM)
+    const grown = new Uint8Array(Math.min(this.capacity, expected, Math.max(needed, 2 * this.#bytes.length)))
     grown.set(this.#bytes)
     this.#bytes = grown
   }

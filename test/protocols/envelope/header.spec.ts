@@ -157,6 +157,26 @@ describe('envelope: the binary header', () => {
     )
   })
 
+  it('uses few slots for sets that never recur, and adds slots for sets that do', () => {
+    const encoder = new HeaderEncoder()
+    const decoder = new HeaderDecoder()
+    const send = (set: AttributeSet): number => {
+      const sent = { attributes: set, id: 'id', code: DataCode.none, data: new Uint8Array(0) } as Outgoing
+      const out = Buffer.alloc(encoder.measure(sent))
+      assert.equal(decoder.read(out.subarray(0, encoder.write(out, 0, sent))).source, set.source)
+      return out[1]!
+    }
+    const slots = new Set(Array.from({ length: 500 }, (_, n) => send(attributes(n))))
+    assert.equal(slots.size, 32)
+
+    const recurring = Array.from({ length: MAX_SLOTS }, (_, n) => attributes(n))
+    for (const set of [...recurring, ...recurring]) send(set)
+    for (const set of recurring) {
+      send(set)
+      assert.equal(encoder.defined, false)
+    }
+  })
+
   it('keeps its table bounded and right when every message has a set of its own', () => {
     const encoder = new HeaderEncoder()
     const decoder = new HeaderDecoder()
