@@ -1,2 +1,2 @@
-/** Resolves when what was sent in this turn of the event loop has left: the next message finds its link idle. */
+/** Resolves after this event loop turn's messages are flushed, so that the next message finds the link idle. */
 export const nextTurn = (): Promise<void> => new Promise(setImmediate)

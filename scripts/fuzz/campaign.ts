@@ -9,51 +9,51 @@ import { fileURLToPath } from 'node:url'
 
 const PLAYER = fileURLToPath(new URL('./worker.ts', import.meta.url))
 const DEFAULTS = { url: new URL('./targets/index.ts', import.meta.url).href, runs: -1, hang: 60_000, memory: 2_048 }
-/** Targets that one process plays: to begin takes it seconds, and libFuzzer keeps 24 MB of each until its end. */
+/** Targets per process. Start-up takes seconds, but libFuzzer retains 24 MB per target until exit. */
 const SHARE = 32
 
 export interface Campaign {
-  /** The command that runs Node.js, of `nodeForJazzer`. */
+  /** The Node.js command from `nodeForJazzer`. */
   readonly node: readonly string[]
-  /** Of the targets. */
+  /** Target names. */
   readonly names: readonly string[]
-  /** For each target. */
+  /** Time budget per target. */
   readonly ms: number
-  /** Inputs for each target, known ones included: as many as there is time for. */
+  /** Maximum inputs per target, including the corpus. By default only time limits them. */
   readonly runs?: number
-  /** Of the module that exports `targets`. */
+  /** URL of the module that exports `targets`. */
   readonly url?: string
-  /** ms that one input may take: a minute, far above what any takes on a busy machine. */
+  /** Timeout per input, in ms. Defaults to one minute, which is ample on a busy machine. */
   readonly hang?: number
-  /** MiB that a process may hold, with what libFuzzer keeps: 2,048. */
+  /** Memory limit per process in MiB, including libFuzzer's. Default 2,048. */
   readonly memory?: number
 }
 
 export interface Task extends Required<Omit<Campaign, 'node'>> {
-  /** For whatever is written: empty, and removed at the end. */
+  /** An empty scratch folder, removed afterwards. */
   readonly folder: string
-  /** The process that is told. */
+  /** Id of the process that receives the results. */
   readonly parent: number
 }
 
-/** What became of one target. */
+/** The result of fuzzing one target. */
 export interface Outcome {
   readonly name: string
-  /** Inputs that it was given; undefined where the last of them ended the process. */
+  /** Number of inputs run, or undefined if one crashed the process. */
   readonly played: number | undefined
-  /** Those worth keeping, where there is no fault: each runs what neither the seeds nor a shorter one do. */
+  /** After a clean run, the inputs that cover code which neither the seeds nor a shorter input cover. */
   readonly corpus: readonly Uint8Array[]
   readonly fault: Fault | undefined
 }
 
-/** What a decoder did that it must not. */
+/** A decoder failure found by the fuzzer. */
 export interface Fault {
-  /** Undefined where it was no single one. */
+  /** Undefined if no single input caused it. */
   readonly input: Uint8Array | undefined
   readonly text: string
 }
 
-/** Plays targets one after the other and tells what became of each. A hang, or an end of memory, does not end the rest. */
+/** Fuzzes targets sequentially and reports each outcome. Continues after a hang or memory exhaustion. */
 export async function fuzz({ node, names, ...others }: Campaign, told: (outcome: Outcome) => void): Promise<void> {
   for (let left = names; left.length > 0; ) {
     const folder = mkdtempSync(join(tmpdir(), 'phoenix-fuzz-'))
@@ -66,9 +66,9 @@ export async function fuzz({ node, names, ...others }: Campaign, told: (outcome:
   }
 }
 
-/** How many of them were played: fewer where one has ended the process. */
+/** Returns the number of targets run, which is lower than requested if one crashed the process. */
 async function play(node: readonly string[], task: Task, told: (outcome: Outcome) => void): Promise<number> {
-  // libFuzzer is to notice the end of memory, not V8: it knows the input.
+  // libFuzzer must hit its memory limit before V8 does, because only libFuzzer reports the input.
   const flags = [`--max-old-space-size=${2 * task.memory}`, '--disable-warning=ExperimentalWarning']
   const child = spawn(node[0]!, [...node.slice(1), ...flags, PLAYER, JSON.stringify(task)], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -92,12 +92,12 @@ async function play(node: readonly string[], task: Task, told: (outcome: Outcome
   return played + 1
 }
 
-/** Where libFuzzer leaves the input that ended the process. */
+/** The file in which libFuzzer saves a crashing input. */
 export function inputOf({ folder }: Task): string {
   return join(folder, 'input')
 }
 
-/** The command that plays an input again. */
+/** Returns the command that replays an input. */
 export function replayInput(name: string, input: Uint8Array | undefined): string {
   const only = `npm run fuzz -- --only "${name}"`
   return input === undefined ? only : `${only} --input ${Buffer.from(input).toString('base64')}`

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { globSync } from 'node:fs'
 import { createRequire } from 'node:module'
 
-/** Jazzer.js's binary: it wants glibc 2.38 and libstdc++ of GCC 13, and its package has no source to build another from. */
+/** The Jazzer.js binary needs glibc 2.38 and GCC 13's libstdc++. Its package has no source to rebuild it from. */
 const BINARY = createRequire(import.meta.url).resolve('@jazzer.js/fuzzer')
 
 export const MISSING = `@jazzer.js/core wants glibc 2.38 and libstdc++ of GCC 13, as Debian 13 and Ubuntu 24.04 have them.
@@ -14,14 +14,14 @@ Elsewhere put both beside the system's, and say where they are:
   export FUZZ_GLIBC=~/glibc
 `
 
-/** The command that runs Node.js so that Jazzer.js can be loaded; undefined where the C library is too old. */
+/** Returns a Node.js command that can load Jazzer.js, or undefined if glibc is too old. */
 export function nodeForJazzer(): readonly string[] | undefined {
   return [[process.execPath], ...besides()].find(([node, ...before]) => {
     return spawnSync(node!, [...before, '-e', `require(${JSON.stringify(BINARY)})`]).status === 0
   })
 }
 
-/** By the loader of the C library in FUZZ_GLIBC, which leaves the system's alone. */
+/** Commands that use the dynamic loader in FUZZ_GLIBC instead of the system's. */
 function besides(): string[][] {
   const folder = process.env['FUZZ_GLIBC']
   if (folder === undefined) return []

@@ -12,9 +12,9 @@ const collect = runInNewContext('gc') as () => void
 export class LeakDetector {
   #held = heldMiB()
 
-  /** MiB that came to be held since it was made or last said so; 0 where that is within bounds. */
+  /** Returns memory growth in MiB since the last baseline, or 0 if it is within the limit. */
   look(): number {
-    // Garbage is collected only where it looks bad: that takes a while.
+    // Garbage collection is slow, so force it only when the limit seems exceeded.
     if (heldMiB() - this.#held <= BOUND) return 0
     collect()
     const before = this.#held

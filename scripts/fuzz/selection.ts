@@ -2,7 +2,7 @@ import type { Target } from './targets/target.ts'
 
 /** Minimises the corpus: keeps the inputs that add coverage beyond the seeds, preferring short ones. */
 export function worthKeeping(target: Target, inputs: readonly Uint8Array[]): Uint8Array[] {
-  // One for each module, with a byte for each branch. It never goes back to 0 by itself.
+  // One array per module, with one byte per branch. Counters are never reset automatically.
   const counters: readonly Uint8Array[] = Fuzzer.coverageTracker['moduleCounters']
   for (const counts of counters) counts.fill(0)
   let branches = 0

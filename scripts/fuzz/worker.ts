@@ -21,12 +21,12 @@ import type { Target } from './targets/target.ts'
 
 const TIME_IS_UP = new Error('time is up')
 
-/** Does what was left for the next tick. Not documented, but what else ends one while libFuzzer has the thread? */
+/** Runs pending `nextTick` callbacks. This undocumented call is needed because libFuzzer blocks the thread. */
 const tick = (process as unknown as { _tickCallback(): void })._tickCallback
 
 const task: Task = JSON.parse(process.argv[2]!)
 
-// Whatever is loaded from here on is counted by Jazzer.js: what reads the wire, and not the libraries below it.
+// Jazzer.js instruments the wire decoders loaded after this point, but not their libraries.
 const settings = new OptionsManager(OptionSource.DefaultCLIOptions)
 const watched = [new URL('../../protocols/', import.meta.url), new URL('../../src/', import.meta.url), task.url]
 settings.merge(
@@ -58,9 +58,9 @@ async function play(target: Target): Promise<Outcome> {
   let played = 0
   let last: Uint8Array | undefined
   const fuzz = (input: Uint8Array): void => {
-    // The loop of events stands still: nobody else would notice that the parent is gone.
+    // The event loop is blocked, so poll for the parent's exit here.
     if (performance.now() > end || process.ppid !== task.parent) throw TIME_IS_UP
-    // Streams that failed are held until then.
+    // Failed streams are retained until the next tick.
     if (++played % 1_000 === 0) tick()
     last = input
     target.play(input)

@@ -4,7 +4,7 @@ import type { Statistics } from './statistics.ts'
 
 export interface Percentiles {
   count: number
-  /** ms */
+  /** Latency in ms. */
   p50: number
   p99: number
   max: number

@@ -4,7 +4,7 @@ import type { Scenario } from './scenarios/types.ts'
 import { SimulationRun } from './simulation-run.ts'
 import { Violation } from './violation.ts'
 
-/** One seed of one scenario. */
+/** The result of one seed of one scenario. */
 export interface Outcome {
   scenario: string
   seed: number
@@ -17,7 +17,7 @@ export interface Outcome {
   trace: readonly string[]
 }
 
-/** What many seeds of one scenario came to. */
+/** The aggregate result of a scenario's seeds. */
 export interface Summary {
   scenario: string
   seeds: number
@@ -50,7 +50,7 @@ export async function runSeed(scenario: Scenario, seed: number): Promise<Outcome
   return { scenario: scenario.name, seed, messages, faults, elapsed, violation, figures, trace }
 }
 
-/** Plays `count` seeds from `first` on; tells each outcome as it comes. */
+/** Runs `count` seeds starting at `first`, and reports each outcome. */
 export async function campaign(
   scenario: Scenario,
   first: number,

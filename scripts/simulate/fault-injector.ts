@@ -12,11 +12,14 @@ export interface FaultInjectorOptions {
   together: readonly number[]
   /** Called before a node is restarted. */
   prepare?: (i: number) => void
-  /** Gives a node that was restarted its agents back. */
+  /** Registers a restarted node's agents again. */
   revive: (i: number) => Promise<unknown>
 }
 
-/** Share of turns that bring a fault or a repair, and ms between turns at most. Guesses: a fault every second or so. */
+/**
+ * The probability of a fault or repair per step, and the maximum ms between steps. This gives about one fault per
+ * second.
+ */
 const FAULTS = 0.2
 const PACE = 400
 
@@ -37,13 +40,13 @@ export class FaultInjector {
     return !this.#down.has(i)
   }
 
-  /** True as long as node `i` lives the life that it lives now. */
+  /** Returns a predicate that is true until node `i` crashes or restarts. */
   lifeOf(i: number): () => boolean {
     const node = this.#mesh.nodes[i]
     return () => this.#mesh.nodes[i] === node && this.isUp(i)
   }
 
-  /** Lasts `ms`; all that was done is undone at its end. */
+  /** Injects faults for `ms`, then repairs all of them. */
   async rage(ms: number, work: () => unknown): Promise<void> {
     const { chance } = this.#play
     const end = this.#mesh.now + ms
@@ -66,7 +69,7 @@ export class FaultInjector {
     }
   }
 
-  /** Two groups; in every third one only part of the nodes are in either. */
+  /** Splits the nodes into two groups. One partition in three leaves some nodes outside both. */
   #partition(): void {
     const { chance } = this.#play
     const { nodes, together } = this.#options

@@ -18,9 +18,9 @@ import { experiments, scenarios } from './scenarios/index.ts'
 const { values: options } = argumentsOf(import.meta.url, {
   options: {
     scenario: { type: 'string' },
-    /** The first seed; alone, the only one. */
+    /** The first seed, or the only one without `--seeds`. */
     seed: { type: 'string' },
-    /** How many, spread over the scenarios chosen. */
+    /** Total number of seeds, divided among the selected scenarios. */
     seeds: { type: 'string' },
     trace: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false }

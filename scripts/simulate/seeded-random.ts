@@ -27,7 +27,7 @@ export class SeededRandom {
     return items[this.below(items.length)]!
   }
 
-  /** The items in another order. */
+  /** Returns a shuffled copy. */
   shuffled<T>(items: readonly T[]): T[] {
     return items
       .map((item) => ({ item, at: this.#random() }))

@@ -5,13 +5,13 @@ import { SeededRandom } from './seeded-random.ts'
 import { TrackedPromise } from './tracked-promise.ts'
 import { Violation } from './violation.ts'
 
-/** ms of virtual time within which everything must have ended once the faults have: a guess, far above every time-out. */
+/** Virtual time for all operations to settle after the faults, in ms. It is well above every timeout. */
 const PATIENCE = 300_000
 
-/** Share of packets that vanish on a network that works. */
+/** The packet loss ratio of a healthy network. */
 export const RARE = 0.01
 
-/** Something that was played beside the meshes, or before them. */
+/** The results of a simulation that ran outside this run's meshes. */
 export interface Part {
   readonly messages: number
   readonly faults: number
@@ -25,7 +25,7 @@ export class SimulationRun {
   readonly chance: SeededRandom
   messages = 0
   faults = 0
-  /** What the play measured, a line each. */
+  /** The run's measurements, one per line. */
   readonly figures: string[] = []
   violation: Violation | undefined
   readonly #meshes: Mesh[] = []
@@ -36,7 +36,7 @@ export class SimulationRun {
     this.chance = new SeededRandom(`${seed}/${scenario}`)
   }
 
-  /** ms of virtual time, of all meshes and parts together. */
+  /** Total virtual time of all meshes and parts, in ms. */
   get elapsed(): number {
     const before = this.#parts.reduce((sum, part) => sum + part.elapsed, 0)
     return this.#meshes.reduce((sum, mesh) => sum + mesh.now, before)
@@ -46,7 +46,7 @@ export class SimulationRun {
     return [...this.#parts.flatMap((part) => part.trace), ...this.#meshes.flatMap((mesh) => mesh.trace.lines)]
   }
 
-  /** A mesh whose chance follows from the seed, stopped at the end of the play. */
+  /** Creates a mesh that is seeded from this run and stopped when it ends. */
   async mesh(options: MeshOptions): Promise<Mesh> {
     const mesh = await createMesh({ ...options, seed: this.seed })
     this.#meshes.push(mesh)
@@ -54,8 +54,8 @@ export class SimulationRun {
   }
 
   /**
-   * Some network: from a good one to one that loses every tenth packet. Past `RARE` a packet may be lost so often in a
-   * row that the connection is given up, and with it what is sent at most once.
+   * Draws network conditions with up to `mostLoss` packet loss. Above `RARE`, repeated losses can close a connection
+   * and drop at-most-once messages.
    */
   network(mostLoss = 0.1): Pick<MeshOptions, 'latency' | 'loss' | 'fragmentation'> {
     const { chance } = this
@@ -66,12 +66,12 @@ export class SimulationRun {
     }
   }
 
-  /** Writes a line into the trace, so that a replay tells what the scenario did. */
+  /** Records a scenario action in the trace. */
   note(mesh: Mesh, text: string): void {
     mesh.trace.lines.push(`${mesh.now.toFixed(3)} # ${text}`)
   }
 
-  /** Follows what became of a message or a call; the trace tells its end. */
+  /** Tracks a message or call and records its outcome in the trace. */
   watch<T>(mesh: Mesh, what: string, promise: Promise<T>): TrackedPromise<T> {
     this.messages++
     this.note(mesh, what)
@@ -83,14 +83,14 @@ export class SimulationRun {
     )
   }
 
-  /** Throws, and is remembered besides: a handler's caller would take the violation for the handler's own error. */
+  /** Asserts an invariant. The violation is also stored, because inside a handler it would pass for a handler error. */
   must(holds: boolean, invariant: string, details: Record<string, unknown> = {}): void {
     if (holds) return
     this.violation ??= new Violation(invariant, details)
     throw this.violation
   }
 
-  /** Lets time pass until the condition holds. */
+  /** Advances time until the condition holds. */
   async until(
     mesh: Mesh,
     invariant: string,
@@ -105,7 +105,7 @@ export class SimulationRun {
     }
   }
 
-  /** Lets time pass until all have ended, one way or the other. */
+  /** Advances time until all promises have settled. */
   async ended(mesh: Mesh, watched: readonly TrackedPromise<unknown>[], invariant: string): Promise<void> {
     const pending = () => watched.filter(({ ended }) => ended === undefined)
     await this.until(
@@ -116,7 +116,7 @@ export class SimulationRun {
     )
   }
 
-  /** What that did is part of this play. Once it has ended. */
+  /** Adds a finished part's results to this run. */
   include(part: Part): void {
     this.messages += part.messages
     this.faults += part.faults

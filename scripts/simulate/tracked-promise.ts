@@ -4,7 +4,7 @@ export class TrackedPromise<T> {
   readonly began: number
   ended: number | undefined
   value: T | undefined
-  /** What it was rejected with. */
+  /** The rejection reason. */
   error: (Error & { code?: string }) | undefined
 
   constructor(what: string, promise: Promise<T>, now: () => number, told: (end: string) => void) {
@@ -24,7 +24,7 @@ export class TrackedPromise<T> {
     )
   }
 
-  /** Virtual ms until it ended, to the µs: moments are sums of fractions, which do not come out even. */
+  /** Virtual ms until it settled, rounded to µs to hide floating-point error. */
   get took(): number {
     return Math.round((this.ended! - this.began) * 1_000) / 1_000
   }

@@ -1,9 +1,9 @@
 /** The results of one test file. */
 export interface Report {
   readonly passed: number
-  /** Each with its title as its first line. */
+  /** Failure reports, each starting with the test's title. */
   readonly failures: readonly string[]
-  /** Titles. */
+  /** Titles of skipped tests. */
   readonly skipped: readonly string[]
   /** Wall time and CPU time, in seconds. */
   readonly took: number

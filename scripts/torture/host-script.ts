@@ -8,7 +8,7 @@ export type Guarantee = 'at-least-once' | 'exactly-once'
 
 let worker: Agent | undefined
 
-/** At least once: each number is a line in a journal, written before it is acknowledged. Exactly once: a count in the agent's state. */
+/** Records deliveries: in a journal before acknowledging for at-least-once, or in agent state for exactly-once. */
 export async function receive(node: Node, guarantee: Guarantee, journal: string): Promise<void> {
   worker = await node.agent('worker')
   if (guarantee === 'at-least-once') {
@@ -37,7 +37,7 @@ export async function effects(): Promise<Map<number, number>> {
 
 let source: Agent | undefined
 
-/** Sends the numbers; resolves with those that were acknowledged, once they are stored, or once they have ended. */
+/** Sends the numbers and resolves with those acknowledged. Waits for storage, or with `toTheEnd` for final receipts. */
 export async function send(node: Node, guarantee: Guarantee, numbers: number[], toTheEnd: boolean): Promise<number[]> {
   source ??= await node.agent('source')
   const accepted: number[] = []
@@ -51,7 +51,7 @@ export async function send(node: Node, guarantee: Guarantee, numbers: number[], 
       if (toTheEnd) await receipt.settled
       accepted.push(number)
     } catch (error) {
-      // The disk that fails says so; that is what an error is for.
+      // Storage errors are expected from a faulty disk.
       if ((error as MeshError).code !== 'ERR_STORAGE') throw error
     }
   }

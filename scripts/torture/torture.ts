@@ -14,32 +14,32 @@ type Host = HostProcess<Deeds>
 type Role = 'sender' | 'receiver'
 
 const DEEDS = new URL('./host-script.ts', import.meta.url)
-/** Messages of one call, and calls at once: 256 under way. Every other call waits for the end of its messages. */
+/** Messages per call and concurrent calls, giving 256 in flight. Half of the calls wait for final receipts. */
 const CHUNK = 4
 const CALLS = 64
-/** ms within which everything must have ended once the killing has: a guess, far above every time-out. */
+/** Time for all messages to settle after the last kill, in ms. It is well above every timeout. */
 const PATIENCE = 120_000
 
 export interface TortureOptions {
   guarantee: Guarantee
-  /** Acknowledged to their sender before the killing ends. */
+  /** Number of messages to have acknowledged before the kills stop. */
   messages: number
-  /** Of either process, at random moments. */
+  /** Number of kills of either process, at random times. */
   kills: number
-  /** Left out: the operating system's disk. Else one that a killed process has written nothing to but what it had synced. */
+  /** If set, uses a fault-injecting disk that loses unsynced writes on a kill. Defaults to the real disk. */
   faults?: DiskFaults | undefined
   told?: (text: string) => void
 }
 
-/** What many kills came to. */
+/** The result of a torture run. */
 export interface Report {
-  /** Messages whose sender was told that they are safe. */
+  /** Number of messages acknowledged to the sender. */
   acknowledged: number
-  /** Messages whose sender never heard, or heard an error. */
+  /** Number of messages that got an error or no response. */
   unknown: number
-  /** Of the acknowledged. */
+  /** Acknowledged messages that never took effect. */
   lost: number[]
-  /** Of all. */
+  /** Messages that took effect more than once. */
   twice: number[]
   kills: Record<Role, number>
 }
@@ -90,7 +90,7 @@ export class Torture implements AsyncDisposable {
     await rm(this.#folder, { recursive: true, force: true })
   }
 
-  /** One chunk after another, each of new numbers, until enough were acknowledged. */
+  /** Sends chunks of new numbers until enough are acknowledged. */
   async #send(toTheEnd: boolean): Promise<void> {
     const { messages, guarantee } = this.#options
     while (this.#acknowledged.size < messages) {
@@ -99,14 +99,14 @@ export class Torture implements AsyncDisposable {
       try {
         for (const number of await host.call('send', guarantee, numbers, toTheEnd)) this.#acknowledged.add(number)
       } catch (error) {
-        // Killed before it could say: nobody knows what became of these.
+        // The sender was killed before it replied, so these outcomes are unknown.
         if (!host.exited) throw error
         while (this.#hosts.get('sender') === host) await sleep(10)
       }
     }
   }
 
-  /** Spread over the messages, so that whatever the machine's speed there is work under way at each. */
+  /** Spaces kills by message count, so that each interrupts work regardless of machine speed. */
   async #kill(): Promise<void> {
     const { messages, kills } = this.#options
     for (let i = 0; i < kills; i++) {
@@ -137,7 +137,7 @@ export class Torture implements AsyncDisposable {
     this.#hosts.set(role, host)
   }
 
-  /** A host whose disk fails while it starts says so and ends; then it is started again. */
+  /** Starts a host, retrying if a disk fault makes start-up fail. */
   async #up(options: NodeOptions): Promise<Host> {
     for (let failures = 0; ; failures++) {
       try {

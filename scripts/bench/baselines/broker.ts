@@ -19,7 +19,7 @@ export interface RunningBroker {
   stop(): void
 }
 
-/** What is said to a broker on one connection. */
+/** A publisher's connection to a broker. */
 export interface BrokerConnection {
   /** Resolves when messages may be sent. */
   ready: Promise<void>
@@ -27,7 +27,7 @@ export interface BrokerConnection {
   send(payload: Uint8Array, done: () => void): void
 }
 
-/** What a measurement of the broker would lack on this machine: the broker, or the means to count what it takes. */
+/** Names the missing prerequisite, if any: the broker, or `/proc` for measuring its resource use. */
 export function missingPrograms(command: string): string | undefined {
   if (!existsSync('/proc/self/stat')) return '/proc'
   return isOnPath(command) ? undefined : command
@@ -44,7 +44,7 @@ function isOnPath(command: string): boolean {
   })
 }
 
-/** It ends with this process at the latest. */
+/** Starts a broker, which is stopped when this process exits. */
 export async function startBroker({ command, args }: Broker): Promise<RunningBroker> {
   const { path, remove } = folder()
   const port = await freePort()
@@ -59,7 +59,7 @@ export async function startBroker({ command, args }: Broker): Promise<RunningBro
   return { port, pid: child.pid!, stop }
 }
 
-/** Has so many messages acknowledged by the broker, `inFlight` of them under way. */
+/** Sends `count` messages, `inFlight` at a time, and waits for the broker's acknowledgements. */
 export function flood(
   dialogue: BrokerConnection,
   count: number,

@@ -6,7 +6,7 @@ import type { Attributes, Tally } from '../harness/tally.ts'
 export interface Envelope extends Attributes {
   traceparent: string
   data: Uint8Array
-  /** The id that a reply answers. */
+  /** The id of the request that this replies to. */
   correlation?: string
 }
 
@@ -15,7 +15,7 @@ export const packr = new Packr({ useRecords: false })
 
 const hex = (bytes: number) => randomBytes(bytes).toString('hex')
 
-/** A clock that formats a time once a millisecond: what a careful hand-written loop would do. */
+/** Formats the time at most once per millisecond, as an optimised hand-written loop would. */
 function clock(): () => string {
   let at = 0
   let text = ''
@@ -26,7 +26,7 @@ function clock(): () => string {
   }
 }
 
-/** Makes envelopes with an id, a time and a trace of their own, at next to no cost. */
+/** Returns a cheap factory of envelopes, each with its own id, time and trace. */
 export function envelopes(source: string, type: string): (data: Uint8Array, correlation?: string) => Envelope {
   const id = `0198c0de-${hex(2)}-7${hex(1)}0-8${hex(1)}0-${hex(2)}`
   const trace = `00-${hex(12)}`

@@ -5,7 +5,7 @@ import { peakMiBOf } from '../harness/other-process.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Job, Solo } from '../harness/types.ts'
 
-/** `sink` counts what it is sent, and echoes what it is asked. */
+/** The `sink` process counts messages and echoes requests. */
 const SINK = `
 -module(sink).
 -export([start/0, flood/3, ask/4]).
@@ -41,7 +41,7 @@ const LOAD = `
 export const COOKIE = 'bench'
 export const SINK_NODE = 'sink@127.0.0.1'
 
-/** A port mapper, and a node with a `sink`. */
+/** Runs `use` with a port mapper and an Erlang node that hosts a `sink`. */
 export async function withSink<T>(use: (sink: Beam, mapper: { port: number }) => Promise<T>): Promise<T> {
   await using mapper = await startPortMapper()
   await using sink = await erlangNode(SINK_NODE, mapper.env)
@@ -54,7 +54,7 @@ async function erlangNode(name: string, env: NodeJS.ProcessEnv): Promise<Beam> {
   return node
 }
 
-/** Runs the job, and counts what both sides took. */
+/** Runs the job and measures the resource use of both sides. */
 export async function timed(job: Job, pids: number[], run: (messages: number) => Promise<unknown>) {
   await run(job.warmUp)
   const watch = new Stopwatch(pids)

@@ -11,13 +11,13 @@ import { ConcurrencyLimit } from '../ours/concurrency-limit.ts'
 import { payloads } from '../payload.ts'
 import { freePort } from './broker.ts'
 
-/** Keys that are written in turn, as by ours. */
+/** Number of keys written round-robin, as in the mesh benchmark. */
 const KEYS = 1_024
-/** Debian's `etcd-server` has it. */
+/** Provided by Debian's `etcd-server` package. */
 const COMMAND = 'etcd'
-/** HTTP/2 connections: etcd answers those of one connection in fewer threads. */
+/** Number of HTTP/2 connections. etcd would use fewer threads for a single one. */
 const SESSIONS = 4
-/** ms within which it has a leader. */
+/** Timeout for electing a leader, in ms. */
 const PATIENCE = 30_000
 
 interface Member {
@@ -96,7 +96,7 @@ async function start(): Promise<Member[]> {
 
 const freeUrl = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`
 
-/** Once it has a leader. */
+/** Connects once the cluster has a leader. */
 async function reach(url: string): Promise<ClientHttp2Session> {
   for (const until = performance.now() + PATIENCE; performance.now() < until; await delay(50)) {
     const session = connect(url)
@@ -111,7 +111,10 @@ async function reach(url: string): Promise<ClientHttp2Session> {
   throw new Error(`etcd does not answer at ${url}`)
 }
 
-/** The first fields of a PutRequest are its key and value, that of a RangeRequest its key; linearizable unless it says otherwise. */
+/**
+ * Encodes leading Protobuf fields: a PutRequest's key and value, or a RangeRequest's key. Reads are linearizable by
+ * default.
+ */
 function fields(...values: Uint8Array[]): Buffer {
   return Buffer.concat(values.flatMap((value, i) => [Buffer.from([((i + 1) << 3) | 2, ...lengthOf(value)]), value]))
 }
@@ -123,7 +126,9 @@ function lengthOf({ length }: Uint8Array): number[] {
   return [...bytes, left]
 }
 
-/** gRPC over HTTP/2: a byte that says "not compressed", four of length, the message; the status comes in the trailers. */
+/**
+ * Makes a gRPC call. The body is a compression flag, a four-byte length and the message. The status is in the trailers.
+ */
 function call(session: ClientHttp2Session, method: 'Put' | 'Range', message: Buffer): Promise<Buffer> {
   const { promise, resolve, reject } = Promise.withResolvers<Buffer>()
   const stream = session.request({

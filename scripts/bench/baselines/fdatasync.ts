@@ -19,7 +19,7 @@ const [openFile, writeFile, sync, closeFile] = [open, write, fdatasync, close].m
   (fd: number) => Promise<void>
 ]
 
-/** Three processes append to files of their own at once. The rate and the times are those of each, on average. */
+/** Three processes append to separate files concurrently. Reports the mean rate and latency per process. */
 export const byThree: Solo = async (job) => {
   const all = await Promise.all([1, 2, 3].map(() => measureSolo({ ...job, contender: 'fdatasync' })))
   const mean = (figure: (measurement: Measurement) => number): number =>
@@ -33,7 +33,7 @@ export const byThree: Solo = async (job) => {
   }
 }
 
-/** Appends records to a plain file, `inFlight` of them with each fdatasync: what the disk itself allows. */
+/** Measures the disk's own limit by appending `inFlight` records to a plain file per fdatasync. */
 export const plainFile: Solo = async ({ messages, warmUp, bytes, inFlight }) => {
   const { path, remove } = folder()
   const fd = await openFile(join(path, 'records'), 'a')

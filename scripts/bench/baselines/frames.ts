@@ -2,7 +2,7 @@
 
 import type { Pipe } from './pipe.ts'
 
-/** Writes length-prefixed frames to a pipe; false asks to wait for `drained()`. */
+/** Writes length-prefixed frames to a pipe. If `write` returns false, wait for `drained()`. */
 export interface FrameWriter {
   write(frame: Uint8Array): boolean
   drained(): Promise<void>
@@ -11,7 +11,7 @@ export interface FrameWriter {
 const PREFIX = 4
 const BATCH = 64 * 1024
 
-/** One write a frame. */
+/** Uses one write per frame. */
 export function eachFrame(pipe: Pipe): FrameWriter {
   return {
     write(frame) {
@@ -24,7 +24,7 @@ export function eachFrame(pipe: Pipe): FrameWriter {
   }
 }
 
-/** Frames gathered into writes of 64 KiB, which leave when they are full or when the turn ends. */
+/** Batches frames into 64 KiB writes, flushed when full or at the end of the event loop turn. */
 export function batchedFrames(pipe: Pipe): FrameWriter {
   let batch = Buffer.allocUnsafe(BATCH)
   let used = 0
@@ -67,12 +67,12 @@ export function batchedFrames(pipe: Pipe): FrameWriter {
   }
 }
 
-/** Cuts what arrives into frames; each is a view that is valid during the call. Only a frame that was cut is copied. */
+/** Splits the input into frames, each valid only during the callback. Copies only frames that span chunks. */
 export function readFrames(pipe: Pipe, onFrame: (frame: Uint8Array) => void): void {
   let cut: Buffer = Buffer.alloc(0)
   let held = 0
 
-  /** Adds to the frame that was cut; returns how many bytes it took. */
+  /** Appends to the partial frame and returns the number of bytes consumed. */
   function complete(chunk: Buffer): number {
     let taken = 0
     const take = (until: number) => {

@@ -14,16 +14,21 @@ import type { Job, Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
 import { envelopes, packr, readEnvelope } from './envelope.ts'
 
-/** `getMeshPeers` is there, its interface does not say so. */
+/** `getMeshPeers` exists but is missing from the declared interface. */
 type Service = GossipSub & { getMeshPeers(topic: string): string[] }
 type Node = Libp2p<{ pubsub: GossipSub }>
 
 const TOPIC = 'bench'
-/** Each node dials so many of the next ones in a ring: twice as many neighbours, above gossipsub's degree of 6. */
+/**
+ * Each node dials this many successors in a ring. That gives twice as many neighbours, above gossipsub's degree of 6.
+ */
 const NEIGHBOURS = 4
-/** Pause between lone publishes. ms */
+/** Pause between single publications, in ms. */
 const PAUSE = 20
-/** Seconds without a delivery after which the rest of a burst is lost: its repair takes a heartbeat, which is one, and a question. */
+/**
+ * Seconds without a delivery after which the rest of a burst counts as lost. A repair takes a 1 s heartbeat and a round
+ * trip.
+ */
 const LOST = 5
 
 function host(): Promise<Node> {
@@ -35,7 +40,7 @@ function host(): Promise<Node> {
     connectionManager: { inboundConnectionThreshold: 1000 },
     services: {
       identify: identify(),
-      // without this the score of peers on one address empties every mesh
+      // Otherwise the score penalty for sharing an IP address empties every mesh.
       pubsub: service({ emitSelf: false, scoreParams: { IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 } })
     }
   })
@@ -67,7 +72,7 @@ async function flood(job: Job, publisher: GossipSub, received: Tally): Promise<{
   return run(job.messages)
 }
 
-/** Among fifty nodes a burst seldom arrives whole. Resolves with the seconds after which the last of it came. */
+/** Resolves with the seconds until the last delivery. With fifty nodes, a burst rarely arrives completely. */
 async function quiet(received: Tally, watch: Stopwatch): Promise<number> {
   for (let count = -1, last = 0; ; await delay(50)) {
     if (received.count !== count) [count, last] = [received.count, watch.seconds]

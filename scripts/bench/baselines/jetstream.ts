@@ -29,7 +29,7 @@ export const jetstream: Solo = async ({ messages, warmUp, inFlight, bytes }) => 
   }
 }
 
-/** As much of the client's protocol (docs.nats.io, "Client Protocol") as a publisher needs. */
+/** Implements the publisher's subset of the NATS client protocol (docs.nats.io, "Client Protocol"). */
 function converse(socket: Socket): BrokerConnection {
   const waiting = new Map<string, () => void>()
   let number = 0

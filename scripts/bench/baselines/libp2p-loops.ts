@@ -5,5 +5,5 @@ import { loop } from './loop.ts'
 /** Baseline: plain libp2p, with one `send` per message. */
 export const plain = loop(libp2pWire, eachFrame)
 
-/** 64 KiB batches a turn: the best hand-written loop over the same stream. */
+/** The fastest hand-written loop over the same stream, using 64 KiB batches. */
 export const batched = loop(libp2pWire, batchedFrames)

@@ -10,7 +10,7 @@ import { createLibp2p, type Libp2p } from 'libp2p'
 import type { Pipe, Wire } from './pipe.ts'
 
 const PROTOCOL = '/bench/1.0.0'
-/** Past what a case keeps open at once, so that the limit is never what is measured. */
+/** More than any case opens at once, so that the limit never affects a measurement. */
 const STREAMS = 4096
 
 type Transports = NonNullable<Parameters<typeof createLibp2p>[0]>['transports']
@@ -27,7 +27,7 @@ function host(listen: string[], transports: Transports): Promise<Libp2p> {
 function pipe(stream: Stream): Pipe {
   const made: Pipe = {
     write: (bytes) => stream.send(bytes),
-    // not `stream.onDrain()`: its promise, once resolved, is never renewed, and back-pressure is gone from then on
+    // `stream.onDrain()` never renews its promise after it resolves, which would disable backpressure.
     drained: async () => {
       if (stream.writableNeedsDrain) await once(stream, 'drain')
     },

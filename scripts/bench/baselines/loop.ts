@@ -1,4 +1,4 @@
-/** The hand-written loops: one stream, MessagePack envelopes, no semantics at all. */
+/** Hand-written baseline loops: MessagePack envelopes on one stream, without delivery guarantees. */
 
 import type { Tally } from '../harness/tally.ts'
 import type { Contender, Job, Sender } from '../harness/types.ts'
@@ -11,7 +11,7 @@ import { Window } from './window.ts'
 
 type Framing = (pipe: Pipe) => FrameWriter
 
-/** Reads envelopes and answers as the pattern asks: not at all, with an acknowledgement, with an envelope. */
+/** Reads envelopes. Depending on the pattern, sends no response, an acknowledgement or a reply. */
 function serve(pipe: Pipe, framing: Framing, job: Job, tally: Tally): void {
   const writer = framing(pipe)
   const reply = envelopes('/bench/receiver', 'bench.reply')
@@ -24,7 +24,7 @@ function serve(pipe: Pipe, framing: Framing, job: Job, tally: Tally): void {
 
 const acknowledges = ({ pattern }: Job): boolean => pattern === 'acknowledged' || pattern === 'lone'
 
-/** Sends as fast as the pipe and the window take it. */
+/** Sends as fast as the pipe and the window allow. */
 function sender(pipe: Pipe, framing: Framing, job: Job, tally: Tally): Pick<Sender, 'run'> {
   const writer = framing(pipe)
   const make = envelopes('/bench/sender', 'bench.message')

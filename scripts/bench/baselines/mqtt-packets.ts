@@ -13,10 +13,10 @@ export const Kind = {
   suback: 9
 } as const
 
-/** Flags of the first byte: what the standard demands of PUBREL and SUBSCRIBE, and quality of service 2 of PUBLISH. */
+/** Flags of the first byte: the mandatory values for PUBREL and SUBSCRIBE, and QoS 2 for PUBLISH. */
 const FLAGS: Record<number, number> = { [Kind.publish]: 4, [Kind.pubrel]: 2, [Kind.subscribe]: 2 }
 const LEVEL = 4
-/** Bits of the remaining length in each of its bytes, and the one that says that another follows. */
+/** The value mask and continuation bit of each remaining-length byte. */
 const [LENGTH, MORE] = [127, 128]
 
 export const number = (value: number): Buffer => Buffer.from([value >> 8, value & 255])
@@ -33,12 +33,12 @@ export function packet(kind: number, ...body: Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from([...head, length]), ...body])
 }
 
-/** Begins a session that the broker keeps, and persists, beyond the connection: no clean session, no keep-alive. */
+/** Opens a persistent session, without keep-alive. */
 export function connectPacket(client: string): Buffer {
   return packet(Kind.connect, text('MQTT'), Buffer.from([LEVEL, 0]), number(0), text(client))
 }
 
-/** Cuts what arrives into packets; `body` is valid during the call. */
+/** Splits the input into packets. `body` is valid only during the callback. */
 export function readPackets(source: Readable, onPacket: (kind: number, body: Buffer) => void): void {
   let held: Buffer = Buffer.alloc(0)
   source.on('data', (chunk: Buffer) => {
@@ -52,7 +52,7 @@ export function readPackets(source: Readable, onPacket: (kind: number, body: Buf
   })
 }
 
-/** Where the body of the packet at `at` stands; undefined while it is not all there. */
+/** Returns the body range of the packet at `at`, or undefined if it is incomplete. */
 function bodyAt(bytes: Buffer, at: number): { start: number; end: number } | undefined {
   let length = 0
   for (let i = 1; at + i < bytes.length; i++) {

@@ -8,13 +8,13 @@ import { payloads } from '../payload.ts'
 import { type BrokerConnection, flood, reach, startBroker } from './broker.ts'
 import { connectPacket, Kind, number, packet, readPackets, text } from './mqtt-packets.ts'
 
-/** Bounds nothing by numbers of messages; what it persists it writes when it likes, every half an hour by default. */
+/** Removes message count limits. The broker persists only periodically, every 30 minutes by default. */
 const SETTINGS = [
   'allow_anonymous true',
   'persistence true',
   'max_queued_messages 0',
   'max_inflight_messages 0',
-  // Started by root it would become somebody who may not write to its folder.
+  // When started as root, the broker would switch to a user that cannot write to its folder.
   'user root'
 ]
 
@@ -61,7 +61,7 @@ export const mqtt: Contender = {
   }
 }
 
-/** Counts a message once its handshake is over, and not before. */
+/** Counts a message only when its QoS 2 handshake completes. */
 async function subscribe(socket: Socket, tally: Tally): Promise<void> {
   const subscribed = Promise.withResolvers<void>()
   const begun = new Map<number, Buffer>()

@@ -1,13 +1,13 @@
-/** An ordered byte stream between two processes, whatever carries it. */
+/** An ordered byte stream between two processes, over any transport. */
 export interface Pipe {
-  /** Takes the bytes whatever it returns; false asks to wait for `drained()`. */
+  /** Always accepts the bytes. If it returns false, wait for `drained()`. */
   write(bytes: Uint8Array): boolean
   drained(): Promise<void>
   onBytes: (chunk: Uint8Array) => void
   close(): void
 }
 
-/** What carries pipes. */
+/** A transport for pipes. */
 export interface Wire {
   /** Resolves with the address to dial. */
   listen(accept: (pipe: Pipe) => void): Promise<{ address: string; close(): Promise<void> }>

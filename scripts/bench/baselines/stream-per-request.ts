@@ -1,4 +1,4 @@
-/** A new stream for each request, as libp2p's own protocols are mostly written. */
+/** Opens a stream per request, as most libp2p protocols do. */
 import type { Contender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
 import { type Envelope, envelopes, packr, readEnvelope } from './envelope.ts'

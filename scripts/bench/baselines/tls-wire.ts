@@ -6,8 +6,8 @@ import { connect, createServer, type SecureContextOptions, type TLSSocket } from
 import type { Pipe, Wire } from './pipe.ts'
 
 /**
- * A pre-shared key instead of a certificate, which Node cannot make: only the handshake differs, and it is over before
- * the clock starts. Records are sealed with AES-256-GCM, as TLS 1.3 does by default.
+ * Uses a pre-shared key because Node cannot create certificates. Only the handshake differs, and it is not timed. The
+ * cipher is AES-256-GCM, the default of TLS 1.3.
  */
 const KEY = Buffer.alloc(32, 7)
 const OPTIONS = { ciphers: 'PSK-AES256-GCM-SHA384', maxVersion: 'TLSv1.2' } as const satisfies SecureContextOptions

@@ -17,7 +17,7 @@ export class Window {
     this.outstanding.set(id, at)
   }
 
-  /** Gives the place back and tells when it was taken. */
+  /** Releases the slot and returns the time at which it was acquired. */
   give(id: string): number {
     const at = this.outstanding.get(id)
     if (at === undefined) throw new Error(`nothing outstanding has the id ${id}`)

@@ -16,7 +16,7 @@ export const batching: Case = {
 
 const PRIORITIES: readonly Priority[] = ['low', 'normal', 'high', 'critical']
 
-/** As long a warm-up as that of `echo`, nearly. A stream knows no priorities: it is measured beside each of them. */
+/** Warms up nearly as long as `echo`. A plain stream has no priorities, so it is the baseline for each of them. */
 const ask = (contender: string, priority: Priority) =>
   job({ contender, pattern: 'lone', messages: 5_000, warmUp: 10_000, priority })
 

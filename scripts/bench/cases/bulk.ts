@@ -20,7 +20,7 @@ function bulk(name: string, bytes: number, messages: number): Case {
   }
 }
 
-/** A control request on the connection that the bulk fills, against the same request on an idle one. */
+/** Compares control request latency on a connection saturated with bulk data and on an idle one. */
 function control(name: string, bytes: number): Case {
   const ask = (bytes: number) => job({ contender: 'ours', pattern: 'control', messages: 1_000, bytes })
   return {

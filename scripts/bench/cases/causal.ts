@@ -3,7 +3,7 @@
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, rate } from './types.ts'
 
-/** That talk to both while one sends to the other, these two included. */
+/** Total nodes, including the measured pair. The others send background traffic to both. */
 const NODES = 10
 
 const send = (pattern: 'one-way' | 'causal') =>

@@ -9,9 +9,9 @@ import { requests } from './requests.ts'
 import { type Case, job, p50, rate } from './types.ts'
 
 const IN_FLIGHT = 256
-/** ms: a hundred elections, a million entries. */
+/** Timeout in ms, sufficient for a hundred elections or a million entries. */
 const LONG = 1_200_000
-/** ms of an election timeout at least, by default. */
+/** The default minimum election timeout, in ms. */
 const ELECTION = 1_000
 
 const file = (contender: string) => job({ contender, pattern: 'store', messages: 2_000 })
@@ -20,7 +20,7 @@ const group = (contender: string, pattern: Job['pattern'], messages: number, mor
 
 const etcdLacks = missingPrograms('etcd')
 
-/** Three voters in processes of their own, from a client outside until it is on a majority's disks, applied and answered. */
+/** Three voter processes and a non-member client. A proposal counts once it is committed, applied and answered. */
 const throughput: Case = {
   name: 'consensus',
   unit: 'proposals/s',
@@ -30,7 +30,7 @@ const throughput: Case = {
   against: [{ job: file('fdatasync-by-three'), atLeast: 5 }]
 }
 
-/** What a lone proposal may take: three fdatasyncs and two round trips, as libp2p used plainly makes them. */
+/** The latency budget of a single proposal: three fdatasyncs and two plain libp2p round trips. */
 const bound = (disks: string): Job => ({ ...file(`bound-${disks}`), pattern: 'consensus-lone' })
 const echo = job({ contender: 'plain', pattern: 'requests', messages: 2_000 })
 
@@ -41,7 +41,7 @@ async function measureLone(it: Job): Promise<Measurement> {
   return { ...sync, p50: 3 * p50(sync) + 2 * p50(trip) }
 }
 
-/** A proposal has three disks sync at once; what the bound would be were there one is told beside it. */
+/** A proposal causes three concurrent syncs. The budget for uncontended syncs is also reported. */
 const lone: Case = {
   name: 'consensus-lone',
   unit: 'µs p50',
@@ -56,18 +56,18 @@ const lone: Case = {
 
 const READS = 300_000
 
-/** Each confirmed by a quorum before it is answered, by a client outside. */
+/** Quorum-confirmed reads by a non-member client. */
 const reads: Case = {
   name: 'consensus-reads',
   unit: 'reads/s',
   measure: (it) => (it.pattern === 'requests' ? measurePair(it) : measureSolo(it)),
   value: rate,
   ours: group('ours', 'consensus-reads', READS),
-  // As long a run, since both grow faster as they are compiled.
+  // Use runs of equal length, because both speed up with JIT compilation.
   against: [{ name: 'requests', job: { ...requests.ours, messages: READS, warmUp: READS / 5 }, atLeast: 0.8 }]
 }
 
-/** From a learner's own replica. */
+/** Reads from a learner's local replica. */
 const eventual: Case = {
   name: 'consensus-eventual',
   unit: 'reads/s',
@@ -77,7 +77,7 @@ const eventual: Case = {
   against: [{ name: 'local', job: local.ours, atLeast: 0.5 }]
 }
 
-/** The leader's process is killed so many times, while two writers write. */
+/** Repeatedly kills the leader's process while two clients write. */
 const failover: Case = {
   name: 'consensus-failover',
   unit: 'ms p90',
@@ -99,7 +99,7 @@ const compaction: Case = {
   against: [{ name: 'restart', limit: 2, atMost: 1 }]
 }
 
-/** How it goes with more voters, and with more groups on the same three. */
+/** Throughput with more voters, or with more groups on three voters. */
 const scaling = (more: Partial<Job>, name: string): Case => ({
   ...throughput,
   name: `consensus-${name}`,
@@ -107,7 +107,7 @@ const scaling = (more: Partial<Job>, name: string): Case => ({
   against: [{ name: 'alone', job: group('ours', 'consensus', 100_000) }]
 })
 
-/** Against three of etcd: the same payloads in flight from one client, over gRPC. */
+/** Compares with a three-member etcd cluster, using one gRPC client with the same payloads and concurrency. */
 const etcd = (it: Case, messages: number, aim: { atLeast: number } | { atMost: number }): Case => ({
   ...it,
   name: `${it.name}-etcd`,
@@ -115,7 +115,7 @@ const etcd = (it: Case, messages: number, aim: { atLeast: number } | { atMost: n
   against: [{ job: { ...it.ours, contender: 'etcd', messages, warmUp: messages / 5 }, ...aim }]
 })
 
-/** What they differ in is what a client asks: the first shows that the cluster works. */
+/** These cases differ in the client's workload, so the first suffices as a smoke test of the cluster. */
 export const consensus = [
   throughput,
   lone,

@@ -4,10 +4,10 @@ import { measureSolo } from '../harness/solo.ts'
 import type { Pattern } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'
 
-/** Flat: no more than twice the cost of the smallest, caches included. */
+/** A curve counts as flat if no point costs more than twice the first, including cache effects. */
 const FLAT = 2
 
-/** One point of a curve against its first point. */
+/** Compares one point of a scaling curve with its first point. */
 function point(pattern: Pattern, first: number, size: number, messages: number): Case {
   const at = (size: number) => job({ contender: 'ours', pattern, messages, size })
   return {
@@ -20,8 +20,8 @@ function point(pattern: Pattern, first: number, size: number, messages: number):
   }
 }
 
-/** A name among so many agents of one node. */
+/** Name resolution as the number of local agents grows. */
 export const resolving = [100, 1_000, 10_000].map((size) => point('resolve', 10, size, 50_000))
 
-/** A topic among so many subscriptions. */
+/** Topic matching as the number of subscriptions grows. */
 export const matching = [100, 1_000].map((size) => point('match', 10, size, 5_000))

@@ -16,10 +16,10 @@ const median: Case = {
   against: [{ job: ask('plain'), atMost: 0.7 }, { job: ask('ours') }]
 }
 
-/** Few, since a stream takes a fifth of a second for each packet that is lost. */
+/** Uses few messages, because each lost packet stalls a stream for 200 ms. */
 const lossy = (contender: string) => job({ contender, pattern: 'requests', messages: 1_000, loss: 0.05 })
 
-/** The same where a twentieth of the packets vanishes, each way. */
+/** Tail latency with 5 % packet loss in each direction. */
 const tail: Case = {
   ...median,
   name: 'datagram-lossy-p99',

@@ -7,10 +7,13 @@ import type { Job, Measurement } from '../harness/types.ts'
 import { type Case, job, p50, rate } from './types.ts'
 
 const IN_FLIGHT = 256
-/** Some seconds of each: shorter runs, ours and the brokers' clients alike, are over before they are compiled, and a disk's first writes are its fastest. */
+/**
+ * Enough messages for several seconds. Shorter runs end before JIT compilation, and a disk's first writes are its
+ * fastest.
+ */
 const LONG = 250_000
 
-/** The baseline needs one process, ours two. */
+/** The baseline needs one process, and the mesh needs two. */
 const measure = (it: Job): Promise<Measurement> => (it.contender === 'ours' ? measurePair(it) : measureSolo(it))
 
 const file = (group: number, messages: number) =>
@@ -21,7 +24,7 @@ const send = (pattern: 'durable' | 'exactly-once', messages: number, warmUp = me
 const grouped = { name: 'fdatasync-64', job: file(64, LONG) }
 const single = { name: 'fdatasync-1', job: file(1, 1_000) }
 
-/** On disk at the sender while it is on its way, and at the receiver before it is acknowledged; timed until that came back. */
+/** Both sender and receiver store each message. Timed until the acknowledgement arrives. */
 export const durable: Case = {
   name: 'durable',
   unit: 'messages/s',
@@ -34,7 +37,7 @@ export const durable: Case = {
   ]
 }
 
-/** At least once, against JetStream's acknowledgement that it has stored the message, which no fdatasync precedes. */
+/** Compares at-least-once delivery with JetStream, which acknowledges without an fdatasync. */
 export const durableJetstream: Case = {
   ...durable,
   name: 'durable-jetstream',
@@ -44,7 +47,7 @@ export const durableJetstream: Case = {
   ]
 }
 
-/** One at a time. */
+/** One durable message at a time. */
 export const loneDurable: Case = {
   name: 'durable-lone',
   unit: 'µs p50',
@@ -54,7 +57,7 @@ export const loneDurable: Case = {
   against: [{ ...single, atMost: 4 }]
 }
 
-/** The sender's half alone: until it is stored, for an agent that nobody knows. */
+/** Measures only the sender's write, by addressing an unknown agent. */
 export const storing: Case = {
   name: 'storing',
   unit: 'messages/s',
@@ -64,7 +67,7 @@ export const storing: Case = {
   against: [grouped, single]
 }
 
-/** Each handler changes its agent's state in one write with the fact of delivery. */
+/** Each handler commits a state change and the delivery record in one write. */
 export const exactlyOnce: Case = {
   name: 'exactly-once',
   unit: 'messages/s',
@@ -75,8 +78,8 @@ export const exactlyOnce: Case = {
 }
 
 /**
- * Exactly once, from one client to another, by mosquitto and quality of service 2: until the publisher's and the
- * subscriber's handshakes are over. What the broker has to remember it writes to disk now and then.
+ * Compares with mosquitto at QoS 2, timed until both the publisher's and the subscriber's handshakes complete. The
+ * broker persists its state only periodically.
  */
 export const exactlyOnceMqtt: Case = {
   ...exactlyOnce,
@@ -87,7 +90,7 @@ export const exactlyOnceMqtt: Case = {
   ]
 }
 
-/** After so many have been delivered. */
+/** Throughput after this many earlier deliveries. */
 export const deliveredBefore = [100_000, 1_000_000].map((before): Case => {
   const after = (warmUp: number) => send('exactly-once', 60_000, warmUp)
   return {
@@ -100,7 +103,7 @@ export const deliveredBefore = [100_000, 1_000_000].map((before): Case => {
   }
 })
 
-/** A node starts on a folder with so many messages that it has not been able to deliver, until it has stored another. */
+/** Time from starting a node with a backlog of undelivered messages until it has stored a new one. */
 export const recovery: Case = {
   name: 'recovery-100000',
   unit: 's',

@@ -3,7 +3,7 @@
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, p50, p99 } from './types.ts'
 
-/** Warmed up until both have stopped getting faster: the first 10,000 measure the compiler. */
+/** The first 10,000 requests mostly measure JIT compilation, so warm up until both contenders are stable. */
 const ask = (contender: string) => job({ contender, pattern: 'requests', messages: 20_000, warmUp: 15_000 })
 
 const echo: Omit<Case, 'name' | 'value' | 'against'> = { unit: 'µs', measure: measurePair, ours: ask('ours') }

@@ -5,14 +5,14 @@ import { measurePair } from '../harness/pair.ts'
 import type { Job, Measurement } from '../harness/types.ts'
 import { type Case, job } from './types.ts'
 
-/** ms: half a million requests on a machine that has others to serve. */
+/** Timeout in ms, sufficient for half a million requests on a busy machine. */
 const LONG = 600_000
 
-/** The warm-up outlasts what an attacker may have at once. */
+/** The warm-up outlasts the attacker's burst allowance. */
 const ask = (flood: string) =>
   job({ contender: 'flooded', pattern: 'requests', messages: 500_000, warmUp: 200_000, inFlight: 256, flood })
 
-/** The same requests without and with the flood. In the first run the attacker takes its processor time and leaves the node alone. */
+/** Measures without and with the flood. In the first run the attacker uses CPU but does not contact the node. */
 async function measure(asked: Job): Promise<Measurement> {
   const calm = await measurePair({ ...asked, flood: 'nothing' }, LONG)
   const flooded = await measurePair(asked, LONG)
@@ -26,8 +26,8 @@ async function measure(asked: Job): Promise<Measurement> {
 }
 
 /**
- * What a flood leaves of a node's throughput: 1 less what it costs the node of a processor, each second. An attacker on the same machine slows
- * everybody by running at all, which says nothing of the node; so its processor time is counted, and the attacker has as much as it.
+ * The throughput left under a flood: 1 minus the CPU seconds per second that the flood costs the node. CPU time is used
+ * because a local attacker slows the machine merely by running. The attacker gets as much CPU time as the node.
  */
 export const floodCases: readonly Case[] = Object.keys(floods)
   .filter((flood) => flood !== 'nothing')

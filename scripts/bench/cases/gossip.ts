@@ -6,7 +6,7 @@ import { type Case, job, rate } from './types.ts'
 
 const NODES = 20
 
-/** Rumours × the other nodes, each of which hears every one. */
+/** Deliveries are rumours × receiving nodes. */
 export const gossip: Case = {
   name: 'gossip',
   unit: 'deliveries/s',
@@ -16,7 +16,7 @@ export const gossip: Case = {
   against: [{ job: flood('gossipsub', 200), atLeast: 10 }]
 }
 
-/** Writes to a map × the other nodes, until each of them has every one. */
+/** Deliveries are map writes × receiving nodes, timed until all replicas converge. */
 export const gossipMap: Case = {
   name: 'gossip-map',
   unit: 'deliveries/s',

@@ -17,7 +17,7 @@ export const local: Case = {
   against: [{ job: hand('structuredClone'), atLeast: 0.5 }]
 }
 
-/** Each is two messages, and a promise to wait for. */
+/** Each request costs two messages and a promise. */
 export const localRequests: Case = {
   name: 'local-requests',
   unit: 'requests/s',
@@ -36,7 +36,7 @@ export const localStream: Case = {
   against: [{ name: 'local', job: hand('ours'), atLeast: 0.5 }]
 }
 
-/** What order, retries and statistics cost beside the same requests by hand. */
+/** The cost of ordering, retries and statistics, compared with plain requests. */
 export const pipeline: Case = {
   name: 'pipeline',
   unit: 'items/s',

@@ -7,7 +7,7 @@ import { type Case, job, rate } from './types.ts'
 
 const send = (contender: string) => job({ contender, pattern: 'one-way', messages: 500_000, inFlight: 1024 })
 
-/** What both nodes have in memory after 100,000 protected messages and publications, less that after 50,000. */
+/** Memory growth of both nodes between 50,000 and 100,000 protected messages and publications. */
 export const replayWindow: Case = {
   name: 'replay-window-100000',
   unit: 'MB of heap',
@@ -17,7 +17,7 @@ export const replayWindow: Case = {
   against: [{ name: 'limit', limit: 2, atMost: 1 }]
 }
 
-/** Messages that the agents' own keys protect, against the same without. */
+/** Compares messages protected by agent keys with unprotected ones. */
 export const protectedOneWay: Case[] = [
   { contender: 'signed', atLeast: 0.5 },
   { contender: 'authenticated', atLeast: 0.85 },

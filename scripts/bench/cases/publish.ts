@@ -20,9 +20,9 @@ export const publish: Case = {
   against: [{ job: flood('gossipsub', 200), atLeast: 20 }]
 }
 
-/** The same among so many that an overlay carries it: HyParView's neighbours, and Plumtree over them. */
+/** Enough nodes that publications use Plumtree over HyParView. */
 const MANY = 50
-/** ms for one measurement: so many nodes in one process join, and are found, at two seconds of its time each. */
+/** Timeout of one measurement, in ms. The nodes share a process, and each takes about 2 s to join. */
 const PATIENCE = 600_000
 const among = (contender: string, messages: number) => ({ ...flood(contender, messages), size: MANY })
 export const overlayPublish: Case = {

@@ -7,7 +7,7 @@ import { type Case, job, rate } from './types.ts'
 const MIB = 2 ** 20
 const PART = MIB / 16
 
-/** Between agents over QUIC alone, against a hand-written loop over the same streams and over the package's own. */
+/** Compares agents over QUIC with hand-written loops over the same streams and over the QUIC package's own. */
 export const quicOneWay: Case = {
   name: 'quic-one-way',
   unit: 'messages/s',
@@ -23,7 +23,7 @@ export const quicOneWay: Case = {
 const stream = (contender: string, bytes: number) =>
   job({ contender, pattern: 'stream', messages: bytes / PART, bytes: PART })
 
-/** Large data over the transport that is chosen for it, against each alone. */
+/** Compares automatic transport selection for large data with each transport alone. */
 export const streamed: Case = {
   name: 'stream-1GiB',
   unit: 'MB/s',
@@ -36,7 +36,7 @@ export const streamed: Case = {
   ]
 }
 
-/** Sixteen times as much takes no more memory. */
+/** Streaming sixteen times as much data must not use more memory. */
 export const streamMemory: Case[] = ['ours', 'quic'].map((contender) => ({
   name: `stream-memory-${contender === 'ours' ? 'tcp' : contender}`,
   unit: 'MiB resident',

@@ -6,12 +6,12 @@ import type { Job, Measurement } from '../harness/types.ts'
 export type ComparedWith = (Baseline | Limit) & Aim
 
 interface Baseline {
-  /** Names the comparison; the contender itself unless it says more. */
+  /** The comparison's name. Defaults to the contender's. */
   name?: string
   job: Job
 }
 
-/** A figure that is demanded whatever the machine. */
+/** An absolute target that applies on every machine. */
 interface Limit {
   name: string
   /** In the unit of the case. */
@@ -19,15 +19,15 @@ interface Limit {
 }
 
 interface Aim {
-  /** Ours ÷ this, at least. */
+  /** Minimum ratio of the mesh's result to the baseline. */
   atLeast?: number
-  /** Ours ÷ this, at most. */
+  /** Maximum ratio of the mesh's result to the baseline. */
   atMost?: number
 }
 
 export interface Case {
   name: string
-  /** What it needs and this machine lacks: then it is skipped, and that is said. */
+  /** A missing prerequisite. If set, the case is reported as skipped. */
   lacks?: string | undefined
   unit: string
   measure(job: Job): Promise<Measurement>
@@ -35,7 +35,7 @@ export interface Case {
   /** Combines the values of all runs. Default: the median. */
   summarize?(values: readonly number[]): number
   ours: Job
-  /** Where several differ in what they ask of the same machinery: its name. Else whoever is measured, and the pattern, are the kind. */
+  /** Groups cases that exercise the same setup. Defaults to the contender and pattern. */
   kind?: string
   against: ComparedWith[]
 }
@@ -44,7 +44,7 @@ export const rate = ({ messages, seconds }: Measurement): number => messages / s
 export const p50 = (measurement: Measurement): number => measurement.p50!
 export const p99 = (measurement: Measurement): number => measurement.p99!
 
-/** One message in flight, 128 bytes, unless it says otherwise. A fifth of the messages warms up. */
+/** Applies defaults: one message in flight, 128 bytes, and a warm-up of one fifth of the messages. */
 export function job(job: Pick<Job, 'contender' | 'pattern' | 'messages'> & Partial<Job>): Job {
   return { warmUp: Math.ceil(job.messages / 5), bytes: 128, inFlight: 1, size: 1, ...job }
 }

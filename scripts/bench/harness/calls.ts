@@ -3,9 +3,9 @@
 import type { Account } from './tally.ts'
 import type { Job } from './types.ts'
 
-/** How one end's part of a run ended. */
+/** One endpoint's result of a run. */
 interface Ended {
-  /** Monotonic ns: one clock for every process of a machine. */
+  /** Monotonic time in ns, comparable across the machine's processes. */
   at: bigint
   account: Account
   cpuSeconds: number
@@ -21,7 +21,7 @@ export interface Ran extends Ended {
   p99?: number
 }
 
-/** What the parent asks of a forked end. */
+/** The calls that the parent makes to a forked endpoint. */
 export interface Calls {
   /** Loads the contender's modules. */
   load(job: Job): Promise<void>

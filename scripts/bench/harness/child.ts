@@ -1,4 +1,4 @@
-/** The entry of a forked process: one end of a contender, driven by calls from the parent. */
+/** Entry point of a forked process that runs one endpoint of a contender for the parent. */
 import { flushCompileCache } from 'node:module'
 import { contender } from '../contenders.ts'
 import type { Calls } from './calls.ts'

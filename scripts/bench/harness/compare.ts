@@ -3,7 +3,7 @@
 import type { Case, ComparedWith } from '../cases/types.ts'
 import type { Job, Measurement } from './types.ts'
 
-/** One line of the results: ours against one baseline. */
+/** One result row, comparing the mesh with one baseline. */
 export interface Row {
   case: string
   unit: string
@@ -14,24 +14,24 @@ export interface Row {
   runs: number
   /** Operations measured in each run. */
   messages: number
-  /** What the ratio has to be, where anything is demanded. */
+  /** The target ratio, if any. */
   aim?: string
   met?: boolean
   /** Seconds of processor time per 100,000 messages, both ends. */
   cpu: { value: number; baseline: number }
   /** Peak resident memory of both ends in MiB. */
   peakMiB: { value: number; baseline: number }
-  /** Medians of the other figures that ours tells, by their names and units. */
+  /** Medians of the mesh's additional figures, keyed by name and unit. */
   extra?: Record<string, number>
 }
 
 export interface Pace {
   runs: number
-  /** Divides the messages of every job. */
+  /** Divisor for every job's message count. */
   divisor: number
-  /** Nodes, agents and subscriptions are no more than this. */
+  /** Maximum number of nodes, agents and subscriptions. */
   maxSize: number
-  /** Baselines of each case: the demanding ones come first in it. */
+  /** Maximum baselines per case. Cases list the most demanding first. */
   baselines: number
   /** Whether one process may make several measurements. */
   used: boolean

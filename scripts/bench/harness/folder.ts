@@ -4,13 +4,13 @@ import { mkdirSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 
-/** What Linux calls file systems that are memory: syncing them costs nothing and proves nothing. */
+/** Linux magic numbers of in-memory file systems, on which sync times are meaningless. */
 const MEMORY = new Map([
   [0x0102_1994, 'tmpfs'],
   [0x8584_58f6, 'ramfs']
 ])
 
-/** Where files are written: `BENCH_FOLDER`, or the first of the temporary folder and this one's `.data` that is on a disk. */
+/** Returns `BENCH_FOLDER` if set, otherwise the temporary folder or `.data`, preferring one that is on a disk. */
 function place(): string {
   const { BENCH_FOLDER } = process.env
   if (BENCH_FOLDER !== undefined) return BENCH_FOLDER
@@ -24,7 +24,7 @@ function memory(path: string): string | undefined {
   return MEMORY.get(statfsSync(path).type)
 }
 
-/** For people: where the files were, and whether that is a disk at all. */
+/** Describes the benchmark folder and whether it is on a disk. */
 export function folderText(): string {
   const path = place()
   const kind = memory(path)
@@ -32,7 +32,7 @@ export function folderText(): string {
   return kind === undefined ? text : `${text}: ${kind} IS NO DISK, set BENCH_FOLDER`
 }
 
-/** A folder of one measurement, which goes with this process at the latest. */
+/** Creates a folder for one measurement. It is removed on exit at the latest. */
 export function folder(): { path: string; remove(): void } {
   const path = mkdtempSync(join(place(), 'phoenix-bench-'))
   const remove = (): void => {

@@ -4,18 +4,18 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** The name of the figure that says how much the heap has more after a full collection. MB are 10^6 bytes. */
+/** Label for heap growth after a full collection. One MB is 10^6 bytes. */
 export const HEAP_HELD = 'MB of heap held'
 
-/** ms between two looks or collections. */
+/** Interval between samples or collections, in ms. */
 const INTERVAL = 20
-/** One is not enough: V8 frees array buffers on a thread of its own, and what is finalised goes with the next. */
+/** V8 frees array buffers on another thread, and finalised objects need a further collection. */
 const COLLECTIONS = 3
 
 export interface Memory {
-  /** Bytes of the heap, with what lives outside of it and is freed with it: array buffers are among that. */
+  /** Heap bytes plus external memory such as array buffers. */
   heap: number
-  /** Bytes of memory that the system has given the process. */
+  /** Resident set size in bytes. */
   resident: number
 }
 
@@ -24,7 +24,7 @@ function memory(): Memory {
   return { heap: heapUsed + external, resident: rss }
 }
 
-/** After full collections: what is still held. */
+/** Measures the memory retained after full collections. */
 export async function held(): Promise<Memory> {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
@@ -35,7 +35,7 @@ export async function held(): Promise<Memory> {
   return memory()
 }
 
-/** Looks now and then for as long as it is not stopped. */
+/** Samples peak memory use until stopped. */
 export class Peak {
   readonly #most: Memory = memory()
   readonly #timer = setInterval(() => this.#look(), INTERVAL)

@@ -12,7 +12,7 @@ export class Latency {
     this.#histogram.recordValue(Math.max(1, Math.round(us)))
   }
 
-  /** Nothing where nothing was recorded. */
+  /** Returns an empty object if there are no samples. */
   percentiles(): { p50?: number; p99?: number } {
     if (this.#histogram.totalCount === 0) return {}
     return { p50: this.#histogram.getValueAtPercentile(50), p99: this.#histogram.getValueAtPercentile(99) }

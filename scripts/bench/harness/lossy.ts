@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 
 const PROGRAM = 'ip'
 
-/** Where a process runs, for `fork`. */
+/** `fork` options that start a process in a network namespace. */
 export interface NetworkLocation {
   readonly execPath: string
   readonly execArgv: readonly string[]
@@ -33,7 +33,7 @@ export class LossyLoopback implements Disposable {
 
 let lossy = 0
 
-/** What this machine lacks for it, or does not allow; undefined where it works. */
+/** Explains why this machine cannot simulate packet loss, or returns undefined if it can. */
 export function missingForLoss(): string | undefined {
   try {
     new LossyLoopback(0.5)[Symbol.dispose]()

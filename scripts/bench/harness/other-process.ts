@@ -1,7 +1,7 @@
 /** Reads the CPU time and memory of another process from /proc. */
 import { readFileSync } from 'node:fs'
 
-/** Ticks of processor time in a second, as `/proc` counts them: USER_HZ, the same on every machine that Node runs on. */
+/** USER_HZ, the CPU ticks per second in `/proc`. It is the same on all platforms that Node supports. */
 const TICKS = 100
 
 const CPU_FIELDS = /^\d+ \(.*\) (?:\S+ ){11}(\d+) (\d+) /s

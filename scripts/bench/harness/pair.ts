@@ -7,7 +7,7 @@ import type { Job, Measurement } from './types.ts'
 
 const CHILD = new URL('./child.ts', import.meta.url)
 
-/** Runs one job between two processes and checks that what arrived is what was sent. `deadline`: ms of one phase at most. */
+/** Runs a job between two processes and verifies the received data. `deadline` is the timeout per phase, in ms. */
 export async function measurePair(job: Job, deadline?: number): Promise<Measurement> {
   using lossy = job.loss === undefined ? undefined : new LossyLoopback(job.loss)
   const begin = () =>

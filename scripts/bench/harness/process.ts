@@ -4,16 +4,16 @@ import { type ChildProcess, fork } from 'node:child_process'
 import type { Answer, Call } from './calls.ts'
 import type { NetworkLocation } from './lossy.ts'
 
-/** No single call of a measurement takes this long on a machine that is alive. ms */
+/** Default timeout per call, in ms. */
 const DEADLINE = 120_000
-/** ms to end by itself. */
+/** Time allowed for a clean exit, in ms. */
 const GRACE = 1_000
 
 export class Forked<Calls> {
   readonly #child: ChildProcess
   readonly #deadline: number
 
-  /** `deadline`: ms of one call at most. `where`: default here. */
+  /** `deadline` is the timeout per call, in ms. `where` defaults to the current network namespace. */
   constructor(entry: URL, deadline = DEADLINE, where?: NetworkLocation) {
     this.#deadline = deadline
     this.#child = fork(entry, {
@@ -24,7 +24,7 @@ export class Forked<Calls> {
     this.#child.setMaxListeners(0)
   }
 
-  /** Whether the parent waits for it to end. */
+  /** Sets whether the child keeps the parent's event loop alive. */
   hold(holds: boolean): void {
     const [child, channel] = [this.#child, this.#child.channel]
     if (holds) {
@@ -40,14 +40,14 @@ export class Forked<Calls> {
     return this.#child.pid!
   }
 
-  /** As a power failure would end it, but for what the kernel has. */
+  /** Kills the process abruptly. Unlike a power failure, this preserves the kernel's page cache. */
   async kill(): Promise<void> {
     const exited = new Promise((resolve) => this.#child.once('exit', resolve))
     this.#child.kill('SIGKILL')
     await exited
   }
 
-  /** A view on which every call of the other end is a method. */
+  /** A proxy that exposes the child's calls as methods. */
   get calls(): Calls {
     return new Proxy(
       {},
@@ -80,7 +80,7 @@ export class Forked<Calls> {
     })
   }
 
-  /** It ends as `answer` does once its parent is gone, with whatever it started; within a second whatever it does. */
+  /** Disconnects the child so that it cleans up and exits, and kills it after one second. */
   end(): void {
     const child = this.#child
     if (child.exitCode !== null || child.signalCode !== null) return

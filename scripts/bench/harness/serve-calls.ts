@@ -1,8 +1,8 @@
 import type { Answer, Call } from './calls.ts'
 
-/** Answers the parent's calls, one at a time, and ends with the parent. */
+/** Serves the parent's calls one at a time, and exits with the parent. */
 export function serveCalls<Calls extends object>(calls: Calls): void {
-  // the parent may be gone: then there is nobody to answer, and 'disconnect' ends this process
+  // Ignore send errors: if the parent has exited, 'disconnect' ends this process.
   const send = (answered: Answer) => process.send?.(answered, undefined, undefined, () => {})
   process.on('message', async ({ name, args }: Call) => {
     try {

@@ -1,4 +1,4 @@
-/** The entry of a forked process that measures a job all by itself. */
+/** Entry point of a forked process that measures a single-process job. */
 import { solo } from '../contenders.ts'
 import { serveCalls } from './serve-calls.ts'
 import type { SoloCalls } from './solo.ts'

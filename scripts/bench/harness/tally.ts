@@ -5,10 +5,10 @@
 
 import { crc32 } from 'node:zlib'
 
-/** Past this size `crc32` of Node, which is native, beats a loop. */
+/** Above this size, Node's native `crc32` is faster than a loop. */
 const LOOP_BYTES = 1024
 
-/** The attributes of an envelope that are its own and those that all share, as a receiver has to read them. */
+/** The envelope attributes that every receiver must read. */
 export interface Attributes {
   specversion: string
   id: string
@@ -19,7 +19,7 @@ export interface Attributes {
   datacontenttype?: string | undefined
 }
 
-/** What both ends must agree on when a run is over. */
+/** The count and checksums that both endpoints must agree on after a run. */
 export interface Account {
   count: number
   ids: number
@@ -51,7 +51,7 @@ export class Tally {
     this.#add(id, data)
   }
 
-  /** Reads every attribute; throws where one is missing or where a trace repeats the one before. */
+  /** Reads every attribute. Throws if one is missing or the trace equals the previous one. */
   read(message: Attributes, traceparent: string, data: Uint8Array): void {
     const { specversion, source, type, subject = '', datacontenttype = '', time } = message
     if (specversion.length !== 3 || source.length === 0 || type.length === 0)
@@ -69,7 +69,6 @@ export class Tally {
     if (++this.count === this.#target) this.#reached()
   }
 
-  /** Starts over. */
   clear(): void {
     this.count = this.#ids = this.#data = 0
     this.#target = Number.POSITIVE_INFINITY

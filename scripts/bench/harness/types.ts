@@ -3,7 +3,7 @@
 import type { Priority } from '../../../src/index.ts'
 import type { Tally } from './tally.ts'
 
-/** The forms in which messages are exchanged: some between two processes, the others within one. */
+/** Messaging patterns. Some run between two processes, and the others within one. */
 export type Pattern =
   | 'one-way'
   | 'acknowledged'
@@ -44,75 +44,75 @@ export type Pattern =
   | 'consensus-failover'
   | 'consensus-compaction'
 
-/** One measurement, as it is handed to the processes that make it. */
+/** The parameters of one measurement. */
 export interface Job {
-  /** Who carries the messages: a baseline's name, `ours`, or what says how ours is set. */
+  /** The implementation under test: a baseline, `ours`, or a named configuration of the mesh. */
   contender: string
   pattern: Pattern
   /** Messages sent before the clock starts, so that every contender is compiled and connected. */
   warmUp: number
-  /** Messages counted. */
+  /** Number of measured messages. */
   messages: number
-  /** Payload of each, in bytes. */
+  /** Payload size in bytes. */
   bytes: number
   /** Requests or unacknowledged messages outstanding at once; records of one fdatasync. */
   inFlight: number
-  /** Nodes, agents or subscriptions, in the patterns that have many; of consensus, groups. */
+  /** Number of nodes, agents, subscriptions or consensus groups, depending on the pattern. */
   size: number
-  /** Of each group, in the patterns of consensus. Default 3. */
+  /** Voters per consensus group. Default 3. */
   voters?: number
-  /** Of the messages, where the contender has any. Default: what their type implies. */
+  /** Message priority, if supported. Defaults to that of the message type. */
   priority?: Priority
-  /** What an attacker does to the end that answers, by its name in `test/kit/floods`. Default: there is none. */
+  /** The name of a flood in `test/kit/floods` to run against the receiver. Default none. */
   flood?: string
-  /** Share of packets that vanish, each way. Default 0. */
+  /** Packet loss ratio in each direction. Default 0. */
   loss?: number
-  /** The processes that make it may have made others: for a run that says nothing about speed. Default false. */
+  /** Allows reusing processes, for smoke tests. Default false. */
   used?: boolean
 }
 
-/** The end of a contender that reads: counts what arrives in `tally`. */
+/** A contender's receiving endpoint. It counts messages in `tally`. */
 export interface Receiver {
-  /** What the sending end needs to reach it; any text. */
+  /** An opaque address for the sender. */
   address: string
-  /** Other processes that it needs, by id: what they take counts as its own. */
+  /** Ids of helper processes whose resource use counts towards the receiver's. */
   processes?: readonly number[]
-  /** Called before each run of so many messages, where there is something to prepare. */
+  /** Optional preparation before each run. */
   expect?(messages: number): Promise<void>
-  /** Called once all of them have been sent, where it has figures of its own to tell, by name. */
+  /** Called after all messages are sent. Returns additional figures by name. */
   sent?(): Promise<Record<string, number>>
   close(): Promise<void>
 }
 
-/** The end that writes. */
+/** A contender's sending endpoint. */
 export interface Sender {
-  /** Resolves when `messages` were sent, or answered where the pattern asks for answers. `latency` takes µs. */
+  /** Resolves when all messages are sent, or answered if the pattern has replies. `latency` takes µs. */
   run(messages: number, latency: (us: number) => void): Promise<void>
   close(): Promise<void>
 }
 
-/** One way of carrying messages between two processes. */
+/** An implementation of messaging between two processes. */
 export interface Contender {
   receive(job: Job, tally: Tally): Promise<Receiver>
   connect(job: Job, address: string, tally: Tally): Promise<Sender>
 }
 
-/** One way of doing everything within one process, which is added to the `peakMiB` that it tells: of others it needed, or 0. */
+/** A single-process benchmark. Its `peakMiB` covers only helper processes; the harness adds this process's. */
 export type Solo = (job: Job) => Promise<Measurement>
 
-/** What one run of one contender gave. */
+/** The result of one run of one contender. */
 export interface Measurement {
   messages: number
   seconds: number
-  /** µs, where the pattern has an answer to wait for. */
+  /** Latency in µs, for patterns with replies. */
   p50?: number
   p99?: number
   /** User and system time of every process that took part, in seconds, within the measured part. */
   cpuSeconds: number
-  /** Of that, what the end took that receives, where there are two. */
+  /** The receiver's share of `cpuSeconds`, in two-process runs. */
   receiverSeconds?: number
   /** Largest resident set of every process that took part, summed, in MiB. */
   peakMiB: number
-  /** Figures beside these, by their names and units. */
+  /** Additional figures, keyed by name and unit. */
   extra?: Record<string, number>
 }

@@ -64,7 +64,7 @@ export function jsonRequests(
   }
 }
 
-/** One request whose body is all of it. */
+/** Sends all data as the body of one request. */
 function bulk(session: ClientHttp2Session, job: Job, tally: Tally): Sender['run'] {
   const payload = payloads(job.bytes)()
   return async (messages) => {
@@ -83,7 +83,7 @@ function bulk(session: ClientHttp2Session, job: Job, tally: Tally): Sender['run'
   }
 }
 
-/** What the server noted of a transfer of so many bytes: as many messages as its sender. */
+/** Records a bulk transfer in the tally as the same number of messages that its sender counts. */
 export function noteBulk(bytes: number, job: Job, tally: Tally): number {
   for (let i = 0; i < bytes / job.bytes; i++) tally.sent('', NOTHING)
   return bytes

@@ -7,7 +7,7 @@ import { cpuSecondsOf } from '../harness/other-process.ts'
 
 const [kind, address = ''] = process.argv.slice(2)
 process.on('disconnect', () => process.exit())
-// What its victim cuts off is no reason to stop.
+// Keep running when the target closes connections.
 for (const event of ['unhandledRejection', 'uncaughtException']) process.on(event, () => {})
 const flood = await floods[kind as keyof typeof floods](address)
 process.send?.('ready')
@@ -15,7 +15,7 @@ const before = process.cpuUsage()
 const victimBefore = cpuSecondsOf(process.ppid)
 for (;;) {
   await flood.stroke()?.catch(() => {})
-  // A turn of the loop at least, in which what was written leaves.
+  // Yield at least once, so that writes are flushed.
   do await sleep(1)
   while (spent() > cpuSecondsOf(process.ppid) - victimBefore)
 }

@@ -9,7 +9,7 @@ const PEER = `12D3KooW${'P'.repeat(44)}`
 const TEAMS = 500
 const ZONES = ['eu-a', 'eu-b', 'us-a', 'us-b']
 
-/** For each of 500 teams a rule that binds its names to a host, and one of many kinds that says what it may ask. */
+/** Two rules for each of 500 teams: one binds its names to a host, and one grants it access. */
 export const rules: readonly Rule[] = Array.from({ length: TEAMS }, (_, i): Rule[] => [
   { effect: 'allow', action: 'host', from: PEER, to: i % 3 === 0 ? `team-${i}.*` : `team-${i}.planner` },
   {
@@ -24,14 +24,14 @@ export const rules: readonly Rule[] = Array.from({ length: TEAMS }, (_, i): Rule
 
 type Question = readonly [from: Principal, to: string, type: string]
 
-/** Questions that are asked in one go, as hot as those of messages that have just come. */
+/** Checks per batch, so that inputs are in the CPU cache like those of newly received messages. */
 const TURN = 1_000
 
 const read = (text: string): string => Buffer.from(text).toString('latin1')
 const froms = Array.from({ length: TEAMS }, (_, i) => read(`team-${i}.planner`))
 const targets = Array.from({ length: TEAMS }, (_, i) => read(`ledger.${i}.account`))
 
-/** `known`: names that come again and again, whoever asks for what; `new`: targets and types that never do. */
+/** `known` repeats the same names. `new` never repeats a target or type. */
 function question(contender: string, n: number): Question {
   const i = (n * 7_919) % TEAMS
   const from = { peer: PEER, agent: froms[i], zone: ZONES[n % 4] }

@@ -3,10 +3,9 @@
 import { type Agent, createNode, type Message, type Node } from '../../../src/index.ts'
 import type { Job } from '../harness/types.ts'
 
-/** ms between two words of each companion. */
+/** Interval between each background node's messages, in ms. */
 const PAUSE = 5
 
-/** Whether what is sent is to be handed out in causal order. */
 export function orderingOf({ pattern }: Job): 'causal' | 'none' {
   return pattern === 'causal' ? 'causal' : 'none'
 }
@@ -27,7 +26,7 @@ export async function backgroundNodes(job: Job, address: string): Promise<{ clos
   }
 }
 
-/** Hears what companions say. */
+/** Registers an agent that receives the background traffic. */
 export async function ear(node: Node, name: string): Promise<void> {
   await node.agent(name, { receive: (_: Message) => {} })
 }

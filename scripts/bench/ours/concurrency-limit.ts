@@ -28,7 +28,7 @@ export class ConcurrencyLimit {
     return this.#outstanding >= this.#size
   }
 
-  /** Resolves when there is room for another call; throws what any call threw. */
+  /** Resolves when a slot is free. Rejects if any call has failed. */
   room(): Promise<void> {
     return this.#until(() => !this.full)
   }

@@ -1,4 +1,4 @@
-/** How long a control request takes while bulk fills the connection that it shares. */
+/** Measures control request latency while bulk data saturates the same connection. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Agent } from '../../../src/index.ts'
 import type { Tally } from '../harness/tally.ts'
@@ -6,11 +6,11 @@ import type { Job, Sender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
 import { ConcurrencyLimit } from './concurrency-limit.ts'
 
-/** The type that the receiver answers with the data it got. */
+/** The message type that the receiver echoes. */
 export const ECHO = 'bench.echo'
-/** Bytes of bulk outstanding: more than the sockets hold, less than a link's queue does. */
+/** Bulk bytes in flight: more than the socket buffers hold, but less than a link's queue. */
 const OUTSTANDING = 4 * 1024 * 1024
-/** Pause between control requests. ms */
+/** Pause between control requests, in ms. */
 const PAUSE = 1
 /** Payload of a control request. */
 const BYTES = 128

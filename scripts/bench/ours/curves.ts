@@ -3,7 +3,7 @@ import { createNode, type Message } from '../../../src/index.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
 
-/** A stride that visits names in no order that a cache would like. */
+/** A stride that visits names in a cache-unfriendly order. */
 const STRIDE = 7919
 
 async function timed(messages: number, warmUp: number, once: (i: number) => Promise<unknown>): ReturnType<Solo> {

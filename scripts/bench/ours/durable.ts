@@ -7,9 +7,9 @@ import { payloads } from '../payload.ts'
 import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 const DURABLE = new Set<Pattern>(['durable', 'lone-durable', 'exactly-once'])
-/** Keys of the agent's state that the handlers change in turn. */
+/** Number of state keys that handlers update round-robin. */
 const KEYS = 1_024
-/** How a message ends that was handled; 'duplicate' where it had been sent again, on a machine that is busy. */
+/** Receipt statuses of a handled message. A retry on a busy machine can yield 'duplicate'. */
 const HANDLED = new Set<Receipt['status']>(['delivered', 'duplicate'])
 
 export function isDurable({ pattern }: Job): boolean {
@@ -30,7 +30,7 @@ export async function receiveOnce(node: Node, { inFlight }: Job, read: (message:
   )
 }
 
-/** Timed until the receiver has acknowledged what it has on disk. */
+/** Timed until the receiver has stored and acknowledged each message. */
 export function durableSends(agent: Agent, job: Job, tally: Tally): Sender['run'] {
   const delivery = job.pattern === 'exactly-once' ? 'exactly-once' : 'at-least-once'
   const options = { type: 'bench.message', delivery, durable: true } as const

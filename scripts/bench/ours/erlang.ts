@@ -8,7 +8,7 @@ import type { Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
 import { ConcurrencyLimit } from './concurrency-limit.ts'
 
-/** A process there that is found by its name alone. */
+/** The registered name of the Erlang process. */
 const TO = 'sink'
 
 export const toErlang: Solo = (job) =>

@@ -6,10 +6,13 @@ import { cpuSecondsOf } from '../harness/other-process.ts'
 import type { Contender } from '../harness/types.ts'
 import { mesh } from './pair.ts'
 
-/** First tokens of topics, each of a wide channel of its own. */
+/** First topic tokens, each of which maps to a different broadcast channel. */
 const TOPICS = ['alarms', 'audit', 'billing', 'jobs', 'metrics', 'orders', 'stock', 'users']
 
-/** Loopback has no bounds by default, and an attacker elsewhere has them. A node that is in no wide channel ignores what is said of them. */
+/**
+ * Applies the limits for remote peers to loopback, which is exempt by default. The node also subscribes, because it
+ * would otherwise ignore broadcast channel traffic.
+ */
 const { receive, connect } = mesh(
   () => {},
   { security: { connections: { unlimited: [] } }, limits: { directFanout: 0 } },

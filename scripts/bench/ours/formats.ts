@@ -12,14 +12,14 @@ import type { Job, Measurement, Solo } from '../harness/types.ts'
 const read = (name: string) =>
   JSON.parse(readFileSync(new URL(`../data/${name}`, import.meta.resolve('vega-datasets')), 'utf8'))
 
-/** Data as people send it: one flight, ten earthquakes in GeoJSON, a thousand films. By the job's size. */
+/** Realistic payloads, indexed by job size: one flight, ten GeoJSON earthquakes and a thousand films. */
 const DATA: readonly (() => unknown)[] = [
   () => read('flights-2k.json')[0],
   () => read('earthquakes.json').features.slice(0, 10),
   () => read('movies.json').slice(0, 1_000)
 ]
 
-/** Batches of one run, of which the fastest counts: what else the machine does is in the others. */
+/** Batches per run. Only the fastest counts, to exclude interference from other processes. */
 const BATCHES = 20
 
 /** `messagepack`, or `messagepack+zstd`. */
@@ -46,7 +46,7 @@ function timed(job: Job, act: () => unknown): Measurement {
   return { messages: BATCHES * each, seconds: BATCHES * least, cpuSeconds: watch.cpuSeconds, peakMiB: 0 }
 }
 
-/** Writes the same data again and again; tells how many bytes it takes. */
+/** Encodes the same data repeatedly and reports its encoded size. */
 export const writing: Solo = async (job) => {
   const value = DATA[job.size]!()
   const { write } = codecOf(job.contender)

@@ -1,4 +1,4 @@
-/** Twenty nodes in one process; one gossips, all the others hear it. */
+/** Gossip benchmark with twenty nodes in one process: one sends and the others receive. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Node, Rumour } from '../../../src/index.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
@@ -9,14 +9,14 @@ import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { joinedNodes, stopAll } from './nodes.ts'
 
 const TOPIC = 'bench.tick'
-/** ms: longer than a run takes. */
+/** Rumour lifetime in ms, longer than a run. */
 const TTL = 60_000
-/** Rumours on their way to the broadcast. */
+/** Maximum rumours waiting to be broadcast. */
 const OUTSTANDING = 256
-/** Room for everything at a listener: nothing may be lost. */
+/** Queue limits large enough that listeners drop nothing. */
 const ROOM = { messages: 1_000_000, bytes: 2 ** 28 }
 
-/** Warms up, measures, and takes the nodes down. */
+/** Warms up, measures and stops the nodes. */
 async function measured(
   job: Job,
   nodes: readonly Node[],

@@ -5,7 +5,7 @@ import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
 import { type SampleMessage, sampleMessage } from '../sample-message.ts'
 
-/** Asks for so many values, has them all, and returns their sum. */
+/** Requests `count` values and returns their sum. */
 type Ask = (count: number, caller: Agent, node: Node, inFlight: number) => Promise<number>
 
 const value = ({ data }: Message): number => (data as SampleMessage).value

@@ -40,5 +40,5 @@ const under =
 
 export const local = under(undefined)
 
-/** By 1,000 rules, the last of which lets it pass. */
+/** Local sends checked against 1,000 rules, of which the last allows them. */
 export const localRuled = under([...rules, { effect: 'allow', action: 'send', from: 'source', to: 'sink' }])

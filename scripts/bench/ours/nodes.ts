@@ -10,7 +10,7 @@ export async function joinedNodes(count: number, options: NodeOptions = {}): Pro
   for (let i = 1; i < count; i++) {
     nodes.push(await createNode({ ...options, name: `node-${i}`, listen, bootstrap }))
   }
-  // a node need not be everybody's neighbour, but it has to know everybody
+  // Every node must know all members, even those that are not its neighbours.
   while (nodes.some((node) => node.peers().length < count - 1)) await delay(50)
   return nodes
 }

@@ -1,4 +1,4 @@
-/** The mesh as a program uses it: two nodes, an agent on each. */
+/** Benchmarks the public API with two nodes and one agent on each. */
 import {
   type Agent,
   createNode,
@@ -26,22 +26,22 @@ function read(message: Message, tally: Tally): Uint8Array {
   return data
 }
 
-/** The mesh as it is. */
+/** Default options. */
 export const ours = mesh(() => {})
 
 /** Without TCP. */
 export const overQuic = mesh(() => {}, { transports: { tcp: false, quic: true } })
 
-/** With both, of which it takes the better. */
+/** TCP and QUIC, with automatic selection. */
 export const choosing = mesh(() => {}, { transports: { quic: true } })
 
-/** Whoever sends has each message leave by itself. */
+/** Flushes after every message. */
 export const flushed = mesh((node) => void node.flush())
 
-/** By datagram, whatever fits. */
+/** Uses datagrams for messages that fit. */
 export const datagram = mesh(() => {}, { transports: { datagram: { listen: '127.0.0.1:0' } } })
 
-/** Nodes with these options; `sent` is called after each message, `begun` with the one that receives. */
+/** Creates a contender with these node options. Calls `sent` after each message and `begun` with the receiving node. */
 export function mesh(
   sent: (node: Node) => void,
   options: NodeOptions = {},
@@ -96,7 +96,7 @@ async function connect(
   return { run: job.pattern === 'requests' ? requests(agent, job, tally) : sends(agent, job, tally, flush), close }
 }
 
-/** With a data folder of its own where the pattern is about disks. */
+/** Starts a node, with a data folder if the pattern needs one. */
 async function start(
   job: Job,
   options: NodeOptions
@@ -110,14 +110,14 @@ async function start(
   return { node, path: data?.path, close }
 }
 
-/** Contenders that are told apart by what their messages ask for. */
+/** Contenders that differ only in message protection. */
 const PROTECTED: Readonly<Record<string, SendOptions>> = {
   signed: { sign: true },
   authenticated: { authenticate: true },
   encrypted: { encrypt: true }
 }
 
-/** `sent` is called after each. */
+/** Calls `sent` after each message. */
 function sends(agent: Agent, job: Job, tally: Tally, sent: () => void): Sender['run'] {
   const delivery = job.pattern === 'acknowledged' ? 'at-least-once' : 'at-most-once'
   const ordered = orderingOf(job) === 'causal' ? ({ ordering: 'causal' } as const) : {}

@@ -10,11 +10,11 @@ import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { joinedNodes, stopAll } from './nodes.ts'
 
 const TOPIC = 'bench.tick'
-/** Pause between lone publishes. ms */
+/** Pause between single publications, in ms. */
 const PAUSE = 20
 /** Publishes outstanding at full rate. */
 const OUTSTANDING = 256
-/** Room for everything at a subscriber: what is measured is the mesh, and nothing may be lost. */
+/** Queue limits large enough that subscribers drop nothing. */
 const ROOM = { messages: 1_000_000, bytes: 2 ** 28 }
 
 interface Swarm {

@@ -8,15 +8,15 @@ import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { joinedNodes, stopAll } from './nodes.ts'
 
 const TOPIC = 'bench.tick'
-/** Without order: a message would wait for the publication before it. */
+/** Ordering is off, because each message would otherwise wait for the preceding publication. */
 const ASKED = { authenticate: true, ordering: 'none' } as const
 const OUTSTANDING = 256
-/** Room for everything: nothing may be lost. */
+/** Queue limits large enough that nothing is dropped. */
 const ROOM = { messages: 1_000_000, bytes: 2 ** 28 }
-/** ms until what publishers keep for repairs, and channels of the beginning, are as they stay. */
+/** Time for publishers' repair buffers and initial channels to reach a steady state, in ms. */
 const SETTLED = 1_000
 
-/** Every other is a message, the rest are publications that go by gossip. The heap is that of both nodes. */
+/** Alternates direct messages and gossiped publications, and measures the heap of both nodes. */
 export const replayWindow: Solo = async (job) => {
   const nodes = await joinedNodes(2, { limits: { directFanout: 0 } })
   let heard = 0

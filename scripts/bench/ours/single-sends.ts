@@ -5,7 +5,7 @@ import type { Job, Sender } from '../harness/types.ts'
 import { nextTurn } from '../next-turn.ts'
 import { payloads } from '../payload.ts'
 
-/** `sent` is called after each. */
+/** Calls `sent` after each message. */
 export function singleSends(agent: Agent, job: Job, tally: Tally, sent: () => void): Sender['run'] {
   const options = { type: 'bench.message', delivery: 'at-least-once', priority: job.priority } as const
   const payload = payloads(job.bytes)

@@ -8,9 +8,9 @@ import type { Tally } from '../harness/tally.ts'
 import type { Job, Pattern, Receiver } from '../harness/types.ts'
 import { IN_MEMORY, type Withheld, withheld } from './withheld.ts'
 
-/** How often a payload's sequence begins again. */
+/** Payload sequence numbers wrap at this value. */
 const SEQUENCES = 2 ** 24
-/** ms between two looks at the files. */
+/** Interval for polling file sizes, in ms. */
 const INTERVAL = 10
 
 const SPILLS = new Set<Pattern>(['spill', 'spill-topic'])
@@ -77,7 +77,7 @@ class Spilling {
     }
   }
 
-  /** Resolves when the files are as long as they are at least with all of it that is not in memory. */
+  /** Resolves when the files are large enough to hold every message that does not fit in memory. */
   async #spilled(): Promise<void> {
     const bytes = this.#bytesBefore + (this.#messages - IN_MEMORY - 1) * this.#job.bytes
     while (bytesIn(this.#folder) < bytes) await delay(INTERVAL)

@@ -8,7 +8,7 @@ import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 const OPTIONS = { type: 'bench.message', delivery: 'at-least-once', durable: true } as const
 
-/** Messages for an agent that nobody knows: they are stored, and wait. */
+/** Sends messages to an unknown agent, so that they stay in the store. */
 async function store(agent: Agent, messages: number, { bytes, inFlight }: Job): Promise<void> {
   const payload = payloads(bytes)
   const gate = new ConcurrencyLimit(inFlight)

@@ -4,12 +4,12 @@ import type { Tally } from '../harness/tally.ts'
 import type { Job, Sender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
 
-/** The type that the receiver takes streams of. */
+/** The message type for streamed uploads. */
 const STORE = 'bench.store'
-/** ms for all of it. */
+/** Timeout of the whole transfer, in ms. */
 const TIMEOUT = 600_000
 
-/** Parts have no ids of their own: their place in the stream is one. */
+/** Parts have no ids, so their position in the stream is used. */
 export function store(tally: Tally): AgentHandlers['handle'] {
   return {
     [STORE]: async ({ data }) => {

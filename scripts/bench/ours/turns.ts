@@ -1,4 +1,4 @@
-/** One node that sends to an agent on each of several others, strictly in turn; the others live in one process. */
+/** One node sends round-robin to agents on several other nodes, which share a process. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { createNode, type Message, type Node, type Ordering } from '../../../src/index.ts'
 import type { Tally } from '../harness/tally.ts'
@@ -26,7 +26,7 @@ function turns(ordering: Ordering): Contender {
 
     async connect(job, address, tally) {
       const node = await createNode({ name: 'sender', listen: LISTEN, bootstrap: [address] })
-      // a node need not be everybody's neighbour, but it has to know everybody
+      // The node must know all members, even those that are not its neighbours.
       while (node.peers().length < job.size) await delay(50)
       const agent = await node.agent('source')
       const options = { type: 'bench.message', delivery: 'at-most-once', ordering } as const

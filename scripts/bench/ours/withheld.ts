@@ -9,9 +9,9 @@ export const IN_MEMORY = 1_000
 const SPILLING = { overflow: 'spill-to-disk', maxQueue: { messages: IN_MEMORY } } as const
 
 export interface Withheld {
-  /** Nothing is read from here on; whatever came before has been. */
+  /** Pauses reading. All earlier messages have been read. */
   withhold(): void
-  /** What waits is read, and what comes: so many messages in all. */
+  /** Resumes reading, for `messages` queued and new messages in total. */
   release(messages: number): void
 }
 
@@ -19,7 +19,7 @@ export async function withheld(node: Node, job: Job, read: (message: Message) =>
   return job.pattern === 'spill' ? mailbox(node, read) : subscription(node, read)
 }
 
-/** An agent whose handler does not return. */
+/** An agent whose handler blocks. */
 async function mailbox(node: Node, read: (message: Message) => void): Promise<Withheld> {
   let gate: PromiseWithResolvers<void> | undefined
   const receive = (message: Message): unknown =>
@@ -36,7 +36,7 @@ async function mailbox(node: Node, read: (message: Message) => void): Promise<Wi
   }
 }
 
-/** A subscription whose loop asks for nothing. */
+/** A subscription that is not being read. */
 async function subscription(node: Node, read: (message: Message) => void): Promise<Withheld> {
   const agent = await node.agent('sink')
   const made = agent.subscribe(TOPIC, SPILLING)

@@ -32,7 +32,7 @@ function framesIn(chunks: readonly Uint8Array[]): Frame[] {
   return frames
 }
 
-/** The same frames, whatever the chunks. */
+/** Checks that the frames do not depend on chunk boundaries. */
 function readFrames(input: Uint8Array): Frame[] {
   const frames = framesIn([input])
   const crumbs = framesIn(Array.from(input, (_, at) => input.slice(at, at + 1)))

@@ -59,7 +59,7 @@ const sent: readonly Outgoing[] = [
   { ...outgoing, code: DataCode.bytes | 0x30, data: compress(new Uint8Array(500), 'zstd')! }
 ]
 
-/** Each header behind a byte that says how long it is. */
+/** Reads headers that each have a one-byte length prefix. */
 function readStream(input: Uint8Array): unknown[] {
   const decoder = new HeaderDecoder()
   const found: unknown[] = []
@@ -96,7 +96,7 @@ export const envelope: readonly Target[] = [
     name: 'header',
     read(input) {
       const message = new StandaloneDecoder().decode(input)
-      // Its data is read when somebody asks for it.
+      // Force the lazy decoding of the data.
       message.toJSON()
       return message
     },

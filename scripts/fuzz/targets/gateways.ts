@@ -23,7 +23,7 @@ import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
 
-/** Headers as lines, an empty one, and the body. */
+/** Parses header lines, an empty line and a body. */
 function readRequest(input: Uint8Array): { headers: Headers; body: Uint8Array } {
   const end = Buffer.from(input).indexOf('\n\n')
   const lines = Buffer.from(input.subarray(0, end < 0 ? input.length : end))
@@ -42,7 +42,7 @@ const event = { specversion: '1.0', id: '1', source: '/a', type: 't', time: '202
 const binary = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/a', 'ce-type': 't' }
 const json = 'application/json'
 
-/** `isRead`: as it was written. A line is read as it stands, and written with tagged forms. */
+/** `isRead` is true if values round-trip. Lines do not: they are read literally but written with tagged forms. */
 function partsOf(medium: string, isRead: boolean): Target {
   const writer = writerFor(medium, 1)
   const write = (values: unknown[]) => Buffer.concat(values.flatMap((value) => writer.write(value)))

@@ -101,7 +101,7 @@ export const members: readonly Target[] = [
     read: framed((kind, body) => {
       const known = new Map<string, readonly string[]>()
       const message = decodeHyParView(kind, body, (peer, addresses) => known.set(peer, addresses))
-      // Whoever joins is named by its frame alone.
+      // A join frame is the only source of the joining peer's id.
       return { message, known, self: kind === HYPARVIEW.join ? [...known.keys()][0]! : '' }
     }),
     write: ({ message, known, self }) => frame(encodeHyParView(message, self, (peer) => known.get(peer) ?? [])),

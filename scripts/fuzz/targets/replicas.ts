@@ -16,7 +16,7 @@ function replica(): ReplicatedState {
   return new ReplicatedState({ machine: keyValue(), locks, deliveries, sequences, members })
 }
 
-/** Each behind its length, of two bytes. */
+/** Encodes commands, each with a two-byte length prefix. */
 function log(...commands: readonly [part: string, body: unknown][]): Uint8Array {
   const entries = commands.map(([part, body]) => encodeCommand({ session: 0, number: 0, oldest: 0, part, body }))
   return Buffer.concat(entries.flatMap((entry) => [Uint8Array.of(entry.length >> 8, entry.length), entry]))

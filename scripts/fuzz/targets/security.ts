@@ -57,7 +57,7 @@ const given = writeDelegation({ peer, agent }, undefined, grant, signed)
 
 const { publicKey: verification, privateKey } = generateKeyPairSync('ed25519')
 const own = { sign: (input: Uint8Array) => sign(null, input, privateKey) }
-/** What signatures alone protect is taken apart before anything of it is proven. */
+/** Frames that are only signed are parsed before they are verified. */
 const session = (opened: boolean): Session =>
   ({
     protection: Protection.signed,

@@ -18,7 +18,7 @@ import { decodeFields, encodeFields, type Field } from '../../../src/network/nat
 import { readChannels, readInterest } from '../../../src/pubsub/core/interest.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
-/** What reads a value that came as MessagePack. */
+/** Creates a target for a parser of decoded MessagePack values. */
 function structure<T>(name: string, read: (value: unknown) => T, ...values: readonly T[]): Target {
   return target<T>({ name, read: (input) => read(unpack(input)), write: pack, values })
 }

@@ -3,25 +3,25 @@ import { type ErrorCode, MeshError } from '../../../protocols/errors.ts'
 
 /** A decoder of untrusted input, wrapped for the fuzzer. */
 export interface Target {
-  /** The protocol, and what of it is read. */
+  /** Names the protocol and the decoded structure. */
   readonly name: string
-  /** Inputs that are valid. */
+  /** Valid inputs. */
   seeds(): Uint8Array[]
-  /** Whether the input was taken. Throws where the decoder does what it must not. */
+  /** Returns whether the input was accepted. Throws if the decoder misbehaves. */
   play(bytes: Uint8Array): boolean
 }
 
 export interface Reading<T> {
   readonly name: string
   readonly read: (bytes: Uint8Array) => T
-  /** What it writes of a value is read as an equal one. Left out where nobody writes it. */
+  /** The matching encoder, if any. Its output must decode to an equal value. */
   readonly write?: ((value: T) => Uint8Array) | undefined
-  /** What of a value must be equal, where that is not all of it. */
+  /** Selects the part of a value to compare. Defaults to the whole value. */
   readonly seen?: (value: T) => unknown
-  /** Values to begin with, or inputs where there is no `write`. */
+  /** Seed values. Use `inputs` if there is no `write`. */
   readonly values?: readonly T[]
   readonly inputs?: readonly Uint8Array[]
-  /** What the decoder may refuse with. */
+  /** Error codes that the decoder may throw. */
   readonly codes?: readonly ErrorCode[]
 }
 
@@ -35,7 +35,7 @@ export function target<T>(reading: Reading<T>): Target {
     play(bytes) {
       let value: T
       try {
-        // A copy: what is read may be views of it, and the input is to stay as it is.
+        // Pass a copy, because the result may alias it and the input must not change.
         value = read(new Uint8Array(bytes))
       } catch (error) {
         if (error instanceof MeshError && codes.includes(error.code as ErrorCode)) return false
@@ -50,19 +50,19 @@ export function target<T>(reading: Reading<T>): Target {
   }
 }
 
-/** What was read, written and read again is not what it was. */
+/** Thrown when a value changes in an encode-decode round trip. */
 export class Unequal extends Error {
   constructor(first: unknown, again: unknown) {
     super('what was written again is read as another value', { cause: { first, again } })
   }
 }
 
-/** Of an input whose first byte is the kind of a frame, and the rest its body. */
+/** Adapts a decoder to inputs that consist of a frame kind byte and a body. */
 export function framed<T>(decode: (kind: number, body: Uint8Array) => T): (input: Uint8Array) => T {
   return (input) => decode(input[0] ?? 0, input.subarray(1))
 }
 
-/** Such an input. */
+/** Builds an input for `framed`. */
 export function frame({ kind, body }: { kind: number; body: Uint8Array }): Uint8Array {
   return Buffer.concat([Uint8Array.of(kind), body])
 }

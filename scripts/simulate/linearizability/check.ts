@@ -10,13 +10,13 @@ export interface Verdict {
   readonly key: string
   readonly operations: number
   readonly answer: Answer
-  /** Where it is not linearizable. */
+  /** Set if the history is not linearizable. */
   readonly example: CounterExample | undefined
 }
 
 /**
- * Judges each key by itself: a store of registers is linearizable if and only if each of them is (Herlihy & Wing, 1990;
- * Horn & Kroening, "Faster linearizability checking via P-compositionality", 2015).
+ * Checks each key separately, since a set of registers is linearizable if and only if each register is (Herlihy & Wing,
+ * 1990; Horn & Kroening, "Faster linearizability checking via P-compositionality", 2015).
  */
 export function check(history: readonly Operation[], limit?: number): Verdict[] {
   const keys = new Map<string, Operation[]>()

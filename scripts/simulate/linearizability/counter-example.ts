@@ -5,23 +5,23 @@ import { settled } from './outcomes.ts'
 import { ABSENT, ANY, type Step, type Value } from './register.ts'
 import { search } from './search.ts'
 
-/** Operations left when more are not tried to be left out one by one: the time that it takes grows with the square. */
+/** Maximum operations for one-by-one shrinking, which takes quadratic time. */
 const FEW = 400
-/** Configurations of each search for a shorter one: where it is given up, the longer one stays. */
+/** Configuration limit per shrinking search. If it is reached, the longer example is kept. */
 const LIMIT = 500_000
-/** Operations before where a search was stuck, among which a contradiction is looked for first. */
+/** Number of operations before the failure point that are searched first. */
 const NEAR = 500
 
-/** Some operations of one key that have no order, whatever came before them. */
+/** Operations on one key that cannot be linearized, regardless of earlier operations. */
 export interface CounterExample {
   readonly operations: readonly Operation[]
-  /** Of the others, for each value that these saw, the last one that wrote it: where it came from. */
+  /** For each value that `operations` observed, the last other operation that wrote it. */
   readonly writers: readonly Operation[]
 }
 
 /**
- * The fewest that it finds, of steps that are not linearizable, at first among those before where a search was stuck. Each way
- * to leave one out only allows more orders: so what is left has none.
+ * Shrinks a non-linearizable history, starting near the failure point. Each reduction only permits more orders, so a
+ * non-linearizable remainder is a valid counterexample.
  */
 export function counterExample(steps: readonly Step[], stuck: number): CounterExample {
   const left =
@@ -29,13 +29,13 @@ export function counterExample(steps: readonly Step[], stuck: number): CounterEx
   return { operations: left.map(({ operation }) => operation), writers: writersOf(left, steps) }
 }
 
-/** The first so many that have no order. */
+/** Returns the shortest non-linearizable prefix. */
 function shortest(steps: readonly Step[]): Step[] {
   const ends = steps.map(({ end }) => end).sort((a, b) => a - b)
   return until(steps, ends[least(ends.length - 1, (i) => contradicts(until(steps, ends[i]!)))]!)
 }
 
-/** The last so many, at most `most`, that have no order whatever was there before: from later on there are more orders. */
+/** Returns the shortest suffix, of at most `most` steps, that is non-linearizable from any initial value. */
 function window(steps: readonly Step[], most: number): readonly Step[] | undefined {
   const starts = steps.map(({ start }) => start).reverse()
   const count = Math.min(starts.length, most)
@@ -57,22 +57,22 @@ function contradicts(steps: readonly Step[], initial: Value = ABSENT): boolean {
   return search(settled(steps, initial), initial, LIMIT).answer === 'not linearizable'
 }
 
-/** What was known at that time: what had not ended had no outcome. */
+/** Truncates the history at `time`. Operations still in flight get an unknown outcome. */
 function until(steps: readonly Step[], time: number): Step[] {
   return steps.filter(({ start }) => start <= time).flatMap((step) => (step.end <= time ? [step] : opened(step)))
 }
 
-/** Without what ended before that time. What was under way may have been done before it. */
+/** Drops operations that ended before `time`. Those in flight may already have taken effect. */
 function from(steps: readonly Step[], time: number): Step[] {
   return steps.filter(({ end }) => end >= time).flatMap((step) => (step.start >= time ? [step] : opened(step)))
 }
 
-/** It may also never take effect; of what only looked nothing is left. */
+/** Makes a write optional, and drops a read. */
 function opened(step: Step): Step[] {
   return step.writes === undefined ? [] : [{ ...step, end: Infinity }]
 }
 
-/** Leaves out one after the other what is not needed. */
+/** Removes unnecessary steps one at a time. */
 function thinned(steps: readonly Step[], initial: Value): readonly Step[] {
   if (settled(steps, initial).length > FEW) return settled(steps, initial)
   let left = steps
@@ -83,10 +83,10 @@ function thinned(steps: readonly Step[], initial: Value): readonly Step[] {
   return settled(left, initial)
 }
 
-/** The least number below `count` for which it holds, if it holds for all above; `count` where it holds for none. */
+/** Returns the lowest index that satisfies a monotonic predicate, or `count` if none does. */
 function least(count: number, holds: (i: number) => boolean): number {
   let [low, high] = [0, count]
-  // Searches of what has no order take long: those of few steps come first.
+  // Failing searches are slow, so try short histories first.
   for (let probe = 0; probe < count; probe = 2 * probe + 1) {
     if (holds(probe)) {
       high = probe

@@ -3,20 +3,20 @@ export interface Operation {
   readonly client: string | number
   readonly op: 'read' | 'write' | 'cas'
   readonly key: string
-  /** What was written, of a compare-and-set `[expected, new]`. Null stands for nothing there, as it is in the beginning. */
+  /** The written value, or `[expected, new]` for a compare-and-set. Null means absent, which is the initial state. */
   readonly value?: unknown
-  /** Of one clock for all clients, monotonic, in any unit. */
+  /** Start time on a monotonic clock that all clients share, in any unit. */
   readonly start: number
   /**
-   * Null where the outcome is unknown (a time-out, a crash): it takes effect at any time after `start`, or never. What
-   * surely had no effect is left out of a history.
+   * Null if the outcome is unknown, as after a timeout or crash. The operation may then take effect at any time after
+   * `start`, or never. Omit operations that certainly had no effect.
    */
   readonly end: number | null
-  /** What was read, or whether a compare-and-set found what it expected; otherwise of no meaning. */
+  /** The value read, or whether a compare-and-set succeeded. Unused for writes. */
   readonly result?: unknown
 }
 
-/** Reads JSON lines; empty ones are passed over. Throws a `SyntaxError` that names the line. */
+/** Parses JSON lines, skipping empty ones. Throws a `SyntaxError` that names the line. */
 export function parseHistory(text: string): Operation[] {
   const history: Operation[] = []
   for (const [i, line] of text.split('\n').entries()) {

@@ -2,24 +2,24 @@
 
 import type { Step, Value } from './register.ts'
 
-/** Bits of one character of a key. */
+/** Bits per key character. */
 const WORD = 16
-/** Words of a key before the steps: the state, and where the first step is that was not taken. */
+/** Words in a key's header, which holds the state and the position of the first pending step. */
 const HEAD = 4
 
 /**
- * Which steps have been taken. Those that end are taken near each other, since none may be left behind by its end: so a key
- * says where the first one is that was not taken, and the few words from there on. Those without an end stand apart.
+ * Bit set of linearized steps. Completed steps are linearized roughly in order, so a key stores only the position of
+ * the first pending step and the few words after it. Steps with unknown outcomes are stored separately.
  */
 export class LinearizedSet {
   readonly #places: Int32Array
   readonly #ending: Uint16Array
   readonly #open: Uint16Array
   readonly #startOfOpen: number
-  /** Where keys are written, as words and as bytes. */
+  /** Scratch buffer for keys, viewed as words and as bytes. */
   readonly #text: Uint16Array
   readonly #bytes: Buffer
-  /** No word before it lacks a step, none after it has one. */
+  /** Words before `#low` are full, and words after `#high` are empty. */
   #low = 0
   #high = 0
 
@@ -35,7 +35,7 @@ export class LinearizedSet {
     for (const [i, { end }] of steps.entries()) this.#places[i] = end === Infinity ? nextOpen++ : nextEnding++
   }
 
-  /** Takes a step in, or out again. */
+  /** Adds or removes a step. */
   flip(step: number): void {
     const place = this.#places[step]!
     if (place >= this.#startOfOpen) {
@@ -57,7 +57,7 @@ export class LinearizedSet {
     return (words[Math.floor(bit / WORD)]! & (1 << (bit % WORD))) !== 0
   }
 
-  /** One text for each set and state. */
+  /** Returns a unique key for this set and register state. */
   key(state: Value): string {
     const words = this.#ending
     while (words[this.#low] === 0xffff) this.#low++

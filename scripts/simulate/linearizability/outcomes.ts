@@ -3,13 +3,12 @@
 import { ABSENT, ANY, OTHER, type Step, type Value } from './register.ts'
 
 /**
- * Says of unknown outcomes what the rest of the history tells, so that the search need not try: the history stays
- * linearizable if it was, and becomes it in no other case. Each that stays open can double the work.
+ * Infers unknown outcomes from the rest of the history, without changing whether it is linearizable. Each unknown
+ * outcome can double the search.
  *
- * - What alone writes a value that was seen took effect before whoever saw it first ended; unless it may have been there
- *   from the beginning.
- * - What writes a value that nobody saw is left out: it would be overwritten unseen. Only a compare-and-set that did not find
- *   what it expected may have met it.
+ * - The only write of an observed value took effect before its first observer ended, unless it may be the initial
+ *   value.
+ * - A write of an unobserved value is dropped, unless it may explain a failed compare-and-set.
  */
 export function settled(steps: readonly Step[], initial: Value = ABSENT): Step[] {
   let now = [...steps]
@@ -42,7 +41,7 @@ function withoutUnseen(steps: readonly Step[]): Step[] {
   return steps.filter(({ writes, start, end }) => end !== Infinity || seen.has(writes!) || start <= lastRefusal)
 }
 
-/** One number for all values that nobody has to find, or not to find. */
+/** Merges all values that no step requires or excludes. */
 function alike(steps: readonly Step[]): Step[] {
   const asked = new Set(steps.flatMap(({ needs, refuses }) => [needs, refuses]))
   return steps.map((step) => (asked.has(step.writes) ? step : { ...step, writes: OTHER }))

@@ -2,30 +2,30 @@
 
 import type { Operation } from './history.ts'
 
-/** Numbers stand for values: equal ones have one. */
+/** An interned value. Equal values share a number. */
 export type Value = number
 
-/** Nothing there. */
+/** The register is empty. */
 export const ABSENT: Value = 0
-/** A register of which nothing is known: whatever is read first was there. */
+/** An unknown state, which matches the first read. */
 export const ANY: Value = -1
-/** Some value that nobody asks for: all such are alike. */
+/** Stands for all values that no step depends on. */
 export const OTHER: Value = -2
 
-/** What an operation asks of a register and was told by it. */
+/** An operation's precondition and effect on the register. */
 export interface Step {
-  /** What must be there, undefined where anything may be; `otherwise`: what must not be. */
+  /** The value that the register must hold, if any. `refuses` is a value that it must not hold. */
   readonly needs: Value | undefined
   readonly refuses: Value | undefined
-  /** What is there afterwards, undefined where nothing changes. */
+  /** The new value, or undefined if it is unchanged. */
   readonly writes: Value | undefined
   readonly start: number
-  /** Infinite where it may take effect at any time, or never. */
+  /** Infinite if the outcome is unknown. */
   readonly end: number
   readonly operation: Operation
 }
 
-/** The operations of one key, in the order of their starts. Reads of which nobody knows the outcome say nothing. */
+/** Converts one key's operations to steps, sorted by start time. Drops reads with unknown outcomes. */
 export function stepsOf(history: readonly Operation[]): Step[] {
   const numbers = new Map<string, Value>([['null', ABSENT]])
   const numberOf = (value: unknown): Value => {
@@ -50,13 +50,13 @@ export function stepsOf(history: readonly Operation[]): Step[] {
   return steps.sort((a, b) => a.start - b.start)
 }
 
-/** What is there after a step; undefined where it cannot have been told what it was. */
+/** Returns the state after a step, or undefined if its precondition fails. */
 export function after(state: Value, { needs, refuses, writes }: Step): Value | undefined {
   if (state !== ANY && ((needs !== undefined && needs !== state) || refuses === state)) return undefined
   return writes ?? needs ?? state
 }
 
-/** The same text for values that are deeply equal, whatever the order of their properties. */
+/** Serialises deeply equal values identically, regardless of property order. */
 function canonical(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value ?? null)
   if (Array.isArray(value)) return `[${value.map(canonical).join()}]`

@@ -3,10 +3,10 @@
 import type { Verdict } from './check.ts'
 import type { Operation } from './history.ts'
 
-/** Characters of a bar that stands for the time from the first start to the last end. */
+/** Width of the timeline in characters. */
 const WIDTH = 40
 
-/** Each operation with a bar of when it was under way. */
+/** Formats a verdict, with a timeline bar for each operation. */
 export function verdictText({ key, operations, answer, example }: Verdict): string {
   const head = `key ${key}, ${operations} operations: ${answer}`
   if (example === undefined) return head

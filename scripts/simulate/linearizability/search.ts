@@ -4,37 +4,37 @@ import { LinearizedSet } from './linearized-set.ts'
 import { ABSENT, ANY, after, OTHER, type Step, type Value } from './register.ts'
 import { Timeline } from './timeline.ts'
 
-/** `undecided`: given up, the question is NP-complete (Gibbons & Korach, 1997). */
+/** `undecided` means that the search hit its limit. The problem is NP-complete (Gibbons & Korach, 1997). */
 export type Answer = 'linearizable' | 'not linearizable' | 'undecided'
 
 export interface Found {
   readonly answer: Answer
-  /** The latest end that the search came to and did not get past. */
+  /** The latest end time at which the search had to backtrack. */
   readonly stuck: number
 }
 
-/** Configurations looked at before a search is given up: some hundred MB. */
+/** Maximum configurations to visit. They take a few hundred MB. */
 const LIMIT = 2_000_000
-/** Configurations for each step that are mostly enough. */
+/** Configurations per step for the first attempt, which usually suffices. */
 const SOON = 10
 
 /**
- * Whether there is an order of the steps, each between its start and its end, that a register follows (Wing & Gong,
- * "Testing and Verifying Concurrent Objects", 1993): depth first, and never twice from one set of steps taken and one
- * state (Lowe, "Testing for Linearizability", 2017). `steps` are in order of their starts.
+ * Searches for a valid order in which each step takes effect between its start and end (Wing & Gong, "Testing and
+ * Verifying Concurrent Objects", 1993). The search is depth-first and memoises pairs of linearized set and state (Lowe,
+ * "Testing for Linearizability", 2017). `steps` must be sorted by start time.
  */
 export function search(steps: readonly Step[], initial: Value = ABSENT, limit = LIMIT): Found {
   const soon = new Search(steps, initial, Math.min(limit, SOON * (steps.length + 100))).run()
   if (soon.answer !== 'undecided') return soon
-  // What allows more orders and has none settles it.
+  // If a relaxed history is not linearizable, neither is the original.
   const relaxed = new Search(blurred(steps), initial, limit).run()
   return relaxed.answer === 'not linearizable' ? relaxed : new Search(steps, initial, limit).run()
 }
 
-/** Stands for a write that nobody has to find, and nobody knows of: one is as good as another that began. */
+/** Marks an unobserved write with an unknown outcome. Once started, such writes are interchangeable. */
 const MEDDLER = -1
 
-/** A step that was taken, and what was there before it. `free`: nothing else need be tried in its place. */
+/** A linearized step and the previous state. `free` means that backtracking need not try alternatives. */
 interface Taken {
   readonly step: number
   readonly before: Value
@@ -48,20 +48,20 @@ class Search {
   readonly #set: LinearizedSet
   readonly #twins: Int32Array
   readonly #trail: Taken[] = []
-  /** Where the search has been, and the fewest meddlers that it took there. */
+  /** Visited configurations, each with the fewest unobserved writes used to reach it. */
   readonly #been = new Map<string, number>()
-  /** When the meddlers begin, the earliest first, and how many of them were taken. */
+  /** Sorted start times of the unobserved writes, and the number used. */
   readonly #meddlers: readonly number[]
   #meddled = 0
-  /** Of each value: who has to find it there yet, and who may put it there. */
+  /** For each value, the number of pending steps that require it and that write it. */
   readonly #needed = new Map<Value, number>()
   readonly #writers = new Map<Value, number>()
-  /** What those without an end need, who are not counted there. */
+  /** Values required by steps with unknown outcomes, which `#needed` excludes. */
   readonly #wished = new Set<Value | undefined>()
   #refusals = 0
   #stuck = Number.NEGATIVE_INFINITY
   #state: Value
-  /** Steps with an end: whoever has none need not be taken. */
+  /** Number of completed steps left to linearize. Steps with unknown outcomes are optional. */
   #left = 0
 
   constructor(all: readonly Step[], initial: Value, limit: number) {
@@ -92,7 +92,7 @@ class Search {
       } else if (this.#meddle(event - this.#steps.length)) event = this.#absorb()
       else {
         this.#stuck = Math.max(this.#stuck, this.#steps[event - this.#steps.length]!.end)
-        // Whoever ends here cannot be taken any more: another way.
+        // The step that ends here can no longer be linearized, so backtrack.
         const step = this.#back()
         if (step === undefined) return 'not linearizable'
         event = this.#timeline.next(step)
@@ -101,7 +101,9 @@ class Search {
     return 'linearizable'
   }
 
-  /** What only looks and finds what it saw is taken: it hinders nobody, and could not be served better later. Gives the first event that is left. */
+  /**
+   * Greedily linearizes reads that match the current state, which is always safe. Returns the first remaining event.
+   */
   #absorb(): number {
     const timeline = this.#timeline
     for (let event = timeline.next(timeline.head); event !== timeline.head && timeline.isStart(event); ) {
@@ -110,7 +112,7 @@ class Search {
       const state = step.writes === undefined ? after(this.#state, step) : undefined
       if (state !== undefined && state === this.#state) {
         this.#take(event, state, true)
-        // Its own end is gone with it.
+        // Its end event was removed too.
         event = next === event + this.#steps.length ? timeline.next(next) : next
       } else event = next
     }
@@ -131,7 +133,7 @@ class Search {
     return false
   }
 
-  /** Writes that may come right before another, which leaves nothing of them: nobody has to find what they wrote, or to miss anything. */
+  /** Returns the writes that `step` can safely overwrite at once, because no pending step depends on them. */
   #unseen(step: number): number[] {
     const found: number[] = []
     if (this.#refusals > 0) return found
@@ -144,7 +146,7 @@ class Search {
     return found
   }
 
-  /** Where the same steps have been taken, with fewer meddlers or as many, there is nothing more to find. */
+  /** Records the configuration. Returns false if it was already reached with no more unobserved writes. */
   #isNew(): boolean {
     const key = this.#set.key(this.#state)
     if ((this.#been.get(key) ?? Infinity) <= this.#meddled) return false
@@ -152,7 +154,7 @@ class Search {
     return true
   }
 
-  /** Where `next` ends before anybody found what it needs: for whoever missed what is there now, something else may have been. */
+  /** Applies an unobserved write before `next` ends, to explain a compare-and-set that failed on the current value. */
   #meddle(next: number): boolean {
     const before = this.#state
     const start = this.#meddlers[this.#meddled]
@@ -171,7 +173,7 @@ class Search {
     return false
   }
 
-  /** What need not be taken and was not seen by anybody before it is overwritten may as well not be taken. */
+  /** Whether the last step was an optional, unobserved write and can be skipped. */
   #idle(): boolean {
     const last = this.#trail.at(-1)
     if (last === undefined || last.free) return false
@@ -179,7 +181,7 @@ class Search {
     return end === Infinity && writes === OTHER
   }
 
-  /** Somebody has to find it there yet, and nobody can put it there. */
+  /** Whether a pending step requires the value and no pending step can write it. */
   #lost(value: Value): boolean {
     if (value === this.#state) return false
     return (this.#needed.get(value) ?? 0) > 0 && (this.#writers.get(value) ?? 0) === 0
@@ -193,7 +195,7 @@ class Search {
     this.#state = state
   }
 
-  /** Back to before the last step for which there was a choice. */
+  /** Backtracks to before the last choice, and returns that step. */
   #back(): number | undefined {
     for (let taken = this.#trail.pop(); taken !== undefined; taken = this.#trail.pop()) {
       const { step, before, free } = taken
@@ -222,13 +224,15 @@ function meddles({ needs, writes, end }: Step): boolean {
   return end === Infinity && writes === OTHER && needs === undefined
 }
 
-/** One value for all that nobody has to find, of writes that nobody knows of; though somebody may have missed just that one. */
+/**
+ * Relaxes a history by merging the unobserved values of writes with unknown outcomes, even those that a step excludes.
+ */
 function blurred(steps: readonly Step[]): Step[] {
   const needed = new Set(steps.map(({ needs }) => needs))
   return steps.map((step) => (step.end === Infinity && !needed.has(step.writes) ? { ...step, writes: OTHER } : step))
 }
 
-/** Of each step without an end the one before it that does the same: only once that is taken it need be tried. −1: none. */
+/** Maps each step with an unknown outcome to the previous identical one, or −1. It is tried only after that twin. */
 function twinsOf(steps: readonly Step[]): Int32Array {
   const twins = new Int32Array(steps.length).fill(-1)
   const last = new Map<string, number>()

@@ -5,14 +5,14 @@ import type { Step } from './register.ts'
  * at the same time count as overlapping.
  */
 export class Timeline {
-  /** Before the first event. */
+  /** The sentinel before the first event. */
   readonly head: number
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #steps: readonly Step[]
   readonly #count: number
 
-  /** Event `i` is the start of step `i`, event `count + i` its end, which is none where nobody knows it. */
+  /** Event `i` starts step `i` and event `count + i` ends it. Steps with unknown outcomes have no end event. */
   constructor(steps: readonly Step[]) {
     const count = steps.length
     this.#steps = steps

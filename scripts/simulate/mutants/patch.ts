@@ -6,7 +6,7 @@ import type { Mutant } from './types.ts'
 
 const ROOT = new URL('../../../', import.meta.url)
 
-/** The file with the bug in it. Throws where its place is not there exactly once. */
+/** Returns the mutated source. Throws unless the search text occurs exactly once. */
 export function patched({ name, file, find, replace }: Mutant): string {
   const source = readFileSync(new URL(file, ROOT), 'utf8')
   const pieces = source.split(find)
@@ -16,7 +16,7 @@ export function patched({ name, file, find, replace }: Mutant): string {
   return pieces.join(replace)
 }
 
-/** From here on this process loads the file with the bug in it: call it before anything imports the file. */
+/** Makes this process load the mutated source. Call it before the file is imported. */
 export function installMutant(mutant: Mutant): void {
   const source = patched(mutant)
   const { href } = new URL(mutant.file, ROOT)

@@ -6,10 +6,10 @@ import { availableParallelism } from 'node:os'
 import { mutants } from './index.ts'
 import type { Mutant } from './types.ts'
 
-/** The first seed at which a mutant was noticed. */
+/** The first seed that detected a mutant. */
 export interface Detection {
   seed: number
-  /** What the checker said. */
+  /** The violated invariant. */
   invariant: string
   /** Real ms. */
   took: number
@@ -22,7 +22,7 @@ export interface MutantResult {
 
 const PLAYER = new URL('./worker.ts', import.meta.url)
 
-/** Plays up to `seeds` seeds of each mutant in a process of its own, as many at a time as there are processors. */
+/** Runs up to `seeds` seeds per mutant, each mutant in its own process, with one process per CPU. */
 export async function runMutants(
   chosen: readonly Mutant[],
   seeds: number,
@@ -37,7 +37,7 @@ export async function runMutants(
   await Promise.all(Array.from({ length: availableParallelism() }, work))
 }
 
-/** Plays up to `seeds` seeds of a mutant, from `first` on. */
+/** Runs up to `seeds` seeds of a mutant, starting at `first`. */
 export async function runMutant(mutant: Mutant, first: number, seeds: number): Promise<Detection | undefined> {
   const child = fork(PLAYER, [mutants.indexOf(mutant), first, seeds].map(String))
   const exit = once(child, 'exit')

@@ -24,16 +24,16 @@ export type Invariant =
   | 'what is protected stays so'
 
 export interface Mutant {
-  /** What the bug is, in a few words. */
+  /** A short description of the bug. */
   readonly name: string
   readonly promise: Invariant
-  /** The scenario that has to notice. */
+  /** The scenario that must detect it. */
   readonly scenario: string
   /** Detected within a dozen seeds. The test suite runs some of these even without a `seed`. */
   readonly soon?: boolean
   /** The first seed that detects it, counting from 1. The test suite runs this seed. */
   readonly seed?: number
-  /** From the root of the repository. */
+  /** Path relative to the repository root. */
   readonly file: string
   /** Must occur exactly once in the file, so that an outdated mutant fails the tests. */
   readonly find: string

@@ -11,21 +11,21 @@ import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 import type { Scenario } from './types.ts'
 
-/** With so many, and a member that always lives, giving up is a fault of the mesh. */
+/** With this many retries and one instance always up, a failed delivery is a bug. */
 const MANY_RETRIES = 30
 
-/** Every way in which a send may fail here: none of its own making. */
+/** The error codes that a send may fail with in this scenario. */
 const REASONS = new Set(['ERR_MAX_RETRIES', 'ERR_TTL', 'ERR_TIMEOUT', 'ERR_NO_RESPONDERS', 'ERR_QUEUE_FULL'])
 
 interface Send {
   number: number
   options: SendOptions
   watched: TrackedPromise<Receipt>
-  /** Begun when all faults had ended. */
+  /** Whether it was sent after all faults ended. */
   late: boolean
 }
 
-/** Numbers of messages whose handler returned, and on which peers. */
+/** Maps message numbers to the peers on which their handler completed. */
 type Handled = Map<number, Set<string>>
 
 export const atLeastOnce: Scenario = {
@@ -33,13 +33,13 @@ export const atLeastOnce: Scenario = {
   play: (play) => deliver(play, {}, {})
 }
 
-/** The same of messages that go by datagram wherever they can. */
+/** The same scenario, using datagrams where possible. */
 export const atLeastOnceInTime: Scenario = {
   name: 'at-least-once-in-real-time',
   play: (play) => deliver(play, { datagrams: true }, { latency: 'realtime' })
 }
 
-/** `common`: to all messages. */
+/** `common` holds the send options for all messages. */
 async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: SendOptions): Promise<void> {
   const { chance } = play
   const nodes = 4 + chance.below(3)

@@ -44,14 +44,14 @@ export const atMostOnce: Scenario = {
   }
 }
 
-/** Receivers come and go, senders stay. */
+/** Only receivers crash. */
 function storm(play: SimulationRun, mesh: Mesh, nodes: number, talks: readonly OneWayWorkload[]): FaultInjector {
   const victims = talks.map(({ to }) => to).filter((i) => talks.every(({ from }) => from !== i))
   const revive = (i: number) => Promise.all(talks.filter(({ to }) => to === i).map((talk) => talk.host()))
   return new FaultInjector(play, mesh, { nodes, victims, together: [], revive })
 }
 
-/** What every node says it has lost. */
+/** Counts the dropped messages that nodes report. */
 function countDropped(mesh: Mesh): () => number {
   let count = 0
   for (const node of mesh.nodes) {

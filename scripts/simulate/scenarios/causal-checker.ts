@@ -9,10 +9,10 @@ import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import { type Delivery, DeliveryChecker, type Saying } from './delivery-checker.ts'
 
-/** By which door a message came to a node: what comes by one is seen in the order of coming. */
+/** How a message reached the application. Arrival order is observable only within one path. */
 export type Door = 'handler' | 'subscription'
 
-/** One life of a node: what is before whatever it says next, what it has heard, and whom it holds to be gone. */
+/** One incarnation of a node: its causal history, its received messages and the peers that it considers gone. */
 interface Life {
   readonly past: Set<Delivery>
   readonly heard: Map<number, { at: number; door: Door }>
@@ -26,13 +26,13 @@ export class CausalChecker {
   readonly #sayings: Saying[] = []
   readonly #lives = new Map<Node, Life>()
   readonly #indexes = new Map<string, number>()
-  /** Deliveries that nobody need be kept waiting for any more. */
+  /** Deliveries that later messages no longer have to wait for. */
   readonly #void = new Set<Delivery>()
-  /** What was heard too late, unless its node says in the same moment that it holds the sender to be gone. */
+  /** Out-of-order deliveries. Each is a violation unless its node reports the sender gone at the same instant. */
   #suspects: { here: Delivery; at: number; details: Record<string, unknown> }[] = []
   readonly #calm: boolean
 
-  /** `calm`: nothing fails, so nobody gives up waiting. */
+  /** `calm` means that no faults are injected, so no causal gap is allowed. */
   constructor(play: SimulationRun, mesh: Mesh, calm: boolean) {
     this.#play = play
     this.#mesh = mesh
@@ -44,7 +44,7 @@ export class CausalChecker {
     return this.#sayings.length
   }
 
-  /** Hears what a node says of others. */
+  /** Tracks a node's membership and causal gap events. */
   follow(node: Node): void {
     const i = this.#mesh.nodes.indexOf(node)
     this.#indexes.set(node.peerId.toString(), i)
@@ -70,7 +70,7 @@ export class CausalChecker {
     return id
   }
 
-  /** It has its place in the order: what its node says from now on follows it. */
+  /** Adds a message to its sender's history, so that later messages depend on it. */
   placed(id: number): void {
     const saying = this.#sayings[id]!
     if (saying.placed) return
@@ -78,11 +78,11 @@ export class CausalChecker {
     this.#learn(this.#lifeOf(saying.node), this.#deliveries.of(saying))
   }
 
-  /** Nothing that follows it was heard here already. */
+  /** Records a delivery and checks that no causal successor arrived before it. */
   hear(node: Node, id: number, door: Door): void {
     const life = this.#lifeOf(node)
     const { heard } = life
-    // A second copy tells nothing new.
+    // Ignore duplicates.
     if (heard.has(id)) return
     const saying = this.#sayings[id]!
     const here = this.#deliveries.at(id, this.#mesh.nodes.indexOf(node))
@@ -101,7 +101,7 @@ export class CausalChecker {
     this.#suspects.push({ here, at, details })
   }
 
-  /** Of what was heard before that time. */
+  /** Checks the out-of-order deliveries that happened before the given time. */
   judge(before = Number.POSITIVE_INFINITY): void {
     if (this.#suspects.length === 0) return
     const due = this.#suspects.filter(({ at }) => at < before)
@@ -111,13 +111,13 @@ export class CausalChecker {
     }
   }
 
-  /** What was said to a node that it has not heard. */
+  /** Returns the messages that were sent to a node but not received. */
   missing(i: number): number[] {
     const { heard } = this.#lifeOf(this.#mesh.nodes[i]!)
     return this.#sayings.filter(({ id, to }) => (to === undefined || to === i) && !heard.has(id)).map(({ id }) => id)
   }
 
-  /** The node's life is over: what it said, and what was said to it, nobody waits for. */
+  /** Records a crash, which cancels dependencies on messages from and to the node. */
   died(i: number): void {
     for (const { by, to } of this.#sayings) {
       if (by === i) for (let receiver = 0; receiver < this.#mesh.nodes.length; receiver++) this.#unawaited(i, receiver)
@@ -125,7 +125,7 @@ export class CausalChecker {
     }
   }
 
-  /** The node holds another to be gone. */
+  /** Records that a node considers a peer gone. */
   #left(node: Node, i: number, other: number | undefined): void {
     if (other === undefined) return
     const life = this.#lifeOf(node)
@@ -133,13 +133,13 @@ export class CausalChecker {
     this.#unawaited(i, other)
     this.#unawaited(other, i)
     this.#deliveries.forget(life.past, other)
-    // What has no place yet gets one without them.
+    // Messages that are not yet ordered lose these dependencies too.
     for (const saying of this.#sayings) {
       if (saying.node === node && !saying.placed) this.#deliveries.forget(saying.past, other)
     }
   }
 
-  /** What is said to a node that holds its sayer to be gone: whatever comes there meanwhile waits for nothing of it. */
+  /** Exempts a message and its dependencies at receivers that consider its sender gone. */
   #unpromised({ id, by, past }: Saying): void {
     for (const [at, node] of this.#mesh.nodes.entries()) {
       if (!this.#lifeOf(node).gone.has(by)) continue
@@ -148,7 +148,7 @@ export class CausalChecker {
     }
   }
 
-  /** Nothing that the one has said so far is waited for at the other, nor what it stands for there. */
+  /** Exempts all messages sent so far by node `by` to node `at`, and their dependencies there. */
   #unawaited(by: number | undefined, at: number): void {
     for (const saying of this.#sayings) {
       if (saying.by !== by || (saying.to !== undefined && saying.to !== at)) continue

@@ -14,17 +14,17 @@ import { RARE, type SimulationRun } from '../simulation-run.ts'
 import { CausalChecker, type Door } from './causal-checker.ts'
 import type { Scenario } from './types.ts'
 
-/** Messages of one play at most, and the share of those heard that are answered. Guesses: some long chains, none without end. */
+/** Maximum messages per run, and the reply probability. These give long but finite causal chains. */
 const MAX = 300
 const ANSWERED = 0.45
-/** As much among faults, so that something is said as long as they last. */
+/** A lower reply probability, so that the message budget lasts as long as the faults. */
 const ANSWERED_AMONG_FAULTS = 0.15
-/** Turns until everybody has links to everybody, and the share of those after them in which two nodes cannot reach each other. Guesses. */
+/** Steps allowed for all links to open, and the probability that a later step separates two nodes. */
 const WARM = 20
 const STALLED = 0.15
-/** Messages that a node sends in one turn among faults, some of which must wait. A guess. */
+/** Messages that a node sends per step during faults, so that some are queued. */
 const BURST = 3
-/** ms for which what was on its way may still come when the faults are over. A guess, longer than any retry. */
+/** Time for in-flight messages to arrive after the faults, in ms. It exceeds any retry delay. */
 const AFTERMATH = 30_000
 
 export const causal: Scenario = {
@@ -48,7 +48,7 @@ async function delays(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<
   for (let i = 0; i < 60; i++) {
     parley.speak(chance.pick(all))
     if (i > WARM && chance.happens(STALLED)) {
-      // Shorter than anybody takes for a failure: what is on its way comes late.
+      // The partition is shorter than the failure timeout, so it only delays messages.
       const [a, b] = chance.shuffled(all)
       play.faults++
       mesh.partition([a!], [b!])
@@ -84,13 +84,13 @@ async function faults(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<
   await mesh.advance(AFTERMATH)
 }
 
-/** Each node speaks to another or to all, and answers what it hears now and then. */
+/** Workload in which nodes send, publish and sometimes reply. */
 class Parley {
   readonly chronicle: CausalChecker
   readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #agents = new Map<Node, Agent>()
-  /** A message has its place when it is sent; else, on a network that may keep it from leaving, when its send has resolved. */
+  /** Whether a message is ordered at the send call. Under faults, it is ordered when the send resolves. */
   readonly #atOnce: boolean
   readonly #answered: number
 

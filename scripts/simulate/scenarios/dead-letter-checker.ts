@@ -4,14 +4,14 @@ import type { Node } from '../../../src/node/node.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { DurableWorkload, Note, Posting } from './durable-workload.ts'
 
-/** Ends that make a durable message a dead letter. */
+/** Error codes that turn a durable message into a dead letter. */
 const GIVEN_UP = new Set(['ERR_MAX_RETRIES', 'ERR_TTL', 'ERR_TERMINATED'])
-/** ms of virtual time: far above every time-out. A guess. */
+/** Virtual time limit in ms, well above every timeout. */
 const PATIENCE = 300_000
-/** Share of looks at which somebody replays a letter while the faults last. A guess. */
+/** Probability of replaying a dead letter at each opportunity during faults. */
 const IMPATIENT = 0.3
 
-/** Somebody looks at the letters of a node and replays one, whatever comes of it. */
+/** Sometimes replays one of a node's dead letters, ignoring the outcome. */
 export async function replayAny({ chance }: SimulationRun, node: Node): Promise<void> {
   if (!chance.happens(IMPATIENT)) return
   const ids: string[] = []
@@ -21,7 +21,7 @@ export async function replayAny({ chance }: SimulationRun, node: Node): Promise<
   await receipt?.settled
 }
 
-/** The dead letters of an exchange, by the numbers of the messages. */
+/** Tracks a workload's dead letters by message number. */
 export class DeadLetterChecker {
   readonly #play: SimulationRun
   readonly #exchange: DurableWorkload
@@ -40,7 +40,9 @@ export class DeadLetterChecker {
     return new Set(this.#known.keys())
   }
 
-  /** Lets time pass until the condition holds, which may ask for letters; `look` is awaited before each try. */
+  /**
+   * Advances time until the condition holds. The condition may use dead letters; `look` is awaited before each check.
+   */
   async until(
     invariant: string,
     holds: () => boolean,
@@ -58,7 +60,7 @@ export class DeadLetterChecker {
     }
   }
 
-  /** Whoever was told that a message is a dead letter finds it there, unless a replay has brought it home. */
+  /** Checks that every reported dead letter is listed, unless a replay has delivered it. */
   async judge(handled: (number: number) => boolean): Promise<void> {
     const toldOf = (posting: Posting): boolean => {
       const { sent, settled, options } = posting
@@ -76,7 +78,7 @@ export class DeadLetterChecker {
     )
   }
 
-  /** Sends all of them again; each is handled then. */
+  /** Replays all dead letters and checks that each is handled. */
   async replay(handled: (number: number) => boolean, look?: () => Promise<void>): Promise<void> {
     const { mesh } = this.#exchange
     const replayed = [...this.#known]

@@ -2,22 +2,22 @@
 
 import type { Node } from '../../../src/node/node.ts'
 
-/** A message at one of those whom it is for, as one number. */
+/** A pair of message and receiver, encoded as one number. */
 export type Delivery = number
 
 export interface Saying {
   readonly id: number
-  /** The life that said it, and the index of its node. */
+  /** The sending incarnation and its node index. */
   readonly node: Node
   readonly by: number
-  /** Undefined for everybody. */
+  /** The receiver's index, or undefined for a broadcast. */
   readonly to: number | undefined
-  /** Whatever its node had said or heard before, and all that came before that. */
+  /** The message's transitive causal history. */
   readonly past: Set<Delivery>
   placed: boolean
 }
 
-/** Messages at their receivers: the causal order is promised, and forgotten, for each receiver by itself. */
+/** Indexes deliveries. Causal order is guaranteed, and waived, separately for each receiver. */
 export class DeliveryChecker {
   readonly #nodes: number
   readonly #sayings: readonly Saying[]
@@ -40,7 +40,7 @@ export class DeliveryChecker {
     return receivers.map((receiver) => this.at(id, receiver))
   }
 
-  /** Takes out what was said to a node, what it has said, and what that stands for where it went. */
+  /** Removes deliveries from or to a node, and their dependencies at the same receivers. */
   forget(past: Set<Delivery>, node: number): void {
     for (const delivery of [...past]) {
       const { by, past: before } = this.#sayings[Math.floor(delivery / this.#nodes)]!

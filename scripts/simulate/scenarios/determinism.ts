@@ -20,7 +20,7 @@ export function determinism(others: readonly Scenario[]): Scenario {
   }
 }
 
-/** Whether the scenario's own claims hold is its own affair. */
+/** Runs a scenario and returns its trace, ignoring the scenario's own violations. */
 async function rehearse(scenario: Scenario, main: SimulationRun): Promise<string[]> {
   const play = new SimulationRun(scenario.name, main.seed)
   try {

@@ -16,7 +16,7 @@ export class DurableSubscriber {
   readonly #mesh: Mesh
   readonly #node: number
   readonly #heard = new Map<number, Set<number>>()
-  /** Of each publisher the last number that was acknowledged when a subscription was closed in good order. */
+  /** For each publisher, the last number acknowledged before a clean close. */
   readonly #settled = new Map<number, number>()
   #subscription: Subscription | undefined
   #life = 0
@@ -34,16 +34,16 @@ export class DurableSubscriber {
     const subscription = agent.subscribe('>', { durable: true, name: 'audit', from: 'start' })
     this.#subscription = subscription
     void this.#read(subscription, () => lives() && this.#life === life)
-    // It may be closed, or its node crash, before.
+    // The subscription may close, or its node crash, before it is ready.
     subscription.ready.catch(() => {})
   }
 
-  /** Resolves once the subscription is remembered. */
+  /** Resolves once the durable subscription is registered. */
   async ready(): Promise<void> {
     await this.#subscription?.ready
   }
 
-  /** Closes the subscription and opens it again: what was acknowledged is settled for good. */
+  /** Closes and reopens the subscription. Acknowledged messages must not be delivered again. */
   async reopen(lives: () => boolean): Promise<void> {
     const subscription = this.#subscription
     if (subscription === undefined || !lives()) return

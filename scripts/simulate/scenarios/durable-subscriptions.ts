@@ -14,14 +14,14 @@ export const durableSubscriptions: Scenario = {
   async play(play) {
     const { chance } = play
     const nodes = 2 + chance.below(3)
-    // On a slow disk a crash takes what others might have seen, were it shown to them too early.
+    // With slow disks, a crash exposes publications that were delivered before they were synced.
     const disks = { syncLatency: [0.2, chance.pick([2, 50, 500])] as const }
     const mesh = await play.mesh({ nodes, disks, ...play.network(RARE) })
     const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(play, mesh, i))
     const published: { entry: Entry; durable: boolean; watched: TrackedPromise<PublishResult> }[] = []
     const counts = new Map<number, number>()
     const all = Array.from({ length: nodes }, (_, i) => i)
-    /** A disk on which nothing can be synced: a node starts on one that works, and then it may fail. */
+    /** Sync failures are enabled only after a node has started. */
     const failing = chance.pick([0, 0, 0.3])
     const fail = (i: number, share: number): void => {
       mesh.disk(i).syncFailure = share
@@ -45,7 +45,7 @@ export const durableSubscriptions: Scenario = {
       const life = mesh.nodes[publisher]!
       const durable = chance.happens(0.8)
       const count = chance.pick([1, 1, 5, 40])
-      // Numbered once the agent is there: only what one agent publishes after another is in order.
+      // Assign the number once the agent exists, because order is guaranteed only within one agent's publications.
       void life.agent('publisher').then((agent) => {
         if (mesh.nodes[publisher] !== life || !storm.isUp(publisher)) return
         for (let i = 0; i < count; i++) {

@@ -9,44 +9,43 @@ import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 
-/** What a message of an exchange says: which one it is. */
+/** The payload, which identifies a message. */
 export interface Note {
   number: number
-  /** Its handler gives it up for good, as long as the faults last. */
+  /** Whether the handler rejects it permanently while faults last. */
   poison: boolean
 }
 
-/** One message, and what its sender heard of it while it lived. */
+/** A message and the outcome that its sender observed. */
 export interface Posting {
   readonly note: Note
   readonly from: number
   readonly life: Node
   readonly options: SendOptions
   readonly sent: TrackedPromise<Receipt>
-  /** Of the life that sent it: heard by nobody once that is over. */
+  /** Observed only while the sending incarnation is up. */
   receipt: Receipt | undefined
   settled: TrackedPromise<Receipt> | undefined
 }
 
-/** What an exchange is told. */
 export interface DurableWorkloadOptions {
-  /** What each node is told, and more about the world. */
+  /** Options for every node. `conditions` configures the simulated mesh. */
   settings?: SimulatedNodeOptions
   conditions?: Pick<MeshOptions, 'clockSkew'>
-  /** Gives node `i` its agent named `worker`. */
+  /** Registers the `worker` agent on node `i`. */
   host(i: number, node: Node, lives: () => boolean): Promise<Agent>
   options(): SendOptions
-  /** Called when a sender that lives hears of an end. */
+  /** Called when a live sender receives a final receipt. */
   heard?(posting: Posting, receipt: Receipt): void
-  /** Called with each burst, and with a sender that lives. */
+  /** Called with a live sender on each burst. */
   meanwhile?(sender: Node): void
 }
 
-/** Share of bursts in which a disk is ill, in which somebody crashes, and of messages that are poison. Guesses. */
+/** Probabilities of a disk fault and a crash per burst, and of a poison message. */
 const ILL = 0.2
 const CRASH = 0.35
 const POISON = 0.03
-/** Messages of one burst, at most. */
+/** Maximum messages per burst. */
 const BURST = 12
 
 export class DurableWorkload {
@@ -92,7 +91,7 @@ export class DurableWorkload {
     return exchange
   }
 
-  /** Bursts of messages while links are cut, disks fail and everybody crashes; at the end all is well, and everybody there. */
+  /** Sends bursts during link failures, disk faults and crashes. Afterwards all nodes are healthy. */
   async trouble(ms: number): Promise<void> {
     await this.#storm.rage(ms, () => this.#burst())
   }
@@ -125,19 +124,19 @@ export class DurableWorkload {
     sending.then(follow).catch(() => {})
   }
 
-  /** Whether whoever sent it lives still, and so hears. */
+  /** Whether the incarnation that sent the message is still up. */
   hears({ from, life }: Posting): boolean {
     return this.mesh.nodes[from] === life && this.#storm.isUp(from)
   }
 
-  /** Puts the agents of a node there, also after a restart. */
+  /** Registers a node's agents, at start and after each restart. */
   async #people(i: number): Promise<void> {
     const node = this.mesh.nodes[i]!
     const lives = this.#storm.lifeOf(i)
     this.#agents[i] = this.workers[i] = undefined
     const sends = this.senders.includes(i)
     const agent = await (sends ? node.agent('sender') : this.#options.host(i, node, lives))
-    // It may have crashed meanwhile, and have another life by now.
+    // The node may have crashed or restarted meanwhile.
     if (!lives()) return
     if (sends) this.#agents[i] = agent
     else this.workers[i] = agent
@@ -150,7 +149,7 @@ export class DurableWorkload {
     const sender = chance.pick(this.senders)
     if (this.#storm.isUp(sender)) this.#options.meanwhile?.(this.mesh.nodes[sender]!)
     if (chance.happens(CRASH)) {
-      // While something is on its way to a disk or a peer: that is where promises break.
+      // Crash during a write or send, when guarantees are most likely to break.
       await this.mesh.advance(chance.between(0, chance.pick([2, 20, 100])))
       this.#play.faults++
       const victims = chance.happens(0.1) ? this.mesh.nodes.keys() : [chance.below(this.mesh.nodes.length)]
@@ -159,7 +158,7 @@ export class DurableWorkload {
     cure?.()
   }
 
-  /** A disk whose syncs or writes fail, or that is full or read-only; returns what makes it well again. */
+  /** Makes a disk full, read-only, or fail its syncs or writes. Returns a function that repairs it. */
   #sicken(i: number): () => void {
     const { chance } = this.#play
     const disk = this.mesh.disk(i)

@@ -8,7 +8,7 @@ import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'
 import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
 import type { Scenario } from './types.ts'
 
-/** With so many, whoever gives a message up does so because of what its handler said. */
+/** With this many retries, only the handler can cause a message to be abandoned. */
 const MANY_RETRIES = 1_000
 
 export const durable: Scenario = {
@@ -67,7 +67,7 @@ function anyOptions(chance: SeededRandom): SendOptions {
   }
 }
 
-/** Its sender was told that it is safe. */
+/** Whether the sender was told that the message is stored. */
 export function isAccepted({ receipt, options }: Posting): boolean {
   return receipt !== undefined && (options.durable === true || receipt.status !== 'stored')
 }

@@ -12,7 +12,7 @@ import { isAccepted } from './durable.ts'
 import { DurableWorkload, type Note } from './durable-workload.ts'
 import type { Scenario } from './types.ts'
 
-/** How often each message took effect, all members together. */
+/** How often each message took effect, across all instances. */
 type Effects = Map<number, number>
 
 export const exactlyOnce: Scenario = {
@@ -91,7 +91,7 @@ interface State {
   counts: [number, number][]
 }
 
-/** Nothing took effect twice, and the sum is that of the effects. */
+/** Checks that no message took effect twice and that the stored sum matches the effects. */
 async function judge(play: SimulationRun, exchange: DurableWorkload): Promise<Effects> {
   const effects: Effects = new Map()
   for (const i of exchange.members) {
@@ -107,7 +107,7 @@ async function judge(play: SimulationRun, exchange: DurableWorkload): Promise<Ef
   return effects
 }
 
-/** Key by key is no snapshot: what two looks agree on is one. */
+/** Reading key by key is not atomic, so repeat until two reads agree. */
 async function settled(worker: Agent): Promise<State> {
   for (let before = await read(worker); ; ) {
     const now = await read(worker)

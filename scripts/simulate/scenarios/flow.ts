@@ -12,12 +12,12 @@ import type { TrackedPromise } from '../tracked-promise.ts'
 import { StallingReceiver } from './stalling-receiver.ts'
 import type { Scenario } from './types.ts'
 
-/** Bytes of data in each message, and messages of each sender. */
+/** Payload size in bytes, and messages per sender. */
 const SIZE = 1_000
 const MESSAGES = 1_000
-/** Bytes; a few messages fill it. */
+/** Link queue size in bytes, small enough that a few messages fill it. */
 const LINK_QUEUE = 4_096
-/** ms; stalls are shorter: none is so long that it counts as a failure. */
+/** Timeout in ms. It is long enough that no stall counts as a failure. */
 const PATIENCE = 120_000
 const LONGEST_STALL = 5_000
 
@@ -36,7 +36,7 @@ export const flow: Scenario = {
     const runs: TrackedPromise<void>[] = []
     for (let i = 1; i <= senders; i++) runs.push(await startSender(play, mesh, i, sent))
 
-    // What a sender was told has gone is handled, queued, or within the credit and the queue of its link.
+    // Every accepted message is handled, in the mailbox, or within its link's credit and queue.
     const perLink = limits.creditMessages + Math.ceil(LINK_QUEUE / SIZE) + 1
     const bound = limits.mailbox.messages + receiver.concurrency + senders * perLink
     const until = mesh.now + chance.between(2_000, 20_000)
@@ -68,7 +68,7 @@ function anyLimits(chance: SeededRandom) {
   } satisfies LimitOptions
 }
 
-/** At most once, one after another; or at least once, many at a time. */
+/** Sends either sequential at-most-once messages or concurrent at-least-once messages. */
 async function startSender(
   play: SimulationRun,
   mesh: Mesh,

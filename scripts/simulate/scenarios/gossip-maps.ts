@@ -7,14 +7,14 @@ import type { SimulationRun } from '../simulation-run.ts'
 import { OVERLAYS } from './gossip.ts'
 import type { Scenario } from './types.ts'
 
-/** ms for all replicas to be the same once the faults have ended. A guess, as for rumours. */
+/** Time for replicas to converge after the faults, in ms. */
 const CONVERGENCE = 90_000
 const SHARED = ['a', 'b', 'c', 'd']
 
-/** What a node did last to the key that only it writes; undefined where it has deleted it. */
+/** A node's last write to its own key. `last` is undefined after a deletion. */
 interface Own {
   last: number | undefined
-  /** On its disk. */
+  /** The last value saved to disk. */
   saved: number
 }
 
@@ -33,7 +33,7 @@ export const gossipMaps: Scenario = {
       maps[i] = mesh.nodes[i]!.gossip.map<number>('flags', { durable })
       await maps[i].ready
     }
-    // The others write all the time, so that each has one life.
+    // The other nodes never crash, and write throughout.
     const victims = everybody.slice(Math.ceil(nodes / 2))
     const storm = new FaultInjector(play, mesh, { nodes, victims, together: [], revive: open })
     await mesh.run(Promise.all(everybody.map(open)))
@@ -74,7 +74,7 @@ export const gossipMaps: Scenario = {
   }
 }
 
-/** Victims only set: what a former life has deleted may be there again. */
+/** Nodes that may crash never delete, because a key deleted before a restart may reappear. */
 function change(
   play: SimulationRun,
   map: GossipMap<number>,

@@ -6,15 +6,15 @@ import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
-/** ms that rumours live: more than a play lasts, so that each of them still has to come. */
+/** Rumour lifetime in ms. It outlasts the run, so every rumour must arrive. */
 const TTL = 600_000
-/** ms for everybody to have everything once the faults have ended. A guess: views agree within 60 s, then some rounds. */
+/** Time for all rumours to arrive after the faults, in ms: 60 s for membership, plus several gossip rounds. */
 const CONVERGENCE = 90_000
 
-/** Broadcast by gossipsub among all, and by Plumtree among few neighbours. */
+/** Covers both gossipsub on a full mesh and Plumtree on a sparse overlay. */
 export const OVERLAYS = [{ type: 'full-mesh' }, { type: 'hyparview', activeView: 3 }] as const
 
-/** What one life of a node has heard, by the rumour's number. */
+/** The rumours that one incarnation of a node received, by number. */
 class Ear {
   readonly node: number
   readonly lives: () => boolean

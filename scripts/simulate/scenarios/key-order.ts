@@ -77,8 +77,8 @@ function keyOf(exchange: DurableWorkload, number: number): string {
 }
 
 /**
- * Durable messages keep their place across the lives of their sender; what was not durable is gone with the life, and
- * a copy of it that is still on its way has no place any more.
+ * Durable messages stay ordered across sender restarts. Other messages still in flight at a restart lose that
+ * guarantee.
  */
 function judge(
   play: SimulationRun,

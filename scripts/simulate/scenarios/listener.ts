@@ -24,10 +24,12 @@ interface Heard extends Said {
   security: SecurityContext | undefined
 }
 
-/** ms for which a publisher may repeat what was said before somebody listened. A guess: what a storm interrupts takes as long. */
+/**
+ * How long a publisher may resend publications that predate a subscription, in ms. It covers delays caused by faults.
+ */
 const OLD = 30_000
 
-/** What a pattern means, said as simply as it can be. */
+/** A simple reference implementation of pattern matching. */
 function matches(pattern: string, topic: string): boolean {
   const text = pattern.replaceAll('.', '\\.').replaceAll('*', '[^.]+').replace(/>$/, '.+')
   return new RegExp(`^${text}$`).test(topic)
@@ -37,16 +39,16 @@ const isEven = ({ data }: { data: unknown }): boolean => (data as Said).number %
 
 export class Listener {
   readonly what: string
-  /** The life of a node that it is on. */
+  /** The node incarnation that hosts the listener. */
   readonly node: Node
   readonly lives: () => boolean
   readonly #play: SimulationRun
   readonly #constraints: Wish
   readonly #subscription: Subscription
   readonly #heard: Heard[] = []
-  /** Publishers of which a gap was told, by their PeerIds. */
+  /** PeerIds of the publishers for which a gap was reported. */
   readonly #gaps = new Set<string>()
-  /** The lives that were in the view when `ready` was heard: they know of the subscription. */
+  /** Incarnations in the membership view when `ready` resolved. They know of the subscription. */
   #told = new Set<Node>()
   readonly #since: number
   #readyAt = Number.POSITIVE_INFINITY
@@ -105,7 +107,7 @@ export class Listener {
     return this.#subscription.ready
   }
 
-  /** Names of all publications that it has had. */
+  /** Names of all received publications. */
   get heard(): string[] {
     return this.#heard.map(({ publisher, number }) => `${publisher} ${number}`)
   }
@@ -130,7 +132,7 @@ export class Listener {
     }
   }
 
-  /** Nothing twice, nothing unasked, nothing out of order, nothing of long ago, and all as protected as it was. */
+  /** Checks that no publication is duplicated, unsolicited, reordered or stale, and that each kept its protection. */
   judge({ name, publications }: Publisher): void {
     const last = new Map<string, number>()
     for (const { publisher, number, security } of this.#heard) {
@@ -149,8 +151,8 @@ export class Listener {
   }
 
   /**
-   * What a publisher that lives has published since `ready` was heard, whatever happened meanwhile; or a gap was told. One
-   * that was born on the other side of a partition can know of the subscription only once the faults are over, `since` then.
+   * Checks that everything a live publisher sent after `ready` arrived, or that a gap was reported. A publisher that
+   * started behind a partition is checked only from `since`, when the faults ended.
    */
   judgeReliable({ name, node, publications }: Publisher, since: number): void {
     if (!this.#constraints.reliable || this.#gaps.has(node.peerId.toString())) return
@@ -163,7 +165,7 @@ export class Listener {
     }
   }
 
-  /** What was published after `ready` was heard, or is counted as dropped here or as lost on the way. */
+  /** Checks that every publication after `ready` was received, or counted as dropped or lost. */
   judgeLosses(publications: readonly Publication[], lostOnTheWay: number): void {
     const heard = new Set(this.heard)
     const missed = publications.filter(

@@ -6,14 +6,11 @@ import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
-/** As node.config.limits has it, less than the default to spare time. */
+/** The nodes' failure timeout, lowered to shorten the run. */
 const FAILURE_TIMEOUT = 2_000
-/**
- * ms beyond it: the machine looks every twentieth of the time-out, and hears of the last sign of life a packet's way
- * and a retransmission later than it was given.
- */
+/** Detection slack in ms: one check interval, plus the latency and one retransmission of the last packet. */
 const GRACE = FAILURE_TIMEOUT / 20 + 1_000
-/** ms for views to agree once the faults have ended. A guess: two dial back-offs and two visits to bootstrap peers. */
+/** Time for views to converge after the faults, in ms. It allows two dial backoffs and two bootstrap attempts. */
 const CONVERGENCE = 60_000
 
 export const membership: Scenario = {
@@ -26,7 +23,7 @@ export const membership: Scenario = {
     const everybody = Array.from({ length: nodes }, (_, i) => i)
     const truth = new Map<number, Map<string, string>>()
     let names = 0
-    /** What lives on each node: instance and name, as its own node gave them out. */
+    /** Registers a node's agents and records their instance ids and names as the expected state. */
     const host = async (i: number): Promise<void> => {
       const hosted = new Map<string, string>()
       truth.set(i, hosted)
@@ -44,7 +41,7 @@ export const membership: Scenario = {
   }
 }
 
-/** A death in a quiet mesh, and a return. */
+/** Crashes and restarts one node in an otherwise healthy mesh. */
 async function oneDies(
   play: SimulationRun,
   mesh: Mesh,
@@ -77,7 +74,7 @@ async function oneDies(
   }
 }
 
-/** The comings and goings of a peer, as node `i` tells them. */
+/** Collects node `i`'s membership events about a peer. */
 function follow(mesh: Mesh, i: number, peer: string): string[] {
   const kinds: string[] = []
   const wanted = (event: NodeEvent): boolean =>
@@ -88,7 +85,7 @@ function follow(mesh: Mesh, i: number, peer: string): string[] {
   return kinds
 }
 
-/** Every one of the living sees the others, their agents, and nobody else. */
+/** Checks that each live node sees exactly the other live nodes and their agents. */
 async function agree(
   play: SimulationRun,
   mesh: Mesh,

@@ -14,7 +14,7 @@ export class OneWayWorkload {
   readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #listener: string
-  /** ms that the receiver takes at most; 0: it is synchronous. */
+  /** Maximum handler duration in ms. 0 makes the handler synchronous. */
   readonly #slow: number
   readonly #handled: number[] = []
   #sender: Agent | undefined
@@ -34,7 +34,7 @@ export class OneWayWorkload {
     this.#sender = await this.#mesh.nodes[this.from]!.agent(`sender-${this.#listener}`)
   }
 
-  /** Puts the receiver there, also after a restart. */
+  /** Registers the receiver, at start and after each restart. */
   host(): Promise<unknown> {
     const take = ({ data }: { data: number }): void => void this.#handled.push(data)
     const takeSlowly = async (message: { data: number }): Promise<void> => {

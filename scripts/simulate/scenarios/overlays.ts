@@ -9,7 +9,7 @@ import { countLost } from './publish-subscribe.ts'
 import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
-/** The overlay of a node; its first one serves where there are servers. */
+/** Returns the overlay options of node `i`. In client-server overlays the first node is a server. */
 type OverlayFor = (i: number) => OverlayOptions
 
 const OVERLAYS: readonly OverlayFor[] = [
@@ -18,7 +18,7 @@ const OVERLAYS: readonly OverlayFor[] = [
   () => ({ type: 'tree', fanout: 2 }),
   (i) => ({ type: 'client-server', pool: 1, server: i < 2 })
 ]
-/** ms within which nodes follow each other to another overlay. A guess: somebody goes from one to the next. */
+/** Time over which nodes switch to another overlay, in ms, as in a manual rollout. */
 const ROLLOUT = 5_000
 
 export const overlays: Scenario = {

@@ -19,10 +19,10 @@ interface Trip {
   path: string[]
 }
 
-/** Agents of the stages; whoever holds one of the first two may come and go. */
+/** The stages' agent names. Hosts of the first two may crash. */
 const STAGES = ['parse', 'enrich', 'store']
 const PATHS = [STAGES, STAGES.slice(1), [...STAGES].reverse()]
-/** Every so many items one cannot be processed, where the policy is not to try again. */
+/** Every nth item fails, unless the policy is to retry. */
 const POISON = 7
 
 export const pipeline: Scenario = {
@@ -34,7 +34,7 @@ export const pipeline: Scenario = {
     const policy = chance.pick<OnError>(['retry', 'retry', 'skip', 'stop'])
     const host = (i: number) => hostStages(play, mesh, i, policy)
     const workers = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
-    // The host of a pipeline and one of the stages stay: what the others leave undone has somebody to do it.
+    // The coordinator and one worker never crash, so unfinished items can always be processed.
     const storm = new FaultInjector(play, mesh, { nodes, victims: workers.slice(1), together: [0, 1], revive: host })
     await mesh.run(Promise.all(workers.map(host)))
 
@@ -104,7 +104,7 @@ function judge(
   )
   const all = Array.from({ length: count }, (_, i) => i)
   const good = all.filter((i) => policy === 'retry' || i % POISON !== POISON - 1)
-  // What 'stop' cancelled is named, and nothing else is missing before the item that stopped it.
+  // Before the item that triggered 'stop', only items reported as cancelled may be missing.
   const ended = policy === 'stop' ? [...items, ...unfinished.filter((i) => i < POISON - 1)] : items
   const expected = policy === 'stop' ? good.filter((i) => i < POISON) : good
   play.must(ended.join() === expected.join(), 'results are complete', story)

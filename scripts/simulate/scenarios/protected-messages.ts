@@ -10,11 +10,11 @@ import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
 import { anyProtection } from './protected-topics.ts'
 import type { Scenario } from './types.ts'
 
-/** ms: keys change several times in a play. */
+/** Times in ms, short enough that keys rotate several times per run. */
 const SECURITY = { rotateAfter: 6_000, overlap: 6_000 }
-/** ms between two looks at the keys of a link. */
+/** Interval between checks of a link's keys, in ms. */
 const SWEEP = 2_000
-/** Nobody gives a message up. */
+/** Enough retries that no message is abandoned. */
 const MANY_RETRIES = 1_000
 
 export const protectedMessages: Scenario = {
@@ -22,7 +22,7 @@ export const protectedMessages: Scenario = {
   async play(play) {
     const { chance } = play
     const handled = new Set<number>()
-    /** When the first message by a key came. */
+    /** The arrival time of the first message under each key. */
     const keys = new Map<string, number>()
     const clockSkew = chance.pick([0, 500])
     const mostOfKey = SECURITY.rotateAfter + SECURITY.overlap + 2 * clockSkew + SWEEP
@@ -56,7 +56,7 @@ export const protectedMessages: Scenario = {
         play.must(handled.has(note.number), 'what is acknowledged as delivered was handled', { ...note })
     })
     await exchange.trouble(chance.between(5_000, 30_000))
-    // Connections last now, and keys change beneath them.
+    // Rotate keys while connections stay open.
     for (let i = 0; i < 12; i++) {
       exchange.post()
       await exchange.mesh.advance(SECURITY.rotateAfter / 4)

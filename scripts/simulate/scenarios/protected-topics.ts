@@ -15,13 +15,13 @@ export const protectedTopics: Scenario = {
   async play(play) {
     const { chance } = play
     const count = 2 + chance.below(4)
-    // Everything goes by gossip that may go there.
+    // Use gossip whenever possible.
     const nodes = Array.from({ length: count }, () => ({ limits: { directFanout: 0 } }))
     const clockSkew = chance.pick([0, 1_000, 30_000])
     const mesh = await play.mesh({ nodes, ...play.network(RARE), clockSkew, replay: 0.3, disks: {} })
     const room = new PubsubWorkload(play, mesh, count, {
       protection: () => anyProtection(chance),
-      // Few, so that several want each and it goes by gossip.
+      // Use few topics, so that each has several subscribers and is gossiped.
       tokens: ['a'],
       depth: 2
     })
@@ -43,7 +43,7 @@ async function publish(play: SimulationRun, mesh: Mesh, room: PubsubWorkload): P
   }
 }
 
-/** Every other is not protected. */
+/** Leaves about half of the publications unprotected. */
 export function anyProtection(chance: SeededRandom): ProtectionOptions {
   const [sign, authenticate, encrypt] = [0, 1, 2].map(() => chance.happens(0.2))
   return { sign, authenticate, encrypt }

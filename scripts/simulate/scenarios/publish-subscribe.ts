@@ -9,7 +9,7 @@ export const publishSubscribe: Scenario = {
   async play(play) {
     const { chance } = play
     const nodes = 2 + chance.below(5)
-    // 0 sends everything by gossip that may go there.
+    // A fanout of 0 uses gossip whenever possible.
     const limits = { directFanout: chance.pick([0, 1, 32]) }
     const mesh = await play.mesh({ nodes: Array.from({ length: nodes }, () => ({ limits })), ...play.network(RARE) })
     const room = new PubsubWorkload(play, mesh, nodes)
@@ -31,7 +31,7 @@ export const publishSubscribe: Scenario = {
   }
 }
 
-/** Packets that a node says it has passed over. */
+/** Counts the packets that nodes report as skipped. */
 export function countLost(mesh: Mesh): () => number {
   let count = 0
   for (const node of mesh.nodes) {

@@ -14,13 +14,13 @@ export interface Publication {
   watched: TrackedPromise<unknown>
 }
 
-/** An agent that publishes, and all that it has published. */
+/** A publishing agent and its publication history. */
 export class Publisher {
   readonly publications: Publication[] = []
   readonly name: string
-  /** The life of a node that it is on. */
+  /** The node incarnation that hosts the publisher. */
   readonly node: Node
-  /** False once its node has crashed: what it published then may never end. */
+  /** False once its node has crashed. Pending publications may then never settle. */
   readonly lives: () => boolean
   readonly #play: SimulationRun
   readonly #mesh: Mesh

@@ -7,17 +7,17 @@ import type { SimulationRun } from '../simulation-run.ts'
 import { Listener } from './listener.ts'
 import { Publisher } from './publisher.ts'
 
-/** What is published. */
+/** The topics and protection of generated publications. */
 export interface Beat {
-  /** Of the next burst. */
+  /** Returns the protection for the next burst. */
   protection(): ProtectionOptions
-  /** Topics are of these, and have so many at most. */
+  /** Topics consist of at most `depth` of these tokens. */
   readonly tokens: readonly string[]
   readonly depth: number
 }
 
 const ANYTHING: Beat = { protection: () => ({}), tokens: ['a', 'b', 'c'], depth: 4 }
-/** ms for what was interrupted to be announced, repaired and routed anew. A guess. */
+/** Time for announcements, repairs and routes to recover after faults, in ms. */
 const RECOVERY = 30_000
 
 export class PubsubWorkload {
@@ -54,7 +54,7 @@ export class PubsubWorkload {
     return listener
   }
 
-  /** One or many at once, of one topic. */
+  /** Publishes one message or a burst to one topic. */
   publish(): void {
     const { chance } = this.#play
     const living = this.#publishers.filter(({ lives }) => lives())
@@ -65,7 +65,7 @@ export class PubsubWorkload {
     for (let i = chance.pick([1, 1, 5, 50]); i > 0; i--) publisher.publish(topic, protection)
   }
 
-  /** Publishes through a storm; returns when the mesh is whole again. */
+  /** Publishes during faults, and resolves when the mesh has recovered. */
   async survive(ms: number): Promise<void> {
     await this.#storm.rage(ms, () => this.publish())
     const whole = () => this.#mesh.nodes.every((node) => node.peers().length === this.#nodes - 1)
@@ -73,14 +73,14 @@ export class PubsubWorkload {
     await this.#mesh.advance(RECOVERY)
   }
 
-  /** `since`: ms of virtual time when the last fault was over; `lost`: what nodes have told of as lost since. */
+  /** `since` is the virtual time at which the faults ended. `lost` counts the losses reported since then. */
   async judge(since: number, lost: () => number): Promise<void> {
     const living = this.#publishers.filter(({ lives }) => lives())
     const publications = living.flatMap((publisher) => publisher.publications)
     const all = publications.map(({ watched }) => watched)
     await this.#play.ended(this.#mesh, all, 'every publish ends')
     await this.#mesh.advance(RECOVERY)
-    // What asks others for keys ends with its node.
+    // Pending key requests end when their node crashes.
     const isDone = ({ idle, lives }: Listener): boolean => idle || !lives()
     await this.#play.until(this.#mesh, 'every reader catches up', () => this.#listeners.every(isDone))
     await this.#mesh.advance(1_000)
@@ -94,7 +94,7 @@ export class PubsubWorkload {
     }
   }
 
-  /** Whatever somebody kept, and however clocks differ. */
+  /** This must hold regardless of retained messages and clock skew. */
   #judgeLives(): void {
     const lives = new Map<string, Listener>()
     for (const listener of this.#listeners) {

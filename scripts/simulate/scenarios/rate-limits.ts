@@ -37,7 +37,7 @@ export const rateLimits: Scenario = {
     const all = Array.from({ length: nodes }, (_, i) => i)
     await mesh.run(Promise.all(all.map(create)))
 
-    // A next life does not take part: started anew behind a partition, it would be a side of its own.
+    // No node crashes, because one restarted behind a partition would count as a separate side.
     const storm = new FaultInjector(play, mesh, { nodes, victims: [], together: [], revive: async () => undefined })
     const victim = chance.happens(0.5) ? chance.below(nodes) : -1
     const living = all.filter((i) => i !== victim)
@@ -61,7 +61,7 @@ export const rateLimits: Scenario = {
   }
 }
 
-/** A few at once, small ones for the most part, for one key. */
+/** Makes a few concurrent, mostly small requests for one key. */
 function anyCalls(play: SimulationRun, mesh: Mesh, i: number, most: number): Call[] {
   const { chance } = play
   const key = chance.pick(KEYS)
@@ -84,14 +84,14 @@ function call(play: SimulationRun, mesh: Mesh, i: number, { key, tokens, ...opti
   return { key, tokens, watched: play.watch(mesh, `node-${i} wants ${tokens} of '${key}'`, acquired) }
 }
 
-/** Of each key no window saw more than the bound. */
+/** Checks that no key exceeded its limit in any time window. */
 function bounded(play: SimulationRun, calls: readonly Call[], { capacity, refillRate, burst }: Definition): void {
   const bound = capacity + burst + (refillRate * TERM) / 1_000 + 1e-3
   for (const key of KEYS) {
     const granted = calls
       .filter((one) => one.key === key && one.watched.value?.granted === true)
       .sort((a, b) => a.watched.ended! - b.watched.ended!)
-    // The most by which a window exceeds the rate, of all windows at once: a bucket of the rate that everything is poured into.
+    // A leaky bucket finds the largest excess over all windows in one pass.
     let level = 0
     let last = 0
     for (const { tokens, watched } of granted) {

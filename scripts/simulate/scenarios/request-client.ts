@@ -7,13 +7,13 @@ import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 
-/** ms that a time-out may be late: the granularity of the alarm that serves all calls. */
+/** Allowed timeout lateness in ms: the granularity of the timer that calls share. */
 const SLACK = 60
 
 interface Call {
   number: number
   watched: TrackedPromise<{ data: unknown }>
-  /** ms of virtual time by which it has to have ended, whatever happens. */
+  /** The virtual time by which the call must settle, in ms. */
   due: number
 }
 
@@ -38,7 +38,7 @@ export class RequestClient {
     this.#latency = latency
   }
 
-  /** Some call or stream, with some time-out; what hangs is given up after a while. */
+  /** Starts a random request or stream with a random timeout. Hanging calls are eventually cancelled. */
   askAnything(): void {
     const { chance } = this.#play
     const type = chance.pick(['echo', 'echo', 'slow', 'fail', 'hang', 'count'])

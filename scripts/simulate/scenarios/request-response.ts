@@ -16,7 +16,7 @@ export const requestResponse: Scenario = {
   play: (play) => converse(play, {})
 }
 
-/** The same of calls that go by datagram wherever they can. */
+/** The same scenario, using datagrams where possible. */
 export const realTime: Scenario = {
   name: 'real-time',
   play: (play) => converse(play, { datagrams: true, duplication: play.chance.pick([0, 0.1]) }, 'realtime')
@@ -39,7 +39,7 @@ async function converse(play: SimulationRun, more: Partial<MeshOptions>, latency
   await oneDies(play, mesh, storm, asker, servers)
 }
 
-/** All circuits are closed, and one of several servers dies with calls in its hands. */
+/** Crashes one of several servers with calls in flight, while all circuit breakers are closed. */
 async function oneDies(
   play: SimulationRun,
   mesh: Mesh,

@@ -6,14 +6,14 @@ interface Question {
   data: { number: number; idempotent: boolean }
 }
 
-/** The servers of the request-response scenario, and what they saw. */
+/** The servers of the request-response scenario. They record the calls that they receive. */
 export class Responders {
   readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #lifeOf: (i: number) => () => boolean
-  /** How often each request was begun. */
+  /** Handler invocations per request. */
   readonly #begun = new Map<number, number>()
-  /** Handlers that wait for nothing but their signal. */
+  /** Handlers that block until aborted. */
   readonly #hanging: { number: number; signal: AbortSignal; lives: () => boolean }[] = []
 
   constructor(play: SimulationRun, mesh: Mesh, lifeOf: (i: number) => () => boolean) {
@@ -53,7 +53,7 @@ export class Responders {
     return mesh.nodes[i]!.agent('server', { handle: { echo: ({ data }) => begin(data), slow, fail, hang, count } })
   }
 
-  /** Every handler that still lives has heard that nobody waits for it. */
+  /** Checks that every blocked handler on a live node is aborted. */
   async abandoned(): Promise<void> {
     const waiting = () => this.#hanging.filter(({ signal, lives }) => lives() && !signal.aborted)
     await this.#play.until(

@@ -8,7 +8,7 @@ import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 import type { Scenario } from './types.ts'
 
-/** ms between comparisons with somebody drawn by lot, and as much again for those that find nobody new. */
+/** Time limit in ms: the interval of random anti-entropy rounds, doubled for rounds that find nothing new. */
 const CONVERGENCE = 300_000
 
 export const revocations: Scenario = {
@@ -32,7 +32,7 @@ export const revocations: Scenario = {
       revocations.push({ id, watched: play.watch(mesh, `node-${i} revokes ${id}`, node.keys.revoke(id)) })
     }
     await storm.rage(chance.between(5_000, 20_000), revoke)
-    // Whoever was told that it is done counts on it.
+    // Every acknowledged revocation must hold.
     const revoked = new Set(revocations.filter(({ watched }) => watched.resolved).map(({ id }) => id))
     await known(play, mesh, everybody, revoked)
     for (const i of everybody) {

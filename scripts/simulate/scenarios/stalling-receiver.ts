@@ -5,7 +5,7 @@ import type { SimulationRun } from '../simulation-run.ts'
 export class StallingReceiver {
   readonly concurrency: number
   readonly handled = { untracked: 0, tracked: 0 }
-  /** The longest queue that its node told of. */
+  /** The longest queue that the node reported. */
   longest = 0
   readonly #play: SimulationRun
   readonly #mesh: Mesh

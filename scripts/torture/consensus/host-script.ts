@@ -20,7 +20,7 @@ const TIMEOUT = 3_000
 
 type Asked = Pick<Operation, 'op' | 'key' | 'value'>
 
-/** Keys that the clients work on: they move on to other ones, so that no history of a key grows without end. */
+/** The keys in use. They change regularly, to keep each key's history short. */
 let keys: string[] = []
 let resting = false
 let working: Promise<void>[] = []
@@ -28,7 +28,7 @@ let done = 0
 const entries: string[] = []
 let values = 0
 
-/** Clients that ask one thing after the other; what they saw goes into the file, a line for each operation. */
+/** Starts sequential clients, which append one line per operation to `file`. */
 export function work(_: Node, clients: string[], file: string, first: string[]): void {
   keys = first
   resting = false
@@ -44,7 +44,7 @@ export function answered(): number {
   return done
 }
 
-/** Ends the work. Keys that were written once each, and whose writing was acknowledged. */
+/** Stops the clients and returns the write-once keys that were acknowledged. */
 export async function rest(): Promise<string[]> {
   resting = true
   await Promise.all(working)
@@ -62,7 +62,7 @@ async function busy(client: string, file: string): Promise<void> {
       appendFileSync(file, `${JSON.stringify({ ...operation, end: now(), result })}\n`)
     } catch (error) {
       if ((error as MeshError).code === undefined) throw error
-      // It may have taken effect, or do so yet; a read has none.
+      // A failed write may still take effect. A failed read can be ignored.
       if (operation.op !== 'read')
         appendFileSync(file, `${JSON.stringify({ ...operation, end: null, result: null })}\n`)
     }
@@ -70,7 +70,7 @@ async function busy(client: string, file: string): Promise<void> {
   }
 }
 
-/** A key that nobody else writes: it must be there at the end, where that was acknowledged. */
+/** Writes a unique key. If acknowledged, it must exist at the end. */
 async function enter(key: string): Promise<void> {
   try {
     await group.propose(key, key, { timeout: TIMEOUT })
@@ -100,14 +100,14 @@ async function perform({ op, key, value }: Asked): Promise<unknown> {
   return true
 }
 
-/** Monotonic ns, of one clock for all processes of the machine. */
+/** Monotonic time in ns, comparable across the machine's processes. */
 function now(): number {
   return Number(process.hrtime.bigint())
 }
 
-// ---- judging ---------------------------------------------------------------------------------------------------------
+// ---- verification ----
 
-/** Which of these keys this host's own replica, once it is as far as the leader, does not hold. */
+/** Returns the keys that the local replica lacks after catching up with the leader. */
 export async function missing(_: Node, wanted: string[]): Promise<string[]> {
   await group.read('', { timeout: 60_000 })
   const absent: string[] = []
@@ -115,9 +115,9 @@ export async function missing(_: Node, wanted: string[]): Promise<string[]> {
   return absent
 }
 
-// ---- one thing at a time ---------------------------------------------------------------------------------------------
+// ---- single operations ----
 
-/** What was read, written or held, or the code that it was refused with. */
+/** Runs one operation and returns its result or error code. */
 export async function attempt(
   node: Node,
   what: 'write' | 'strong' | 'eventual' | 'lock' | 'deliver',
@@ -135,9 +135,9 @@ export async function attempt(
   }
 }
 
-// ---- coordinated delivery ---------------------------------------------------------------------------------------------
+// ---- coordinated delivery ----
 
-/** An agent of this host that shares its state and its deliveries with those of the same name elsewhere. */
+/** Registers a coordinated agent, whose instances share state and delivery records. */
 export async function share(node: Node): Promise<void> {
   const tally = await node.agent('tally', { coordinated: { group } })
   tally.receive(async ({ data }, ctx) => {
@@ -146,7 +146,7 @@ export async function share(node: Node): Promise<void> {
   })
 }
 
-/** One attempt at one of them. */
+/** Makes one delivery attempt to the coordinated agent. */
 async function deliver(node: Node, key: string, timeout: number): Promise<void> {
   sender ??= await node.agent('sender')
   await sender.send('tally', 1, { delivery: 'exactly-once', id: key, maxRetries: 0, timeout })

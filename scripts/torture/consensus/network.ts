@@ -11,7 +11,7 @@ export class Network implements AsyncDisposable {
     this.#hosts = hosts
   }
 
-  /** Undefined where this process may not do that. */
+  /** Returns undefined if this process cannot create network namespaces. */
   static async create(hosts: number): Promise<Network | undefined> {
     const network = new Network(hosts)
     try {
@@ -23,7 +23,7 @@ export class Network implements AsyncDisposable {
     }
   }
 
-  /** Of the namespace that a host lives in. */
+  /** Returns the name of a host's network namespace. */
   namespace(host: number): string {
     return this.#spaces.nameOf(String(host))
   }
@@ -32,7 +32,7 @@ export class Network implements AsyncDisposable {
     return `10.213.77.${host + 1}`
   }
 
-  /** What `from` sends does not reach `to`; the other way is as it was. */
+  /** Drops packets from `from` to `to`, in that direction only. */
   async cut(from: number, to: number): Promise<void> {
     await this.#spaces.nft(to, `add rule inet cuts in ip saddr ${this.address(from)} drop`)
   }

@@ -8,32 +8,32 @@ import { Voters } from './voters.ts'
 
 const VOTERS = 5
 const PROCESSES = 2
-/** On all keys of a moment together: with more the search for an order may not end. */
+/** Total concurrent clients. More would make the linearizability search too slow. */
 const CLIENTS = 5
-/** Operations that are answered before, while and after something befalls the voters. */
+/** Operations that must complete before, during and after each fault. */
 const PROGRESS = 20
-/** ms that only bound a failure: many elections and restarts. */
+/** Timeout in ms, long enough for many elections and restarts. */
 const PATIENCE = 90_000
-/** Configurations of a search of one key's history. */
+/** Maximum search configurations per key. */
 const LIMIT = 2_000_000
 
 export interface TrialOptions {
-  /** How often something befalls the voters. */
+  /** Number of faults to inject. */
   rounds: number
   told?: (text: string) => void
 }
 
 export interface Report {
-  /** What befell them, in order. */
+  /** The injected faults, in order. */
   ordeals: string[]
   operations: number
   unknown: number
   verdicts: Verdict[]
-  /** Writes that were acknowledged, each of a key of its own. */
+  /** Number of acknowledged writes to unique keys. */
   acknowledged: number
-  /** Of those, on any voter. */
+  /** Acknowledged keys that are missing on any voter. */
   lost: string[]
-  /** The history's file, for as long as the trial is not disposed of. */
+  /** The history file. It exists until the trial is disposed. */
   file: string
 }
 
@@ -79,7 +79,7 @@ export class Trial implements AsyncDisposable {
     }
   }
 
-  /** Until so much more was answered. */
+  /** Waits for `PROGRESS` more operations to complete. */
   async progress(): Promise<void> {
     const counts = async (): Promise<number> => {
       const each = await Promise.all(this.voters.clients.map((host) => host.call('answered')))
@@ -136,7 +136,7 @@ const ALONE: Record<string, Ordeal> = {
   'kill -9 of all voters': async (trial) => killed(trial, ...trial.voters.indexes)
 }
 
-/** Cuts both ways between the groups. */
+/** Partitions the two groups in both directions. */
 async function split(trial: Trial, some: readonly number[], others: readonly number[]): Promise<void> {
   const network = trial.voters.network!
   for (const a of some) for (const b of others) await Promise.all([network.cut(a, b), network.cut(b, a)])

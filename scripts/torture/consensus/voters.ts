@@ -16,7 +16,7 @@ const PORT = 4_101
 export class Voters implements AsyncDisposable {
   readonly hosts: Host[] = []
   readonly count: number
-  /** Undefined where none can be made. */
+  /** Undefined if network namespaces are unavailable. */
   readonly network: Network | undefined
   readonly #folder: string
   readonly #all: number
@@ -57,12 +57,12 @@ export class Voters implements AsyncDisposable {
     return this.hosts.slice(0, this.count).map(({ peerId }) => peerId)
   }
 
-  /** A file or a folder beside those of the hosts. */
+  /** Returns a path next to the hosts' data folders. */
   path(name: string): string {
     return join(this.#folder, name)
   }
 
-  /** Who leads, as the clients believe; undefined where they know of nobody. */
+  /** Returns the leader according to the clients, or undefined if they know none. */
   async leader(): Promise<number | undefined> {
     for (const client of this.clients) {
       const at = this.#peers.indexOf((await client.call('status')).leader ?? '')
@@ -75,7 +75,7 @@ export class Voters implements AsyncDisposable {
     await Promise.all(which.map((i) => this.hosts[i]!.kill()))
   }
 
-  /** Their next lives, on the same folders. */
+  /** Restarts hosts on their existing data folders. */
   async restart(...which: number[]): Promise<void> {
     await Promise.all(
       which.map(async (i) => {

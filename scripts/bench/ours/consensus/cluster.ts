@@ -1,4 +1,4 @@
-/** Voters in processes of their own, each with a data folder, and a client in this one. */
+/** A benchmark cluster: one process and data folder per voter, and a client in this process. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { createNode, type KeyValueGroup, type Node } from '../../../../src/index.ts'
 import { folder } from '../../harness/folder.ts'
@@ -8,10 +8,10 @@ import type { Job } from '../../harness/types.ts'
 import type { VoterCalls, VoterState } from './voter.ts'
 
 const ENTRY = new URL('./voter.ts', import.meta.url)
-/** ms between looks. */
+/** Polling interval in ms. */
 const LOOK = 20
 
-/** One voter: a folder, and a process for as long as it lives. */
+/** One voter's data folder and current process. */
 export class Voter {
   readonly name: string
   readonly #folder = folder()
@@ -42,7 +42,7 @@ export class Voter {
     return this.#process.kill()
   }
 
-  /** Another process for the same folder, in which nothing has begun yet. */
+  /** Forks a new process for the same folder, without starting its node. */
   async revive(): Promise<void> {
     this.#process = new Forked<VoterCalls>(ENTRY)
     await this.calls.load()
@@ -67,7 +67,7 @@ export class Cluster {
     this.groups = groups
   }
 
-  /** Every group has a leader. `learns`: the client has replicas of its own. */
+  /** Resolves once every group has a leader. With `learns`, the client is a learner. */
   static async start({ voters: count = 3, size }: Job, learns = false): Promise<Cluster> {
     const voters = Array.from({ length: count }, (_, i) => new Voter(`voter-${i}`))
     const [first, ...others] = voters as [Voter, ...Voter[]]
@@ -99,12 +99,12 @@ export class Cluster {
     return this.voters.map(({ address }) => address)
   }
 
-  /** Of the processes that are not this one. */
+  /** Total peak memory of the voter processes. */
   get peakMiB(): number {
     return this.pids.reduce((sum, pid) => sum + peakMiBOf(pid), 0)
   }
 
-  /** The voter that leads the first group, and that every other one follows, having applied all that it has. */
+  /** Returns the first group's leader once all other voters follow it and have caught up. */
   async settled(): Promise<Voter> {
     for (;;) {
       const states: VoterState[] = []

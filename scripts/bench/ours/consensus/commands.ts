@@ -8,18 +8,18 @@ import { payloads } from '../../payload.ts'
 import { ConcurrencyLimit } from '../concurrency-limit.ts'
 import { Cluster } from './cluster.ts'
 
-/** Keys that are written in turn. */
+/** Number of keys written round-robin. */
 const KEYS = 1_024
-/** ms; no measurement has a leader die but the one that is about it. */
+/** Timeout in ms. Only the failover benchmark loses a leader. */
 const WAIT = { timeout: 60_000 }
 
 export const keyOf = (number: number): string => `key-${number % KEYS}`
 
-/** Writes to groups in turn, and knows what has to be there at the end. */
+/** Writes to groups round-robin and tracks the expected final values. */
 export class Writing {
   readonly #groups: readonly KeyValueGroup[]
   readonly #payload: () => Uint8Array
-  /** By group and key. */
+  /** The last write for each group and key. */
   readonly #last = new Map<string, { index: number; data: Uint8Array }>()
   #number = 0
 
@@ -50,7 +50,7 @@ export class Writing {
     else if (known.index === index) throw new Error(`two writes stand at ${index}`)
   }
 
-  /** Reads all of it back. */
+  /** Reads back and verifies every key. */
   async check(): Promise<void> {
     for (const [name, { data }] of this.#last) {
       const [at, key] = name.split(' ') as [string, string]
@@ -60,7 +60,7 @@ export class Writing {
   }
 }
 
-/** Timed until what was proposed is on a majority's disks, applied and answered. */
+/** Times proposals until they are committed, applied and answered. */
 export const writes: Solo = async (job) => {
   const cluster = await Cluster.start(job)
   const writing = new Writing(cluster.groups, job.bytes)
@@ -71,7 +71,7 @@ export const writes: Solo = async (job) => {
   return measured
 }
 
-/** Linearizable reads by a client that is no member. */
+/** Linearizable reads by a non-member client. */
 export const reads: Solo = async (job) => {
   const cluster = await Cluster.start(job)
   await new Writing(cluster.groups, job.bytes).run(KEYS, 256, () => {})
@@ -99,7 +99,7 @@ async function read(
   await gate.empty()
 }
 
-/** Reads of the client's own replica: it learns. */
+/** Reads from a learner's local replica. */
 export const eventualReads: Solo = async (job) => {
   const cluster = await Cluster.start(job, true)
   const group = cluster.groups[0]!

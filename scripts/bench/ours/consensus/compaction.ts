@@ -5,14 +5,17 @@ import { Cluster, type Voter } from './cluster.ts'
 import { keyOf, Writing } from './commands.ts'
 import type { VoterMemory } from './voter.ts'
 
-/** Where memory is looked at, as parts of all entries. */
+/** Points at which memory is sampled, as fractions of all entries. */
 const LOOKS = [
   ['a tenth', 0.1],
   ['half', 0.5],
   ['all', 1]
 ] as const
 
-/** Seconds of a restart, from when a new process has its program until the replica, restored from its snapshot and log, is read. */
+/**
+ * Measures restart time in seconds, from modules loaded to the first read of the replica restored from snapshot and
+ * log.
+ */
 export const compaction: Solo = async (job) => {
   const cluster = await Cluster.start(job)
   const writing = new Writing(cluster.groups, job.bytes)
@@ -27,7 +30,7 @@ export const compaction: Solo = async (job) => {
     extra[`MiB resident after ${name}`] = resident
   }
   const { seconds: writingSeconds, cpuSeconds } = writes
-  // The log goes on behind the last snapshot.
+  // Add log entries after the last snapshot.
   await writing.run(job.warmUp, job.inFlight, () => {})
   const leader = await cluster.settled()
   const follower = cluster.voters.find((voter) => voter !== leader)!
@@ -58,7 +61,7 @@ export const compaction: Solo = async (job) => {
   }
 }
 
-/** Of all voters, on average. */
+/** Mean memory use per voter. */
 async function memoryOf(voters: readonly Voter[]): Promise<VoterMemory> {
   const sum = { live: 0, resident: 0 }
   for (const { calls } of voters) {

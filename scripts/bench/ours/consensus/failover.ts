@@ -7,12 +7,12 @@ import type { Solo } from '../../harness/types.ts'
 import { Cluster } from './cluster.ts'
 import { Writing } from './commands.ts'
 
-/** ms between two writes of each writer. */
+/** Interval between each writer's writes, in ms. */
 const PAUSE = 5
-/** ms at most, by lot, from when all is well until the next kill: heartbeats have no time of their own. */
+/** Maximum random delay before the next kill, in ms, so that kills do not align with heartbeats. */
 const LOT = 300
 
-/** `inFlight` writers go on writing all the while. Timed from each kill until a write that began after it is done. */
+/** Measures the time from each kill until a write started after it completes. `inFlight` writers run throughout. */
 export const failover: Solo = async (job) => {
   const cluster = await Cluster.start(job)
   const writing = new Writing(cluster.groups, job.bytes)
@@ -58,7 +58,7 @@ export const failover: Solo = async (job) => {
   return { messages: job.messages, seconds, cpuSeconds, peakMiB, ...latency.percentiles(), extra }
 }
 
-/** Processor time that the machine's host gave to others (proc(5)). */
+/** Measures CPU steal time (proc(5)). */
 class Steal {
   readonly #before = times()
 

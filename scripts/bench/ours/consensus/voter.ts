@@ -1,4 +1,4 @@
-/** The entry of a forked process: one node with a data folder, that votes. */
+/** Entry point of a forked process that runs one voter with a data folder. */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { createNode, type KeyValueGroup, type Node } from '../../../../src/index.ts'
@@ -17,14 +17,14 @@ export interface VoterState {
   applied: number
 }
 
-/** MiB. What is live is what a full collection leaves, on V8's heap and beside it. */
+/** Memory in MiB. `live` is heap and external memory after a full collection. */
 export interface VoterMemory {
   live: number
   resident: number
 }
 
 export interface VoterCalls {
-  /** Its modules are there. */
+  /** Resolves once the modules are loaded. */
   load(): Promise<void>
   start(options: VoterStart): Promise<{ peer: string; address: string }>
   open(groups: string[], voters: string[]): Promise<void>
@@ -75,7 +75,7 @@ serveCalls<VoterCalls>({
 function collect(): void {
   setFlagsFromString('--expose-gc')
   const gc: () => void = runInNewContext('gc')
-  // What hangs on what the first one found dead goes with the second.
+  // The second collection frees objects released by the first.
   gc()
   gc()
 }

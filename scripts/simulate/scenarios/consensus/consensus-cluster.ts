@@ -6,13 +6,13 @@ import { FaultInjector } from '../../fault-injector.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { Ledger, Truth } from './ledger.ts'
 
-/** One life of a host. */
+/** One incarnation of a host. */
 export interface ClusterHost {
   readonly host: number
   readonly registers: KeyValueGroup
   readonly ledger: MachineGroup
   lives(): boolean
-  /** Resolves once it is known that this life is over. */
+  /** Resolves once this incarnation is known to have ended. */
   readonly gone: Promise<typeof GONE>
 }
 
@@ -24,10 +24,10 @@ export class ConsensusCluster {
   readonly play: SimulationRun
   readonly mesh: Mesh
   readonly truth: Truth
-  /** Hosts that are voters from the beginning, or may become such. */
+  /** Hosts that are or may become voters. */
   readonly members: readonly number[]
   readonly hosts: readonly number[]
-  /** Once it has ended nothing new is begun. */
+  /** Aborted to stop clients from starting new operations. */
   readonly #session = new AbortController()
   readonly #storm: FaultInjector
   /** When the faults end. */
@@ -89,7 +89,7 @@ export class ConsensusCluster {
     this.#seats[i] = { host: i, registers, ledger, lives, gone }
   }
 
-  /** Waits for it to live; undefined once all is over. */
+  /** Waits until the host is up. Returns undefined once the run is over. */
   async seat(i: number): Promise<ClusterHost | undefined> {
     while (!this.over) {
       const seat = this.present(i)
@@ -104,7 +104,7 @@ export class ConsensusCluster {
     return seat?.lives() ? seat : undefined
   }
 
-  /** What each host believes of a group. */
+  /** Returns each host's view of a group. */
   statuses(group: Name): object[] {
     const names = (peers: readonly string[]): string => peers.map((peer) => this.#peers.indexOf(peer)).join()
     return this.hosts.map((i) => {
@@ -124,7 +124,7 @@ export class ConsensusCluster {
     return hosts.map((i) => this.#peers[i]!)
   }
 
-  /** Faults by lot, and in between what `meddle` does; at the end all is up and connected. */
+  /** Injects random faults and calls `meddle` between them. Afterwards all hosts are up and connected. */
   async trouble(ms: number, meddle: () => void): Promise<void> {
     this.#calm = this.mesh.now + ms
     await this.#storm.rage(ms, meddle)
@@ -134,13 +134,13 @@ export class ConsensusCluster {
     return this.mesh.now < this.#calm
   }
 
-  /** All members at once: what they had not synced is lost. */
+  /** Crashes all members at once, losing their unsynced writes. */
   powerCut(): void {
     this.play.faults++
     for (const i of this.members) this.#storm.crash(i)
   }
 
-  /** Until the cuts are healed: what the host has asked of the leader is not answered by it. */
+  /** Separates a host from the leader until the network is healed. */
   cutFromLeader(host: number, group: Name): void {
     const leader = this.leaderOf(group)
     if (leader !== undefined && leader !== host) this.cut([host], [leader])

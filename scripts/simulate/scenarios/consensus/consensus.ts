@@ -12,7 +12,7 @@ import { RegisterClients } from './register-clients.ts'
 import { SessionClients } from './session-clients.ts'
 import { Watchers } from './watchers.ts'
 
-/** Clients of the registers: more on one key at a time and a search for an order may take for ever. */
+/** Number of register clients. More concurrency per key makes the linearizability search too slow. */
 const CLIENTS = 6
 
 export const consensus: Scenario = {

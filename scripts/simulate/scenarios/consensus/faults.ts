@@ -3,7 +3,7 @@
 import type { KeyValueGroup, MachineGroup } from '../../../../src/index.ts'
 import type { ConsensusCluster, Name } from './consensus-cluster.ts'
 
-/** ms: what is asked on behalf of nobody. */
+/** Timeout of administrative calls, in ms. */
 const TIMEOUT = 4_000
 
 const DEEDS: readonly [share: number, deed: (council: ConsensusCluster) => void][] = [
@@ -20,7 +20,7 @@ export function injectGroupFaults(council: ConsensusCluster): void {
   for (const [share, deed] of DEEDS) if (chance.happens(share)) deed(council)
 }
 
-/** It may fail, as everything may in such weather. */
+/** Runs a call that is allowed to fail under faults. */
 function ask<T>({ play, mesh }: ConsensusCluster, what: string, asked: Promise<T>): Promise<T | undefined> {
   play.watch(mesh, what, asked)
   return asked.catch(() => undefined)
@@ -59,14 +59,14 @@ function snapshot(council: ConsensusCluster): void {
 function isolateLeader(council: ConsensusCluster): void {
   const { chance } = council.play
   const leader = council.leaderOf(chance.pick<Name>(['registers', 'ledger']))
-  // From clients too, or not.
+  // Sometimes separate the leader from clients too.
   const others = chance.happens(0.5) ? council.members : council.hosts
   if (leader === undefined) return
   const rest = others.filter((i) => i !== leader)
   council.cut([leader], rest)
 }
 
-/** Everybody takes a snapshot, and then the power is gone: what they go on with is what is in it. */
+/** Snapshots every member and then cuts the power, so that all must recover from snapshots. */
 async function darken(council: ConsensusCluster): Promise<void> {
   const seats = council.members.flatMap((i) => council.present(i) ?? [])
   const taken = seats.flatMap(({ registers, ledger }) =>

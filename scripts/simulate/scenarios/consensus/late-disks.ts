@@ -9,7 +9,7 @@ import type { Scenario } from '../types.ts'
 const VOTERS = [0, 1, 2]
 const CLIENT = 3
 const ROUNDS = 4
-/** ms */
+/** Timeout in ms. */
 const PATIENCE = 60_000
 
 export const lateDisks: Scenario = {

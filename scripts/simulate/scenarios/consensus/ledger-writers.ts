@@ -4,7 +4,7 @@ import { type ConsensusCluster, GONE } from './consensus-cluster.ts'
 /** Clients that append unique lines to the ledger. */
 export class LedgerWriters {
   readonly #council: ConsensusCluster
-  /** Where they stand. */
+  /** The log index of each acknowledged write. */
   readonly #acknowledged = new Map<string, number>()
   #lines = 0
 
@@ -30,12 +30,12 @@ export class LedgerWriters {
     const { index, result } = proposed
     const place = truth.placeOf(id)
     this.#acknowledged.set(id, place ?? 0)
-    // The answer to what was sent again may come from the second place.
+    // A retried write may be acknowledged with the index of its duplicate.
     play.must(place !== undefined && place <= index, 'what is acknowledged was applied', { id, place, index })
     play.must(result === 1, 'a proposal is applied once', { id, index, result })
   }
 
-  /** Everybody can write again, without being told. */
+  /** Checks that every host can write again without intervention. */
   async heal(): Promise<void> {
     const { play, mesh, hosts } = this.#council
     for (const host of hosts) {
@@ -47,7 +47,7 @@ export class LedgerWriters {
     }
   }
 
-  /** Every member has all that was acknowledged, once. */
+  /** Checks that every member has each acknowledged write exactly once. */
   async judge(): Promise<void> {
     const { play, truth } = this.#council
     const lost = [...this.#acknowledged].filter(([id, place]) => truth.placeOf(id) !== place)
@@ -72,5 +72,5 @@ export class LedgerWriters {
   }
 }
 
-/** ms: a guess, far above what a snapshot takes to come. */
+/** Timeout in ms, well above the time to transfer a snapshot. */
 const PATIENCE = 60_000

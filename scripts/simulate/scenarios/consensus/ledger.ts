@@ -27,13 +27,13 @@ export class Truth {
     return this.#places.get(id)
   }
 
-  /** The first of a range that has a line; both ends belong to it. */
+  /** Returns the first index in the inclusive range that has a ledger line. */
   firstOf(from: number, to: number): number | undefined {
     for (let index = from; index <= to; index++) if (this.#lines.has(index)) return index
     return undefined
   }
 
-  /** All up to an index, in order. */
+  /** Returns all lines up to an index, in order. */
   until(index: number): string[] {
     return [...this.#lines]
       .filter(([at]) => at <= index)
@@ -56,7 +56,7 @@ export class Truth {
   }
 }
 
-/** A machine of a user's own: it writes down what it is told, and tells how often it was told that. */
+/** A custom state machine that records each command and returns how often it was applied. */
 export class Ledger implements StateMachine {
   readonly #play: SimulationRun
   readonly #truth: Truth

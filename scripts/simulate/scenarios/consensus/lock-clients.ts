@@ -8,7 +8,7 @@ interface Holder {
   readonly lock: ConsensusLock
 }
 
-/** ms. */
+/** Lease duration in ms. */
 const TTL = 3_000
 
 export class LockClients {
@@ -33,7 +33,7 @@ export class LockClients {
     }
   }
 
-  /** Whoever had it is gone, has let go of it or loses it. Then the worst for a holder: what it is told comes late. */
+  /** Checks that the lock can be acquired again, then tests delayed replies to a holder. */
   async judge(): Promise<void> {
     const last = await this.#council.mesh.run(this.#have(this.#council.play.chance.pick(this.#council.hosts), TTL))
     await this.#council.mesh.run(last.lock.release({ timeout: 60_000 }))
@@ -43,8 +43,8 @@ export class LockClients {
   }
 
   /**
-   * An answer of the leader waits for a cut to be healed, and it is the last that the holder hears. The next in line gets the
-   * lock when its ttl is over, and not sooner: the holder must not count from when it was told.
+   * Delays the last reply that a holder gets from the leader. The next waiter acquires the lock when the TTL expires,
+   * so the holder must not time its lease from that reply.
    */
   async #toldLate(what: 'grant' | 'renewal'): Promise<void> {
     const { mesh, play, hosts } = this.#council
@@ -91,7 +91,7 @@ export class LockClients {
     const { mesh, play } = this.#council
     const { chance } = play
     const { seat, lock } = holder
-    // It may have been lost since it was had.
+    // The lock may already have been lost.
     if (!holds(holder)) return
     this.#enter(holder)
     if (chance.happens(0.4)) return this.#linger(holder, chance.between(0, 8_000))
@@ -106,7 +106,7 @@ export class LockClients {
     await Promise.race([released.catch(() => {}), seat.gone])
   }
 
-  /** It is held and renewed, until it is lost or given up. */
+  /** Holds and renews the lock until it is lost or released. */
   async #linger(holder: Holder, ms: number): Promise<void> {
     const { mesh } = this.#council
     for (const end = mesh.now + ms; mesh.now < end && holds(holder); ) {

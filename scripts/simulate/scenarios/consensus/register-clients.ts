@@ -8,7 +8,7 @@ import { type ClusterHost, type ConsensusCluster, GONE } from './consensus-clust
 
 const KEYS = ['a', 'b', 'c']
 
-/** Configurations of a search: a hundred times what histories of this length take that are linearizable. */
+/** Search limit: a hundred times the configurations that a linearizable history of this length needs. */
 const LIMIT = 200_000
 
 type Asked = Pick<Operation, 'op' | 'key' | 'value'>
@@ -16,7 +16,7 @@ type Asked = Pick<Operation, 'op' | 'key' | 'value'>
 export class RegisterClients {
   readonly #council: ConsensusCluster
   readonly #history: Operation[] = []
-  /** Counts starts and ends: no two fall together. */
+  /** Logical clock that gives every start and end a distinct time. */
   #time = 0
   #values = 0
 
@@ -46,7 +46,7 @@ export class RegisterClients {
     return { op: 'cas', key, value: [known ?? null, value] }
   }
 
-  /** What it was told; undefined where it was not. */
+  /** Returns the operation's result, or undefined if there was no reply. */
   async #ask(client: string, asked: Asked, { registers, gone }: ClusterHost, timeout: number): Promise<unknown> {
     const { play, mesh } = this.#council
     const operation = { client, ...asked, start: ++this.#time }
@@ -61,7 +61,7 @@ export class RegisterClients {
         return result
       }
     } catch (error) {
-      // It was never sent.
+      // A call rejected with `ERR_QUEUE_FULL` was never sent.
       if ((error as MeshError).code !== 'ERR_QUEUE_FULL') this.#unknown(operation)
     }
     return undefined
@@ -71,7 +71,7 @@ export class RegisterClients {
     if (operation.op !== 'read') this.#history.push({ ...operation, end: null })
   }
 
-  /** Reads all once more, from everywhere, and judges what was seen. */
+  /** Reads every key from every host, then checks the history. */
   async judge(): Promise<void> {
     const { play, mesh, hosts } = this.#council
     for (const host of hosts) {

@@ -29,7 +29,7 @@ class Diary {
   readonly #group: KeyValueGroup
   readonly #page: string
   readonly #pages: readonly string[]
-  /** By page, in this session. */
+  /** The lowest value that this session may read, per page. */
   readonly #least = new Map<string, number>()
   #day = 0
 

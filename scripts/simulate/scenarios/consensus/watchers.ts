@@ -5,7 +5,7 @@ import type { Line } from './ledger.ts'
 /** Clients that watch the ledger and resume at their last index after a restart. */
 export class Watchers {
   readonly #council: ConsensusCluster
-  /** By host: the index that comes next. */
+  /** The next expected index, per host. */
   readonly #next = new Map<number, number>()
 
   constructor(council: ConsensusCluster) {
@@ -35,7 +35,7 @@ export class Watchers {
     await watch.return?.()
   }
 
-  /** The index. */
+  /** Checks a watched item and returns its index. */
   #told(host: number, item: WatchedCommand | WatchSnapshot): number {
     const { play, truth } = this.#council
     const { index } = item

@@ -6,7 +6,7 @@ import type { SimulationRun } from '../../simulation-run.ts'
 import { type Publication, type Publisher, Reader } from './reader.ts'
 
 const READERS = 6
-/** ms until who is cut off counts as dead, as members do. */
+/** Time until an unreachable reader counts as dead, in ms. */
 const FAILURE = 5_000
 const TOPIC = 'topic agent'
 const OPTIONS = { rotateAfter: 20_000, messages: 50, groups: 8 }
@@ -44,7 +44,7 @@ export class GroupKeysWorkload implements Publisher {
     this.#agenda.run(ms)
   }
 
-  /** What it knew of who has its keys is gone. */
+  /** Restarts the publisher, which forgets the holders of its keys. */
   restart(): void {
     this.faults++
     this.#note('the publisher starts again')
@@ -54,7 +54,7 @@ export class GroupKeysWorkload implements Publisher {
   carry(reader: Reader, run: () => void): void {
     const { chance } = this.play
     if (chance.happens(0.1)) return
-    // Some come twice.
+    // Duplicate some messages.
     for (let copies = chance.happens(0.1) ? 2 : 1; copies > 0; copies--) {
       this.after(chance.between(1, 300), () => {
         if (!this.#cut.has(reader)) run()
@@ -91,14 +91,14 @@ export class GroupKeysWorkload implements Publisher {
     this.#note(`${id}, ${number}`)
     this.published.push(publication)
     for (const reader of this.readers) {
-      // Who has left goes on listening.
+      // Readers that have left keep eavesdropping.
       this.#bring(reader, publication)
       const isShut = reader.reads || !reader.isKnownToHaveLeft || !reader.held.has(id)
       this.play.must(isShut, 'who has left reads nothing that comes after', { reader: reader.name, id })
     }
   }
 
-  /** Publications are brought at least once: so they come however long it takes. */
+  /** Delivers a publication at least once, however long it takes. */
   #bring(reader: Reader, publication: Publication): void {
     const ms = this.play.chance.between(1, 500)
     this.after(ms, () => (this.#cut.has(reader) ? this.#bring(reader, publication) : reader.hear(publication)))

@@ -3,7 +3,7 @@
 import type { Scenario } from '../types.ts'
 import { GroupKeysWorkload } from './group-keys-workload.ts'
 
-/** ms after the last fault within which everybody has read everything: several of the longest pauses between questions. */
+/** Time for readers to catch up after the last fault, in ms. It covers several maximum retry delays. */
 const RECOVERY = 120_000
 
 export const groupKeys: Scenario = {

@@ -4,37 +4,37 @@ import { type CallEffect, type CallInput, RetryingCalls } from '../../../../src/
 import type { SimulationRun } from '../../simulation-run.ts'
 
 export interface Publication {
-  /** Of the key that it is sealed with, and its number under that. */
+  /** The id of the encryption key, and the sequence number under that key. */
   readonly id: string
   readonly number: number
-  /** ms. */
+  /** Time in ms. */
   readonly at: number
 }
 
-/** The publisher, and the way to it and back. */
+/** The simulated publisher and its network. */
 export interface Publisher {
   readonly play: SimulationRun
-  /** ms. */
+  /** Time in ms. */
   readonly now: number
   after(ms: number, run: () => void): void
-  /** Between it and a reader, either way. */
+  /** Carries a message between the publisher and a reader, in either direction. */
   carry(reader: Reader, run: () => void): void
   give(reader: Reader, id: string): void
   left(reader: Reader): void
 }
 
-/** ms for which a publisher is asked: longer than any fault. */
+/** How long key requests are retried, in ms. It outlasts every fault. */
 const PATIENCE = 600_000
 
 export class Reader {
   readonly name: string
-  /** Ids of keys. */
+  /** Ids of the keys that the reader holds. */
   readonly held = new Set<string>()
   readonly opened = new Set<Publication>()
   reads = true
-  /** ms since when it does. */
+  /** The time at which it started reading, in ms. */
   since = 0
-  /** The publisher was told, or holds it for dead. */
+  /** Whether the publisher knows that it left, or considers it dead. */
   isKnownToHaveLeft = false
   readonly #paper: Publisher
   readonly #calls = new RetryingCalls()
@@ -103,7 +103,7 @@ export class Reader {
     this.handle({ kind: 'answered', call })
   }
 
-  /** At the publisher. */
+  /** Handles a call's arrival at the publisher. */
   #arrive(call: number): void {
     const asked = this.#asked.get(call)
     if (asked === undefined) return

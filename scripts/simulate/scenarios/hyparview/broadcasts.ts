@@ -1,12 +1,12 @@
 /** Collects broadcast statistics and checks that no payload is delivered twice. */
 
-/** What became of one payload. */
+/** Statistics of one broadcast. */
 export interface Reach {
-  /** Nodes that it was delivered to, the origin not counted. */
+  /** Number of receiving nodes, excluding the origin. */
   deliveries: number
-  /** Times that it was sent. */
+  /** Number of payload transmissions. */
   pushes: number
-  /** Hops of the last delivery that took the most of them (LDH). */
+  /** Last delivery hop (LDH): the highest hop count of any delivery. */
   hops: number
   /** ms from publication to the last delivery. */
   took: number
@@ -26,7 +26,7 @@ export class Broadcasts {
     return this.#reaches.get(id)!
   }
 
-  /** Who has it. */
+  /** Returns the nodes that have the payload. */
   nodes(id: string): ReadonlySet<number> {
     return this.#reaches.get(id)!.nodes
   }

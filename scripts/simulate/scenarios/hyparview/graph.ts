@@ -1,9 +1,9 @@
 import type { SwarmNode } from './swarm.ts'
 
-/** The overlay as a graph: a link counts where both ends have it. */
+/** The overlay as a graph of symmetric links. */
 export class Graph {
   readonly links = new Map<string, string[]>()
-  /** Links that one end has and the other has not. */
+  /** Number of asymmetric links. */
   oneSided = 0
 
   constructor(nodes: readonly SwarmNode[]) {
@@ -15,7 +15,7 @@ export class Graph {
     }
   }
 
-  /** Sizes of the parts that hang together, the largest first. */
+  /** Sizes of the connected components, largest first. */
   get components(): number[] {
     const seen = new Set<string>()
     const sizes: number[] = []
@@ -34,7 +34,7 @@ export class Graph {
     return sum / this.links.size
   }
 
-  /** The mean share of a node's pairs of neighbours that are neighbours. */
+  /** The mean clustering coefficient. */
   get clustering(): number {
     let sum = 0
     for (const peers of this.links.values()) {
@@ -45,7 +45,7 @@ export class Graph {
     return sum / this.links.size
   }
 
-  /** Mean hops from these to everybody. */
+  /** The mean shortest path length from these nodes to all others. */
   pathFrom(origins: readonly SwarmNode[]): number {
     let hops = 0
     let paths = 0
@@ -59,7 +59,7 @@ export class Graph {
     return hops / paths
   }
 
-  /** Returns how many were found at each distance. */
+  /** Breadth-first search. Returns the number of nodes at each distance. */
   #flood(origin: string, seen: Set<string>): number[] {
     const found: number[] = []
     seen.add(origin)

@@ -6,11 +6,14 @@ import { Broadcasts } from './broadcasts.ts'
 import { Graph } from './graph.ts'
 import { Swarm } from './swarm.ts'
 
-/** ms within which an overlay has to be one again: joins, failures, the end of a partition. Guesses: some dials, and two shuffles. */
+/**
+ * Time limits for the overlay to reconnect after joins, partitions and failures, in ms. They allow several dials and
+ * two shuffles.
+ */
 const JOINED = 2_000
 const HEALED = 30_000
 const LEFT = 10_000
-/** ms for a payload to reach everybody: ways, and time-outs of what a torn tree left out. */
+/** Time for a broadcast to reach every node, including tree repair, in ms. */
 const SPREAD = 5_000
 
 export const hyparview: Scenario = {
@@ -74,7 +77,7 @@ export const hyparview: Scenario = {
   }
 }
 
-/** Who is between two neighbours at this moment has a way to the next: a question and its answer. */
+/** Checks that the overlay is connected, allowing a round trip for nodes that are replacing a neighbour. */
 function isOne(play: SimulationRun, swarm: Swarm, invariant: string): void {
   let { components } = new Graph(swarm.live)
   for (let ways = 0; ways < 4 && components.length > 1; ways++) {

@@ -9,25 +9,28 @@ import { Broadcasts, type Reach } from './broadcasts.ts'
 import { Graph } from './graph.ts'
 import { Swarm, type SwarmNode } from './swarm.ts'
 
-/** What the papers tell of ten thousand nodes, as others quote them: HyParView, DSN 2007, section 5; Plumtree, SRDS 2007, section 4. */
+/**
+ * Published results for 10,000 nodes, from secondary sources: HyParView, DSN 2007, section 5; Plumtree, SRDS 2007,
+ * section 4.
+ */
 const PAPER = {
   hops: 'paper: an overlay 8 to 9 hops wide (Plumtree)',
   flood: 'paper: 3, at a fanout of 4 (Plumtree, figure 2a)',
   redundancy: 'paper: 0 for most (Plumtree, figure 2a)',
   reliability: 'paper: about 100 % (HyParView)'
 }
-/** Parameters of the papers where they are not those that a node has by default. */
+/** The papers' parameters that differ from the node defaults. */
 const NEIGHBOURS = 5
 const OPTIONS = { overlay: { activeView: NEIGHBOURS }, even: true }
-/** Nodes that fail at once, of a hundred. */
+/** Percentages of nodes that fail at once. */
 const FAILURES = [30, 50, 80]
-/** ms between two joins, and until the views have been shuffled. */
+/** Interval between joins, and time allowed for shuffling, in ms. */
 const JOINS = 1
 const STABLE = 30_000
-/** Broadcasts after a failure, and ms between two. */
+/** Number of broadcasts after a failure, and their interval in ms. */
 const BROADCASTS = 20
 const GAP = 500
-/** ms for a payload to reach everybody, time-outs included. */
+/** Time for a broadcast to reach every node, including timeouts, in ms. */
 const SPREAD = 5_000
 
 export const hyparview10000: Scenario = { name: 'hyparview-10000', play: (play) => compare(play, 10_000) }
@@ -51,7 +54,7 @@ export async function compare(play: SimulationRun, size: number): Promise<void> 
   play.include({ messages: experiment.count, faults: experiment.faults, elapsed: swarm.now, trace: [] })
 }
 
-/** Joins one after the other, each through a node that is there. */
+/** Adds nodes one at a time, each through an existing node. */
 function fill(play: SimulationRun, swarm: Swarm, size: number): void {
   const live = swarm.live
   while (live.length < size) {
@@ -75,7 +78,7 @@ class Experiment {
     this.#broadcasts = broadcasts
   }
 
-  /** One source, as in the papers: the first broadcast makes its tree. */
+  /** Uses one source, as in the papers. The first broadcast builds its tree. */
   stable(): void {
     const { chance } = this.#play
     const graph = new Graph(this.#swarm.nodes)
@@ -87,7 +90,7 @@ class Experiment {
     const redundancy = mean(rest.map(redundancyOf))
     this.#play.must(reached === 1, 'a broadcast reaches everybody', { reached })
     this.#play.must(redundancy < 0.01, 'the tree is one: next to nothing is sent twice', { redundancy })
-    // What a graph has whose links are drawn by lot, as many for each node (Newman, Strogatz and Watts, 2001).
+    // Expected values for a random regular graph (Newman, Strogatz and Watts, 2001).
     const clustering = `a random graph: ${(NEIGHBOURS / others).toFixed(4)}`
     const path = `a random graph: about ${(Math.log(others) / Math.log(NEIGHBOURS - 1)).toFixed(1)}`
     this.#tell('clustering coefficient', graph.clustering.toFixed(4), clustering)
@@ -114,7 +117,7 @@ class Experiment {
     this.#tell(`reliability after ${share} % fail`, figures, PAPER.reliability)
   }
 
-  /** `source` undefined: each from somebody else. What is on its way at the end has time to arrive. */
+  /** Broadcasts from `source`, or from varying nodes if it is undefined, then waits for delivery. */
   #send(source: SwarmNode | undefined, count: number, gap: number): Reach[] {
     const ids = Array.from({ length: count }, () => `m${this.count++}`)
     for (const id of ids) {
@@ -133,7 +136,7 @@ class Experiment {
   }
 }
 
-/** Payloads sent for each that was needed, less 1. */
+/** Relative message redundancy: transmissions per delivery, minus 1. */
 function redundancyOf({ pushes, deliveries }: Reach): number {
   return pushes / deliveries - 1
 }

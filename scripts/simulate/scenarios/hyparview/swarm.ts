@@ -14,23 +14,23 @@ import {
 import type { SeededRandom } from '../../seeded-random.ts'
 import type { Broadcasts } from './broadcasts.ts'
 
-/** ms of a way between two nodes, at most. Each pair has its own, so that what one sends another stays in order. */
+/** Maximum one-way latency in ms. It is constant for each pair, which preserves message order. */
 const LONGEST = 40
-/** ms until a dead neighbour is missed, at most: its connection is reset, or a ping fails. */
+/** Maximum time to detect a dead neighbour by a reset or failed ping, in ms. */
 const NOTICE = 1_000
-/** ms that an event may lie ahead. */
+/** Maximum scheduling delay in ms. */
 const HORIZON = 2 ** 14
 
 export interface SwarmOptions {
   overlay?: Partial<HyParViewOptions>
   tree?: Partial<PlumtreeOptions>
-  /** Every way takes as long, as in the papers: then a tree has as few hops as there can be. Default false. */
+  /** Gives all links equal latency, as in the papers, so that trees have minimal depth. Default false. */
   even?: boolean
-  /** Nodes have a membership view besides, which knows who lives: as in production, not as in the papers. Default false. */
+  /** Gives nodes a membership view, as in production but not in the papers. Default false. */
   view?: boolean
 }
 
-/** Members that the view tells of at a tick, at most: a part of it does as well as all. */
+/** Maximum members that the view reports per tick. A sample is sufficient. */
 const TOLD = 16
 
 export interface SwarmNode {
@@ -38,7 +38,7 @@ export interface SwarmNode {
   readonly index: number
   readonly overlay: HyParView
   readonly tree: Plumtree<string>
-  /** ms when the tree is woken next. */
+  /** The time of the next Plumtree timer, in ms. */
   wakesAt: number
   up: boolean
 }
@@ -52,7 +52,7 @@ export class Swarm {
   readonly #events: ((() => void)[] | undefined)[] = new Array(HORIZON)
   #groups: ((node: SwarmNode) => number) | undefined
   now = 0
-  /** Messages of the overlay, without broadcasts. */
+  /** Number of overlay messages, excluding broadcasts. */
   messages = 0
 
   constructor(chance: SeededRandom, broadcasts: Broadcasts, options: SwarmOptions = {}) {
@@ -88,7 +88,7 @@ export class Swarm {
     node.up = false
   }
 
-  /** All at once. Who has one of them for a neighbour misses it within a second. */
+  /** Crashes the nodes at once. Their neighbours notice within a second. */
   crash(doomed: readonly SwarmNode[]): void {
     for (const node of doomed) node.up = false
     for (const node of doomed) {
@@ -96,7 +96,7 @@ export class Swarm {
     }
   }
 
-  /** Cuts the network between nodes of different groups, and their connections. */
+  /** Partitions the network and closes connections between groups. */
   partition(groups: (node: SwarmNode) => number): void {
     this.#groups = groups
     for (const node of this.live) {
@@ -106,7 +106,7 @@ export class Swarm {
     }
   }
 
-  /** The membership views find each other again, and each node hears of somebody beyond. */
+  /** Ends the partition and tells each node about a peer on the other side, as membership would. */
   heal(): void {
     const groups = this.#groups
     this.#groups = undefined
@@ -130,7 +130,7 @@ export class Swarm {
       const at = this.now % HORIZON
       const due = this.#events[at]
       if (due === undefined) continue
-      // What happens now may bring something that is due now as well.
+      // An event may schedule another for the same instant.
       for (const run of due) run()
       this.#events[at] = undefined
     }
@@ -200,7 +200,7 @@ export class Swarm {
     this.#deliver(from, to, (node) => this.broadcast(node, input))
   }
 
-  /** The sender hears of it where nobody answers. */
+  /** Delivers a message, or notifies the sender if the target is unreachable. */
   #deliver(from: SwarmNode, id: string, arrive: (to: SwarmNode) => void): void {
     const to = this.#byId.get(id)!
     const way = this.#options.even === true ? LONGEST / 2 : wayBetween(from.index, to.index)
@@ -218,7 +218,7 @@ export class Swarm {
     return this.#groups === undefined || this.#groups(a) === this.#groups(b)
   }
 
-  /** As the driver does: whoever has lost everybody joins anew, through whomever it was told of. */
+  /** As in the real driver, a node without neighbours rejoins through a known peer. */
   #tick(node: SwarmNode): void {
     if (!node.up) return
     if (this.#options.view === true) this.tell(node, { kind: 'members', members: this.#members() })

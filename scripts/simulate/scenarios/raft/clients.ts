@@ -9,7 +9,7 @@ export class Clients {
   constructor(cluster: Cluster) {
     this.#cluster = cluster
     const { chance } = cluster
-    // Where one entry goes at a time, more of them would still be under way long after the end.
+    // Slow down when entries replicate one at a time, or the backlog would outlast the run.
     const pace = cluster.setting.season === 'disputed entry' ? 60 : chance.pick([5, 15, 60])
     this.#often(pace, () => this.#leading((leader) => cluster.propose(leader)))
     this.#often(chance.pick([10, 30]), () => this.#leading((leader) => cluster.read(leader)))
@@ -29,14 +29,14 @@ export class Clients {
     this.#cluster.after(this.#cluster.chance.between(1, 2 * pace), () => this.#often(pace, work))
   }
 
-  /** Whoever believes to lead is asked, sometimes also who does not. */
+  /** Calls the hosts that consider themselves leader, and sometimes another host. */
   #leading(ask: (host: Host) => unknown): void {
     const { chance, hosts } = this.#cluster
     if (chance.happens(0.05)) ask(chance.pick(hosts))
     for (const leader of this.#cluster.leaders()) ask(leader)
   }
 
-  /** Any voters may follow any others; now and then a change that is none. */
+  /** Proposes an arbitrary voter set, sometimes without a real change. */
   #change(host: Host): void {
     const { chance, hosts } = this.#cluster
     const ids = chance.shuffled(hosts.map(({ id }) => id))

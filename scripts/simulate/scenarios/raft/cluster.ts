@@ -50,7 +50,7 @@ export class Cluster {
     }
     this.note(`${season}: voters ${voters.join()} of ${ids.join()}`)
     this.hosts = ids.map((id) => {
-      // Who is not in the group from the beginning knows nobody.
+      // Hosts outside the initial group start with an empty configuration.
       const first = voters.includes(id) ? configuration : { voters: [], outgoing: [], learners: [] }
       const snapshot: Snapshot = { index: 0, term: 0, configuration: first, data: new Uint8Array(0) }
       return new Host(id, snapshot, chance.pick(speeds), around)
@@ -69,12 +69,12 @@ export class Cluster {
     this.#agenda.run(Math.ceil(ms))
   }
 
-  /** In whole ms, and never at once: things fall together, and nothing is its own cause. */
+  /** Schedules work in whole ms, at least 1, so that events can coincide but always follow their cause. */
   after(delay: number, work: () => void): void {
     this.#agenda.after(Math.max(1, Math.round(delay)), work)
   }
 
-  /** Everybody is up and hears everybody. */
+  /** Restarts crashed hosts and heals the network. */
   clear(): void {
     const { network, hosts } = this
     network.heal()
@@ -87,12 +87,12 @@ export class Cluster {
     }
   }
 
-  /** Whoever believes to lead. */
+  /** Returns the hosts that consider themselves leader. */
   leaders(): Host[] {
     return this.hosts.filter(({ status }) => status?.role === 'leader')
   }
 
-  /** Some writes; gives where the last one stands. Some clients do not wait for what comes of it. */
+  /** Proposes several writes and returns the last index. Some clients do not wait for the result. */
   propose(host: Host): number | undefined {
     const { chance, history } = this
     const commands = Array.from({ length: 1 + chance.below(3) }, () => this.#command(host))
@@ -109,7 +109,7 @@ export class Cluster {
     return given
   }
 
-  /** Each value once: whoever reads one knows who wrote it. */
+  /** Values are unique, so that each read identifies its write. */
   #command(host: Host): Command {
     const { chance, setting } = this
     const key = chance.pick(setting.keys)
@@ -118,7 +118,9 @@ export class Cluster {
     return ['cas', key, chance.happens(0.1) ? chance.below(value) : host.register.get(key), value]
   }
 
-  /** Of a leader, for a client of its own or of some other host, which serves the read when it has caught up. */
+  /**
+   * Requests a read index from the leader for a client on any host. That host serves the read once it has caught up.
+   */
   read(leader: Host): void {
     if (leader.raft === undefined) return
     const { chance, history, auditor } = this

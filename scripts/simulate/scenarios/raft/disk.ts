@@ -3,7 +3,7 @@
 import type { Write } from '../../../../src/consensus/core/raft/ready.ts'
 import type { Entry, HardState, Message, Snapshot } from '../../../../src/consensus/core/raft/types.ts'
 
-/** A write under way, and what waits for it. */
+/** A pending write and the messages that wait for it. */
 export interface Pending {
   readonly write: Write | undefined
   readonly messages: readonly Message[]
@@ -19,14 +19,14 @@ export class Disk {
     this.snapshot = snapshot
   }
 
-  /** The oldest write has ended. */
+  /** Completes the oldest write. */
   finish(): Pending {
     const pending = this.pending.shift()!
     this.#make(pending.write)
     return pending
   }
 
-  /** Of what is under way the first `made` writes were made, and nobody was told. */
+  /** Persists the first `made` pending writes without acknowledging them, and loses the rest. */
   crash(made: number): void {
     for (const { write } of this.pending.slice(0, made)) this.#make(write)
     this.pending = []

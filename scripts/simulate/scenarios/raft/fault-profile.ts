@@ -8,10 +8,10 @@ export type FaultProfile = 'mixed' | 'disputed entry' | 'handed on' | 'forgotten
 export interface Setting {
   readonly season: FaultProfile
   readonly hosts: number
-  /** Of them the first, to begin with. */
+  /** Number of initial voters, taken from the start of the host list. */
   readonly voters: number
   readonly keys: readonly string[]
-  /** Seconds on each host's clock in one of the others' time: it drives its ticks, and tells what a lease lasts. */
+  /** Each host's clock rate relative to true time. It affects ticks and leases. */
   readonly speeds: readonly number[]
   readonly options: Partial<RaftOptions>
 }
@@ -25,9 +25,9 @@ export function draw(chance: SeededRandom): Setting {
   return { season, hosts, voters, keys, speeds, options: optionsOf(season, speeds, chance) }
 }
 
-/** Small bounds, so that all of them are met. */
+/** Uses small limits, so that runs reach all of them. */
 function optionsOf(season: FaultProfile, speeds: readonly number[], chance: SeededRandom): Partial<RaftOptions> {
-  // One tick less than the ten of an election on the fastest clock, as a slow one tells it, and a little less for good measure.
+  // Nine of an election's ten ticks on the fastest clock, measured on the slowest, minus a margin.
   const lease = Math.floor((9 * TICK * Math.min(...speeds)) / Math.max(...speeds)) - 5
   const oneByOne = season === 'disputed entry'
   return {

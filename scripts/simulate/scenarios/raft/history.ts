@@ -8,7 +8,7 @@ import type { SimulationRun } from '../../simulation-run.ts'
 import { asked, type Command } from './commands.ts'
 import type { Applied, Register } from './register.ts'
 
-/** Configurations of a search: a hundred times what histories of this length take that are linearizable. */
+/** Search limit: a hundred times the configurations that a linearizable history of this length needs. */
 const LIMIT = 200_000
 
 interface Proposed {
@@ -19,16 +19,16 @@ interface Proposed {
 interface Read {
   readonly reader: string
   readonly operation: Operation
-  /** Undefined until the leader has said it: what has to be applied before the read is served. */
+  /** The index to apply before serving the read. Undefined until the leader confirms it. */
   index: number | undefined
 }
 
 export class History {
-  /** Counts starts and ends: no two fall together. */
+  /** Logical clock that gives every start and end a distinct time. */
   #time = 0
   #clients = 0
   readonly #ended: Operation[] = []
-  /** Of each node, by index: what was proposed to it and has no outcome. */
+  /** Pending proposals, by node and log index. */
   readonly #proposed = new Map<string, Map<number, Proposed>>()
   readonly #reads = new Map<number, Read>()
 
@@ -40,7 +40,7 @@ export class History {
     this.#ended.push({ ...operation, end: ++this.#time, result })
   }
 
-  /** `propose` gives where it stands, or undefined where it was refused: that has no effect. */
+  /** `propose` returns the log position, or undefined if the proposal was rejected without effect. */
   proposes(
     node: string,
     commands: readonly Command[],
@@ -53,19 +53,19 @@ export class History {
     this.#proposed.set(node, waiting)
     const { index, term } = accepted
     for (const [i, operation] of operations.entries()) {
-      // What stood there before was cut off, or has another outcome that its client will not hear of.
+      // An earlier proposal at this index was truncated here, so its outcome is unknown.
       this.givesUp(node, index + i)
       waiting.set(index + i, { term, operation })
     }
   }
 
-  /** Another entry in its place tells for sure that it never takes effect. */
+  /** Resolves a proposal. A different entry at its index proves that it never takes effect. */
   applied(node: string, { index, term }: Entry, { done, found }: Applied, register: Register): void {
     const waiting = this.#proposed.get(node)
     const proposed = waiting?.get(index)
     if (proposed?.term === term) {
       const { operation } = proposed
-      // Who missed what it expected is told what is there instead: it has read.
+      // A failed compare-and-set returns the current value, so record it as a read.
       if (done) this.#end(operation, true)
       else this.#end({ ...operation, op: 'read', value: undefined }, found)
     }
@@ -73,13 +73,13 @@ export class History {
     this.#serve(node, register)
   }
 
-  /** What a snapshot stands for has no outcome here. */
+  /** Proposals covered by a snapshot get an unknown outcome. */
   restored(node: string, register: Register): void {
     for (const index of this.#proposed.get(node)?.keys() ?? []) if (index <= register.index) this.givesUp(node, index)
     this.#serve(node, register)
   }
 
-  /** A client that waits no longer: it does not know. */
+  /** Records that a client stopped waiting, so its outcome is unknown. */
   givesUp(node: string, index: number): void {
     const waiting = this.#proposed.get(node)
     const proposed = waiting?.get(index)
@@ -96,7 +96,7 @@ export class History {
     this.#reads.set(context, { reader, operation: { ...this.#begin(), op: 'read', key }, index: undefined })
   }
 
-  /** `registerOf` gives that of a node that is up. */
+  /** `registerOf` returns a node's register if the node is up. */
   readConfirmed(context: number, index: number, registerOf: (node: string) => Register | undefined): void {
     const read = this.#reads.get(context)
     if (read === undefined) return
@@ -118,7 +118,7 @@ export class History {
     }
   }
 
-  /** Of what is still under way nobody knows the outcome. */
+  /** Checks the history, treating pending operations as having unknown outcomes. */
   judge(play: SimulationRun): void {
     for (const node of this.#proposed.keys()) this.crashed(node)
     for (const verdict of check(this.#ended, LIMIT)) {

@@ -10,7 +10,7 @@ import type { History } from './history.ts'
 import type { InvariantChecker } from './invariant-checker.ts'
 import { Register } from './register.ts'
 
-/** ms between ticks, at least: a node's timer is never early. */
+/** Minimum tick interval in ms. Timers never fire early. */
 export const TICK = 10
 
 export interface HostEnvironment {
@@ -18,7 +18,7 @@ export interface HostEnvironment {
   readonly auditor: InvariantChecker
   readonly history: History
   readonly options: Partial<RaftOptions>
-  /** Undefined of a node that is down. */
+  /** Returns undefined if the node is down. */
   registerOf(node: string): Register | undefined
   /** The true time. */
   now(): number
@@ -29,17 +29,17 @@ export interface HostEnvironment {
 
 export class Host {
   readonly id: string
-  /** ms that a write takes, at most. */
+  /** Maximum write latency in ms. */
   slowest = 8
-  /** ms on its own clock between its ticks: a node that is busy has fewer, never more. */
+  /** Tick interval on the host's clock, in ms. Load can only lengthen it. */
   pace = TICK
   /** Undefined while it is down. */
   raft: Raft | undefined
-  /** Of `raft`, as of the last step. */
+  /** The Raft status after the last step. */
   status: Status | undefined
   register: Register
   readonly #around: HostEnvironment
-  /** ms on its clock in a true one. */
+  /** The host's clock rate relative to true time. */
   readonly #speed: number
   readonly #disk: Disk
   #life = 0
@@ -69,7 +69,7 @@ export class Host {
     this.#carryOut()
   }
 
-  /** Nothing is left but the disk, and of what was being written some first part. */
+  /** Discards everything except the disk and a prefix of the pending writes. */
   crash(): void {
     const { chance, note, history } = this.#around
     const made = chance.happens(0.5) ? 0 : chance.below(this.#disk.pending.length + 1)
@@ -88,7 +88,7 @@ export class Host {
     return effects
   }
 
-  /** A snapshot of what is applied; of the entries some are kept for those who are a little behind. */
+  /** Snapshots the applied state, keeping `kept` entries for lagging followers. */
   compact(kept: number): void {
     const { raft, register } = this
     if (raft === undefined || register.index <= this.#disk.snapshot.index) return
@@ -105,7 +105,7 @@ export class Host {
     this.#later(Math.ceil(this.pace / this.#speed) + (this.#around.chance.happens(0.02) ? 30 : 0), () => this.#tick())
   }
 
-  /** For this life only. */
+  /** Schedules work that is cancelled by a crash. */
   #later(delay: number, work: () => void): void {
     const life = this.#life
     this.#around.after(delay, () => {
@@ -142,7 +142,7 @@ export class Host {
     }
   }
 
-  /** Whatever waits shares one write. */
+  /** Batches all pending writes into one. */
   #write(): void {
     if (this.#writing) return
     this.#writing = true

@@ -6,14 +6,14 @@ import type { Configuration, Entry, Snapshot } from '../../../../src/consensus/c
 import type { SimulationRun } from '../../simulation-run.ts'
 import { type Register, textOf } from './register.ts'
 
-/** A node's log as it has told its disk. */
+/** A node's log, reconstructed from its disk writes. */
 interface Log {
   start: number
   terms: number[]
-  /** Those that stand in it, by index, after that of its snapshot. */
+  /** The snapshot's configuration, followed by those in the log in index order. */
   configurations: { index: number; configuration: Configuration }[]
   commit: number
-  /** As of the last step; `led`: the latest one that it has led since it started, `leads` whether it does. */
+  /** State after the last step. `led` is the latest term that the node has led since it started. */
   term: number
   led: number
   leads: boolean
@@ -25,15 +25,15 @@ export class InvariantChecker {
   confirmed = 0
   readonly #play: SimulationRun
   readonly #logs = new Map<string, Log>()
-  /** Of each term. */
+  /** The leader of each term. */
   readonly #leaders = new Map<number, string>()
-  /** What stands under an index and a term anywhere, and the term before it. */
+  /** The content and preceding term of every entry seen, by index and term. */
   readonly #entries = new Map<string, string>()
   /** The terms of committed entries. */
   readonly #terms: number[] = [0]
-  /** The state after each entry. */
+  /** The state hash after each entry. */
   readonly #hashes: number[] = []
-  /** What was committed when each read began. */
+  /** The commit index at the start of each read. */
   readonly #reads = new Map<number, number>()
 
   constructor(play: SimulationRun) {
@@ -75,7 +75,7 @@ export class InvariantChecker {
     }
   }
 
-  /** By induction over the terms before, all earlier entries are the same too. */
+  /** Checks Log Matching. Comparing the preceding term covers all earlier entries by induction. */
   #matches(entry: Entry, before: number): void {
     const key = `${entry.index}/${entry.term}`
     const text = `${before}: ${textOf(entry)}`
@@ -120,7 +120,7 @@ export class InvariantChecker {
     this.committed = Math.max(this.committed, index)
   }
 
-  /** Who leads in a later term already has what is committed now. */
+  /** Checks Leader Completeness: leaders of later terms must already have a newly committed entry. */
   #areLed(now: number, index: number, term: number): void {
     for (const [leader, { leads, term: later, start, terms }] of this.#logs) {
       if (!leads || later <= now || index <= start) continue

@@ -9,7 +9,7 @@ interface Named {
 export class Network {
   loss = 0
   doubling = 0
-  /** ms that a message takes, at most. */
+  /** Maximum message latency in ms. */
   slowest = 10
   readonly #ids: readonly string[]
   readonly #after: (ms: number, run: () => void) => void
@@ -38,7 +38,7 @@ export class Network {
     this.#cut.delete(`${b.id}>${a.id}`)
   }
 
-  /** Whoever is not among them hears nobody and is not heard. */
+  /** Connects this group and isolates every other host. */
   only(group: readonly Named[]): void {
     this.heal()
     for (const a of this.#ids)

@@ -12,9 +12,9 @@ import type { Host } from './host.ts'
 import { RandomFaults } from './random-faults.ts'
 import { ScriptedFaults } from './scripted-faults.ts'
 
-/** ms of virtual time for a group to agree once the faults have ended: a hundred elections, a guess. */
+/** Virtual time for a group to converge after the faults, in ms: about a hundred elections. */
 const PATIENCE = 20_000
-/** And for each entry of the longest log: some send one at a time, and take up to this for it and its answer. A guess: two round trips. */
+/** Extra ms per entry of the longest log. It allows two round trips, since some runs replicate one entry at a time. */
 const PATIENCE_ENTRY = 40
 
 export const raft: Scenario = {
@@ -37,7 +37,7 @@ export const raft: Scenario = {
   }
 }
 
-/** One leader in the end, that takes a proposal, which every member of its configuration applies; and a read. */
+/** Checks liveness: one leader emerges, all its members apply a new proposal, and a read completes. */
 function settle(play: SimulationRun, cluster: Cluster): void {
   until(play, cluster, 'a leader is found once the faults have ended', () => leader(cluster) !== undefined)
   let proposed: number | undefined
@@ -48,7 +48,7 @@ function settle(play: SimulationRun, cluster: Cluster): void {
     const host = leader(cluster)
     if (host === undefined) return false
     const { term, configuration } = host.status!
-    // What another leader took may be lost.
+    // A proposal accepted by an earlier leader may be lost.
     if (proposed === undefined || asked !== term) {
       asked = term
       proposed = cluster.propose(host)

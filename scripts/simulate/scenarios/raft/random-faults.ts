@@ -48,7 +48,7 @@ export class RandomFaults {
     else this.#crash(...hosts)
   }
 
-  /** What is hardest on a group: a new leader is heard by few, or soon gone (thesis, figure 3.7). */
+  /** Partitions or crashes newly elected leaders (thesis, figure 3.7). */
   #harry(known: number): void {
     if (this.#over) return
     const { chance, hosts, network } = this.#cluster
@@ -66,7 +66,7 @@ export class RandomFaults {
       if (chance.happens(0.5)) this.#cluster.after(chance.between(1, 60), () => this.#crash(host))
       this.#cluster.after(chance.between(20, 600), () => network.heal())
     }
-    // A node that has just voted forgets it more easily than any other.
+    // A crash just after voting is the most likely to lose the vote.
     const votes = this.#hasty && hosts.some(({ status }) => status?.role === 'candidate')
     if (votes && chance.happens(0.3)) this.#crash(chance.pick(hosts))
     this.#cluster.after(3, () => this.#harry(Math.max(known, ...terms)))
@@ -82,7 +82,7 @@ export class RandomFaults {
     }
   }
 
-  /** A leader that is busy besides believes for long that it still leads. */
+  /** Isolates a host. A leader that is also slow takes longer to step down. */
   #isolate(host: Host): void {
     const { chance, hosts, network } = this.#cluster
     const deaf = chance.happens(0.7)
@@ -93,7 +93,7 @@ export class RandomFaults {
     }
   }
 
-  /** In two, or so that only one side hears the other. */
+  /** Creates a symmetric or one-way partition. */
   #split(): void {
     const { chance, hosts, network } = this.#cluster
     const side = new Set(hosts.filter(() => chance.happens(0.5)))
@@ -107,7 +107,7 @@ export class RandomFaults {
     }
   }
 
-  /** A link that comes and goes, faster than anybody gives up on it, one way or both. */
+  /** Toggles a link, in one or both directions, faster than any timeout. */
   #flap(a: Host, b: Host, times: number): void {
     const { chance, network } = this.#cluster
     if (this.#over || times === 0) return
@@ -119,7 +119,7 @@ export class RandomFaults {
     this.#cluster.after(chance.between(5, 60), () => this.#flap(a, b, times - 1))
   }
 
-  /** What an operator may do, or a driver tell, at any moment. */
+  /** Issues a random operator command or driver notification. */
   #ask(host: Host): void {
     const { chance, hosts } = this.#cluster
     const other = chance.pick(hosts).id
@@ -130,7 +130,7 @@ export class RandomFaults {
     else for (const leader of this.#cluster.leaders()) this.#transfer(leader, other)
   }
 
-  /** The leader may not hear what comes of it. */
+  /** Transfers leadership, sometimes hiding the result from the old leader. */
   #transfer(leader: Host, to: string): void {
     const { chance, hosts, network } = this.#cluster
     leader.handle({ kind: 'transfer', to })

@@ -22,7 +22,7 @@ export class Register {
     return register
   }
 
-  /** Long enough to go in parts. */
+  /** The snapshot is large enough to need several chunks. */
   encode(): Uint8Array {
     return new TextEncoder().encode(JSON.stringify([this.index, this.hash, ...this.#values]).padEnd(60))
   }
@@ -31,7 +31,7 @@ export class Register {
     return this.#values.get(key) ?? null
   }
 
-  /** Whether what was asked was done, and what was there before. */
+  /** Returns whether the command succeeded, and the previous value. */
   apply(entry: Entry): Applied {
     if (entry.index !== this.index + 1) throw new RangeError(`entry ${entry.index} after ${this.index}`)
     this.index = entry.index

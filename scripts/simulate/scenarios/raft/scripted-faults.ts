@@ -7,10 +7,10 @@ import type { Cluster } from './cluster.ts'
 import type { FaultProfile } from './fault-profile.ts'
 import type { Host } from './host.ts'
 
-/** ms to wait at each step, until the story ends. */
+/** A fault script. It yields the ms to wait between steps. */
 type Story = Generator<number, void>
 
-/** Attempts at an election, 5 ms apart, before a story goes on without it. */
+/** Election attempts, 5 ms apart, before a script continues anyway. */
 const ATTEMPTS = 80
 
 export class ScriptedFaults {
@@ -39,7 +39,7 @@ export class ScriptedFaults {
   }
 }
 
-/** An entry of an earlier term is on a majority, and yet its leader's successor may not have it (thesis, figure 3.7). */
+/** An entry from an earlier term reaches a majority, yet the next leader may lack it (thesis, figure 3.7). */
 function* disputedEntry(cluster: Cluster): Story {
   const { chance, network } = cluster
   const [first, second, third, fourth, rival] = chance.shuffled(cluster.hosts) as [Host, Host, Host, Host, Host]
@@ -70,7 +70,7 @@ function* disputedEntry(cluster: Cluster): Story {
   yield chance.between(10, 60)
 }
 
-/** Its leader does not hear that it was followed, and is asked to read meanwhile. */
+/** A leader receives reads without knowing that it has been replaced. */
 function* handedOn(cluster: Cluster): Story {
   const { chance, network, hosts } = cluster
   const [leader, heir] = chance.shuffled(hosts) as [Host, Host]
@@ -88,12 +88,12 @@ function* handedOn(cluster: Cluster): Story {
   }
 }
 
-/** Whoever has just voted goes down, and is asked again when it is back. */
+/** A voter crashes just after voting, and gets another vote request after its restart. */
 function* forgottenVote(cluster: Cluster): Story {
   const { chance, network } = cluster
   const [first, second, voter] = chance.shuffled(cluster.hosts) as [Host, Host, Host]
   yield* afresh(cluster)
-  // Long enough that nobody stands by a leader any more.
+  // Wait until no follower still recognises a leader.
   network.only([])
   yield 250
   network.only([first, voter])

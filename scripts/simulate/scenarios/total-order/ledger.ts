@@ -10,7 +10,7 @@ export class Ledger {
     this.#play = play
   }
 
-  /** A message has been heard under a number. `once`: it has no other. */
+  /** Records a message's sequence number. With `once`, the message must have no other number. */
   heard(sequence: string, number: number, id: string, once: boolean): void {
     const place = `${sequence} ${number}`
     const known = this.#messages.get(place) ?? id
@@ -22,7 +22,7 @@ export class Ledger {
     this.#play.must(before === number, 'a message has one number', { sequence, id, before, number })
   }
 
-  /** What stands at a number, where anybody has heard it. */
+  /** Returns the message with this sequence number, if any node received it. */
   at(sequence: string, number: number): string | undefined {
     return this.#messages.get(`${sequence} ${number}`)
   }

@@ -6,12 +6,12 @@ import type { Ledger } from './ledger.ts'
 export class Reader {
   readonly name: string
   readonly lives: () => boolean
-  /** It was told that it misses something. */
+  /** Whether the reader was notified that it misses messages. */
   readonly #deaf: () => boolean
   #ready = false
   readonly #play: SimulationRun
   readonly #ledger: Ledger
-  /** Of each topic the first number heard, and the last that was heard or told to be missing. */
+  /** For each topic, the first number received and the last number received or reported missing. */
   readonly #first = new Map<string, number>()
   readonly #last = new Map<string, number>()
 
@@ -36,7 +36,7 @@ export class Reader {
     void this.#read(subscription)
   }
 
-  /** What is published after this is not missed. */
+  /** Once true, no later publication is missed. */
   get ready(): boolean {
     return this.#ready && !this.#deaf()
   }
@@ -45,7 +45,7 @@ export class Reader {
     return this.#last.get(topic) ?? 0
   }
 
-  /** Whether it has heard the number, or was told that it cannot. */
+  /** Whether the number was received or reported missing. */
   knows(topic: string, number: number): boolean {
     return number >= (this.#first.get(topic) ?? Number.POSITIVE_INFINITY) && number <= this.last(topic)
   }

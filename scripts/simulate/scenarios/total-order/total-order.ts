@@ -18,9 +18,9 @@ import { Worker } from './worker.ts'
 const VOTERS = 3
 const TOPICS = ['news.a', 'news.b']
 const KEYS = ['a', 'b', undefined]
-/** ms for which a publication is tried; then its publisher says it again, under the same id. A guess: some elections. */
+/** Publish timeout in ms, long enough for several elections. The publisher then retries with the same id. */
 const PATIENCE = 8_000
-/** ms for what was interrupted to go on. A guess, longer than two gaps. */
+/** Recovery time after faults, in ms. It exceeds two gap timeouts. */
 const AFTERMATH = 40_000
 
 export const totalOrder: Scenario = {
@@ -28,7 +28,7 @@ export const totalOrder: Scenario = {
   async play(play) {
     const { chance } = play
     const calm = chance.happens(0.4)
-    // Short gaps are given up often; where nothing may be lost none is.
+    // Short gap timeouts make skips frequent. Runs without faults must skip nothing.
     const limits = calm ? {} : { totalGapTimeout: chance.pick([300, 2_000, 10_000]) }
     const nodes = Array.from({ length: VOTERS + 2 + chance.below(3) }, () => ({ limits }))
     const disks = { syncLatency: [0.2, 3] as const }
@@ -51,11 +51,11 @@ interface Published {
   readonly id: string
   readonly topic: string
   readonly number: number
-  /** Those that were ready when it was begun. */
+  /** The readers that were ready when publishing started. */
   readonly readers: readonly Reader[]
 }
 
-/** Whoever dies hears of no end. */
+/** An operation that must settle unless its node crashes. */
 interface Ending<T> {
   readonly watched: TrackedPromise<T>
   readonly lives: () => boolean
@@ -88,7 +88,7 @@ class Company {
     this.#storm = new FaultInjector(play, mesh, { ...options, revive: (i) => this.host(i) })
   }
 
-  /** The agents of a node, also after a restart. */
+  /** Registers a node's agents, at start and after each restart. */
   async host(i: number): Promise<void> {
     const node = this.#mesh.nodes[i]!
     const lives = this.#storm.lifeOf(i)
@@ -118,7 +118,10 @@ class Company {
     }
   }
 
-  /** One node has the worker where nobody dies, else two; some others sing in the choir, which is sent everything. */
+  /**
+   * One node hosts the worker, or two if nodes crash. Some others host `choir`, whose instances all receive each
+   * message.
+   */
   async #employ(i: number, lives: () => boolean): Promise<void> {
     const { chance } = this.#play
     const node = this.#mesh.nodes[i]!
@@ -137,8 +140,6 @@ class Company {
       })
     }
   }
-
-  // ---- saying ------------------------------------------------------------------------------------------------------
 
   #say(): void {
     const { chance } = this.#play
@@ -162,7 +163,7 @@ class Company {
     this.#publishing.push({ watched, lives: desk.lives })
   }
 
-  /** Until it is known under which number: nobody knows of one that was tried in vain whether it was taken. */
+  /** Retries until a sequence number is returned, since a failed attempt has an unknown outcome. */
   async #insist({ agent, group, lives }: Desk, topic: string, id: string): Promise<number | undefined> {
     while (lives()) {
       try {
@@ -189,9 +190,7 @@ class Company {
     this.#sent.push({ id, lives, watched })
   }
 
-  // ---- the world ---------------------------------------------------------------------------------------------------
-
-  /** Nobody dies, and what is on its way comes late. */
+  /** Runs the workload with delays but no crashes. */
   async work(ms: number): Promise<void> {
     const { chance } = this.#play
     const all = [...this.#mesh.nodes.keys()]
@@ -217,7 +216,7 @@ class Company {
     })
   }
 
-  /** Whoever leads the group dies. */
+  /** Crashes the group's leader. */
   #behead(): void {
     const leader = this.#desks.findIndex((desk) => desk?.lives() === true && desk.group.status().role === 'leader')
     if (leader < 0) return
@@ -256,7 +255,7 @@ class Company {
     }
   }
 
-  /** All who live have heard equally much. */
+  /** Checks that all live readers reached the same position. */
   #judgeEnds(): void {
     for (const topic of TOPICS) {
       const ends = this.#readers.filter((one) => one.lives() && one.last(topic) > 0).map((one) => one.last(topic))

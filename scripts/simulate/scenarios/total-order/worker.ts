@@ -7,7 +7,7 @@ export class Worker {
   readonly #play: SimulationRun
   readonly #ledger: Ledger
   readonly #name: string
-  /** Nobody dies, so every number comes. */
+  /** Whether the run has no crashes, so that every number must arrive. */
   readonly #calm: boolean
   readonly #failing: () => boolean
   readonly #work: () => Promise<void>
@@ -30,7 +30,7 @@ export class Worker {
     this.#work = work
   }
 
-  /** `handled` hears of what was handled. */
+  /** Calls `handled` with the id of each completed message. */
   async handle({ routing, extensions, data }: Message, handled: (id: string) => void): Promise<void> {
     const sequence = `${routing!.target} ${routing!.key}`
     const number = Number(extensions!['sequence'])
