@@ -1,9 +1,8 @@
-import {
+import nodeCrypto, {
   createCipheriv,
   createDecipheriv,
   createHmac,
   createSecretKey,
-  hash,
   type KeyObject,
   timingSafeEqual
 } from 'node:crypto'
@@ -46,7 +45,7 @@ export class CipherState {
     const place = Buffer.alloc(1 + COUNTER_BYTES)
     place[0] = this.#fromOpener ? 1 : 0
     place.writeBigUInt64BE(BigInt(record), 1)
-    return Buffer.concat([this.#session.transcript, place, time, hash('sha256', content, 'buffer')])
+    return Buffer.concat([this.#session.transcript, place, time, nodeCrypto.hash('sha256', content, 'buffer')])
   }
 
   /** Encrypts or authenticates the next record. */
