@@ -27,7 +27,9 @@ export type MessageAttributes = Partial<Omit<Message, 'data' | 'specversion' | '
  * @param now wall-clock time in ms, for the id and the time. Default: the system clock
  *
  * @example
- * const message = createMessage({ celsius: 21 }, { source: '/agents/thermometer', type: 'com.example.reading', subject: 'attic' })
+ * const message = createMessage({ celsius: 21 }, {
+ *   source: '/agents/thermometer', type: 'com.example.reading', subject: 'attic'
+ * })
  */
 export function createMessage<T>(data: T, attributes: MessageAttributes = {}, now: number = Date.now()): Message<T> {
   const { type = DEFAULT_TYPE, source = DEFAULT_SOURCE } = attributes

@@ -103,7 +103,10 @@ export interface Node extends AsyncDisposable {
    * registered.
    *
    * @example
-   * const planner = await node.agent('planner', { receive: ({ data }) => plan(data), handle: { 'plan.make': ({ data }) => make(data) } })
+   * const planner = await node.agent('planner', {
+   *   receive: ({ data }) => plan(data),
+   *   handle: { 'plan.make': ({ data }) => make(data) }
+   * })
    */
   agent(name: string, handlers?: AgentHandlers, options?: WaitOptions): Promise<Agent>
   /**

@@ -4,7 +4,7 @@ import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-describe('the API, “Agents”', () => {
+describe('agent API', () => {
   let mesh: Mesh<[object, object]>
   let a: Node
   let b: Node
@@ -28,7 +28,7 @@ describe('the API, “Agents”', () => {
   beforeEach(() => void got.splice(0))
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('send: an option that is wrong is named, and costs neither a retry nor the way', async () => {
+  it('send names an invalid option without retrying or affecting the route', async () => {
     const wrong: Record<string, unknown[]> = {
       ttl: [-1, '5', Number.NaN, Number.POSITIVE_INFINITY],
       timeout: [-1, '5', Number.NaN, null],
@@ -57,7 +57,7 @@ describe('the API, “Agents”', () => {
     )
   })
 
-  it('a target: a name, or an object with one; anything else is ERR_CONFIG', async () => {
+  it('rejects a target that is not a name or an object with a name', async () => {
     for (const target of [null, undefined, 5, '', {}, { name: 5 }, [], { peer: a.peerId }] as never[]) {
       const expected = { code: 'ERR_CONFIG', details: { key: 'target' } }
       await assert.rejects(planner.send(target, 1), expected)
@@ -68,7 +68,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('what cannot be kept is refused where it is asked for, protection above all', async () => {
+  it('rejects unsupported guarantees and protection at the call', async () => {
     const unsupported = { code: 'ERR_UNSUPPORTED' }
     for (const key of ['sign', 'authenticate', 'encrypt']) {
       const wrong = { code: 'ERR_CONFIG', details: { key } }
@@ -84,7 +84,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('handlers: neither a slip of the pen nor a value that is no function goes unnoticed', async () => {
+  it('rejects misspelled handler options and handlers that are not functions', async () => {
     for (const [handlers, key] of [
       [{ recieve: () => undefined }, 'recieve'],
       [{ receive: 5 }, 'receive'],
@@ -102,7 +102,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('receipt: “{ id, status, attempts, transport, route, settled }”', async () => {
+  it('returns a receipt with id, status, attempts, transport, route and settled', async () => {
     for (const [name, transport, route] of [
       ['near', 'local', 'local'],
       ['far', 'tcp', 'direct']
@@ -124,7 +124,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it("to: 'all' “reaches each member of the set”, which a target may narrow, “with a receipt for each”", async () => {
+  it("to: 'all' reaches every matching instance and returns a receipt for each", async () => {
     const heard: string[] = []
     const taps = []
     for (const host of [a, b, b]) {
@@ -147,7 +147,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('a stream sent: what breaks its source is told to its owner as it was, and to the handler as the end of the call', async () => {
+  it("passes a stream source's error to the sender unchanged and ends the handler's call", async () => {
     for (const host of [a, b]) {
       const heard: unknown[] = []
       const name = `reader-${host === a ? 'near' : 'far'}`
@@ -174,7 +174,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('publish: takes what describes a message, and refuses what does not', async () => {
+  it('publish accepts message attributes and rejects other options', async () => {
     const listener = await b.agent('listener')
     await using subscription = listener.subscribe('orders.*')
     await subscription.ready
@@ -201,7 +201,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('close: takes the agent’s subscriptions along, and leaves those of its namesakes', async () => {
+  it("close ends only that instance's subscriptions", async () => {
     const [gone, stays] = [await b.agent('reader'), await b.agent('reader')]
     const [ending, going] = [gone.subscribe('news.>'), stays.subscribe('news.>')]
     await Promise.all([ending.ready, going.ready])
@@ -217,7 +217,7 @@ describe('the API, “Agents”', () => {
     await gone.close()
   })
 
-  it('“every call that waits takes { signal, timeout }”', async () => {
+  it('accepts signal and timeout on every waiting call', async () => {
     const signal = AbortSignal.abort(new Error('enough'))
     const read = async (source: AsyncIterable<unknown>) => {
       for await (const element of source) assert.fail(String(element))
@@ -251,7 +251,7 @@ describe('the API, “Agents”', () => {
     await a.gossip.spread('in.time', 1, { timeout: 20_000 })
   })
 
-  it('subscribe: a signal closes it, before or while it is read', async () => {
+  it('closes a subscription on abort, before or during reading', async () => {
     const controller = new AbortController()
     const { signal } = controller
     const [read, closed] = [planner.subscribe('signals', { signal }), planner.subscribe('signals', { signal })]
@@ -264,7 +264,7 @@ describe('the API, “Agents”', () => {
     }
   })
 
-  it('publish: at-least-once resolves once all that are known were reached, each as it subscribed', async () => {
+  it('an at-least-once publish resolves after reaching every known subscription', async () => {
     const far = await b.agent('assured')
     const [once, reliable] = [far.subscribe('assured.a'), planner.subscribe('assured.*', { delivery: 'at-least-once' })]
     await Promise.all([once.ready, reliable.ready])

@@ -21,7 +21,7 @@ function collect(subscription: Subscription): { data: unknown[]; errors: MeshErr
   return read
 }
 
-describe('the API, “with at-least-once, asking for the next acknowledges the last”', () => {
+describe('at-least-once subscriptions', () => {
   let mesh: Mesh
   let publisher: Agent
   let listener: Agent
@@ -50,7 +50,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
   const apart = () => mesh.partition([0], [1])
   const known = () => mesh.nodes.every((node) => node.peers().length === 1)
 
-  it('hands out everything in order across a cut that nobody has noticed', async () => {
+  it('deliver everything in order across an undetected disconnection', async () => {
     await begin(1)
     const read = collect(await subscribe(listener))
     await publish(0, 5, 10)
@@ -63,7 +63,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     assert.deepEqual(read, { data: numbers(0, 30), errors: [] })
   })
 
-  it('likewise across a partition in which each held the other to be dead', async () => {
+  it('deliver everything in order across a partition that triggers failure detection', async () => {
     await begin(2, 0.01)
     const read = collect(await subscribe(listener))
     apart()
@@ -81,7 +81,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     assert.deepEqual(read, { data: numbers(0, 45), errors: [] })
   })
 
-  it('tells the gap where the history was outrun, and goes on behind it', async () => {
+  it('report a gap when the history is exceeded, then continue', async () => {
     await begin(3)
     const read = collect(await subscribe(listener))
     await publish(0, 3, 1_000)
@@ -110,7 +110,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     )
   })
 
-  it('goes on where the publisher lives another life', async () => {
+  it('continue after the publisher restarts', async () => {
     await begin(4)
     const read = collect(await subscribe(listener))
     await publish(0, 2, 10)
@@ -126,7 +126,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     assert.deepEqual(read.errors, [])
   })
 
-  it('hands out again what a loop was left with', async () => {
+  it('redeliver the message on which a loop exited', async () => {
     await begin(5)
     const subscription = await subscribe(listener)
     await publish(0, 3, 10)
@@ -152,7 +152,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     assert.deepEqual([subscription.stats().queued, subscription.stats().redelivered], [0, 1])
   })
 
-  it('makes publishers wait for a slow consumer, however long, and drops nothing', async () => {
+  it('apply backpressure for a slow consumer and drop nothing', async () => {
     await begin(6)
     const small = { highWatermark: 4, lowWatermark: 1, maxQueue: { messages: 8, bytes: 2 ** 20 } }
     const slow = await subscribe(listener, small)
@@ -176,7 +176,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     assert.deepEqual([here.data.length, here.errors, local.stats().dropped], [41, [], 0], 'and one that is held')
   })
 
-  it('makes a publisher elsewhere wait, and lets it go on', async () => {
+  it('pause and resume a remote publisher', async () => {
     await begin(7)
     const slow = await subscribe(listener, { highWatermark: 4, lowWatermark: 1 })
     const filler = randomBytes(2 ** 16)
@@ -192,7 +192,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     assert.deepEqual([read.data.length, slow.stats().dropped], [60, 0])
   })
 
-  it('counts both kinds of subscriptions in the evidence, each node once', async () => {
+  it('are counted in the receipt with other subscriptions, once per node', async () => {
     await begin(8)
     const reliable = await subscribe(listener)
     const plain = listener.subscribe('orders.*')
@@ -209,7 +209,7 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
     )
   })
 
-  it('refuses what would drop or survive', async () => {
+  it('reject incompatible overflow and durability options', async () => {
     await begin(9)
     for (const overflow of ['drop-oldest', 'drop-newest'] as const) {
       const key = (error: MeshError) => error.code === 'ERR_CONFIG' && error.details?.key === 'overflow'

@@ -6,8 +6,8 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { until } from '../kit/until.ts'
 
-describe('the API, “Configuration”', () => {
-  it('“a key that the build does not support yet, or does not know, is ERR_CONFIG naming it”', async () => {
+describe('configuration API', () => {
+  it('rejects an unknown or unsupported key with ERR_CONFIG naming it', async () => {
     const refused: [options: object, key: string][] = [
       [{ transports: { datagram: { listen: 'here' } } }, 'transports.datagram.listen'],
       [{ controlPlane: { voters: ['me'] } }, 'controlPlane.voters[0]'],
@@ -31,7 +31,7 @@ describe('the API, “Configuration”', () => {
     }
   })
 
-  it('“start: false returns a stopped node”, which starts when it is told to', async () => {
+  it('start: false returns a node that can be started later', async () => {
     await using node = await createNode({ start: false, name: 'sleeper' })
     assert.deepEqual(
       [node.state, node.name, node.multiaddrs, node.peers(), node.agents()],
@@ -44,7 +44,7 @@ describe('the API, “Configuration”', () => {
     await node.agent('timely')
   })
 
-  it('bootstrap: what another node’s multiaddrs are, as objects, texts, one text or a file of them', async () => {
+  it('bootstrap accepts multiaddr objects, strings, one string or a file', async () => {
     await using folder = await temporaryFolder()
     await using first = await createNode({})
     const texts = first.multiaddrs.map(String)
@@ -60,7 +60,7 @@ describe('the API, “Configuration”', () => {
     }
   })
 
-  it('listen: an empty list is a node that only dials, and its agents are found all the same', async () => {
+  it('an empty listen list gives a dial-only node whose agents are reachable', async () => {
     await using first = await createNode({})
     await using dialler = await createNode({ listen: [], bootstrap: first.multiaddrs })
     await dialler.ready({ timeout: 60_000 })
@@ -69,7 +69,7 @@ describe('the API, “Configuration”', () => {
     assert.equal((await caller.request('hidden', 1, { type: 'echo', timeout: 10_000 })).data, 1)
   })
 
-  it('formats, debug and limits are what their nodes keep to', async () => {
+  it('applies formats, debug and limits', async () => {
     const limits = { requestTimeout: 50, messageBytes: 4_096, deliveryTimeout: 50, maxRetries: 0 }
     await using mesh = await meshOf({ formats: ['json'] }, { debug: false, limits }, {})
     const [json, strict, plain] = mesh.nodes

@@ -26,8 +26,8 @@ async function work(mesh: Mesh, subscription: Subscription, count: number): Prom
 
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
-describe('Subscriptions that read what publishers keep', () => {
-  it('get what was published before anybody subscribed, then what comes, in order and once', async () => {
+describe("subscriptions to publishers' logs", () => {
+  it('receive earlier and then new publications, once and in order', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 5 })
     const [a, b, c] = mesh.nodes
     const shop = await a!.agent('shop')
@@ -50,7 +50,7 @@ describe('Subscriptions that read what publishers keep', () => {
     )
   })
 
-  it('are among those that `waitFor` counts, wherever they are, and that it waits for', async () => {
+  it('count towards `waitFor` on any node', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 7 })
     const [a, b] = mesh.nodes
     const [shop, audit] = [await a!.agent('shop'), await b!.agent('audit')]
@@ -68,7 +68,7 @@ describe('Subscriptions that read what publishers keep', () => {
     await assert.rejects(gone, { code: 'ERR_TIMEOUT' })
   })
 
-  it('begin at a number or a time of one publisher', async () => {
+  it("start at a publisher's sequence number or time", async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 6 })
     const [a, b] = mesh.nodes
     const shop = await a!.agent('shop')
@@ -88,7 +88,7 @@ describe('Subscriptions that read what publishers keep', () => {
     assert.deepEqual(await take(same, 8), range(7, 15))
   })
 
-  it('refuse a beginning that nobody could write down', async () => {
+  it('reject an invalid start position', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const audit = await mesh.nodes[0]!.agent('audit')
     const wrong = [null, '', Number.NaN, 1e300, new Date(Number.NaN)] as number[]
@@ -102,7 +102,7 @@ describe('Subscriptions that read what publishers keep', () => {
     }
   })
 
-  it('hear of what is no longer kept, and how much it is, then get the rest', async () => {
+  it('report how many publications are no longer retained, then receive the rest', async () => {
     const settings = { limits: { retention: { messages: 64 } } }
     await using mesh = await createMesh({ nodes: [settings, {}], seed: 7, disks: true })
     const [a, b] = mesh.nodes
@@ -128,7 +128,7 @@ describe('Subscriptions that read what publishers keep', () => {
 })
 
 describe('A durable subscription', () => {
-  it('needs a data folder, a name, and that nobody has the name', async () => {
+  it('requires a data folder and an unused name', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const agent = await mesh.nodes[0]!.agent('audit')
     assert.throws(() => agent.subscribe('a', { durable: true, name: 'x' }), { code: 'ERR_NO_DATA_DIR' })
@@ -182,7 +182,7 @@ describe('A durable subscription', () => {
     assert.deepEqual(await take(fresh, 1), [40])
   })
 
-  it('has each effect once where it hands on what it reads, though messages come again after a crash', async () => {
+  it('has exactly-once effects when forwarding, despite redelivery after a crash', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 9, disks: true })
     const shop = await mesh.nodes[0]!.agent('shop')
     const handed: string[] = []
@@ -211,7 +211,7 @@ describe('A durable subscription', () => {
     assert.ok(handed.includes('duplicate'), 'some came again')
   })
 
-  it('keeps its name to itself until it is forgotten', async () => {
+  it('reserves its name until it is forgotten', async () => {
     await using mesh = await createMesh({ nodes: 1, disks: true })
     const agent = await mesh.nodes[0]!.agent('audit')
     const options = { durable: true, name: 'audit', from: 'start' } as const
@@ -233,7 +233,7 @@ describe('A durable subscription', () => {
     assert.equal(third.stats().received, 0)
   })
 
-  it('has from other subscribers what a publisher that died had not brought it', async () => {
+  it("recovers a dead publisher's messages from other subscribers", async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 9, disks: true })
     const [shop, fast, slow] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const one = fast!.subscribe('orders.>', { durable: true, name: 'fast' })
@@ -253,7 +253,7 @@ describe('A durable subscription', () => {
     assert.deepEqual(await take(two, 1), [20])
   })
 
-  it('are ready in their next life though a publisher that they know is gone, and read it when it is back', async () => {
+  it('becomes ready after a restart while a publisher is down, and catches up when it returns', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 14, disks: true })
     const durable = { name: 'audit', durable: true } as const
     const publish = async (i: number, data: unknown) =>
@@ -278,7 +278,7 @@ describe('A durable subscription', () => {
     assert.deepEqual(await work(mesh, again, 1), [3])
   })
 
-  it('takes nothing from a subscriber that may have left out what it wants: it waits for the publisher', async () => {
+  it('waits for the publisher instead of recovering from a subscriber with incomplete data', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 10, disks: true })
     const [shop, narrow, wide] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const one = narrow!.subscribe('orders.eu', { durable: true, name: 'narrow' })
@@ -298,7 +298,7 @@ describe('A durable subscription', () => {
     assert.deepEqual(await work(mesh, two, 10), range(1, 11))
   })
 
-  it('that begin now get nothing that was published before, on disk already or not', async () => {
+  it('starting now receives no earlier publication, synced or not', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 7, disks: true })
     const shop = await mesh.nodes[0]!.agent('shop')
     for (const [i, node] of mesh.nodes.entries()) {
@@ -313,7 +313,7 @@ describe('A durable subscription', () => {
     }
   })
 
-  it('that begin now miss nothing where what was published before is lost on its way to disk', async () => {
+  it('starting now misses nothing when earlier unsynced publications are lost', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 8, disks: true })
     const shop = await mesh.nodes[0]!.agent('shop')
     const audit = await mesh.nodes[1]!.agent('audit')

@@ -32,7 +32,7 @@ describe('durable messages over loopback, with data folders', () => {
     return found
   }
 
-  it('are stored before they are delivered, and the receipt has both', async () => {
+  it('are stored before delivery, and the receipt reports both steps', async () => {
     const a = await life('a')
     const sender = await a.agent('sender')
     const receipt = await sender.send('worker', { job: 1 }, DURABLE)
@@ -51,7 +51,7 @@ describe('durable messages over loopback, with data folders', () => {
     await assert.rejects(sender.send('sender', 1, DURABLE), { code: 'ERR_NO_DATA_DIR' })
   })
 
-  it('go on after a restart, in order for each key, and nobody has to be registered for that', async () => {
+  it('resume in key order after a restart, without a registered sender', async () => {
     const first = await life('a')
     const sender = await first.agent('sender')
     const receipts: Receipt[] = []
@@ -91,7 +91,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(heard.sort(), [1, 2, 3, 4])
   })
 
-  it('whose handler fails end as a letter, which outlives both and can be sent again', async () => {
+  it('become dead letters that survive restarts and can be replayed', async () => {
     const b = await life('b')
     let broken = true
     const heard: unknown[] = []
@@ -138,7 +138,7 @@ describe('durable messages over loopback, with data folders', () => {
     await assert.rejects(second.deadLetters.drop(receipt.id), { code: 'ERR_NO_SUCH_LETTER' })
   })
 
-  it('expire by the wall clock, also while nobody ran', async () => {
+  it('expire by the wall clock, including downtime', async () => {
     const first = await life('a')
     const sender = await first.agent('sender')
     const receipt = await sender.send('worker', 'late', { ...DURABLE, ttl: 1 })
@@ -161,7 +161,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(await letters(await life('a')), [])
   })
 
-  it('that exactly-once pinned to a host wait for that host', async () => {
+  it('wait for the host that exactly-once delivery pinned them to', async () => {
     const a = await life('a')
     const first = await life('b', [a])
     const held = Promise.withResolvers<void>()
@@ -183,7 +183,7 @@ describe('durable messages over loopback, with data folders', () => {
     held.resolve()
   })
 
-  it('that their senders named are the same message, before its end, after it, and after a restart', async () => {
+  it('are deduplicated by id while pending, after settling and after a restart', async () => {
     const b = await life('b')
     const heard: unknown[] = []
     await b.agent('worker', { receive: ({ data }) => void heard.push(data) })
@@ -213,7 +213,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(heard, [{ n: 7 }, { n: 8 }])
   })
 
-  it('that their senders named are joined while they wait since a former life, and sent again as letters', async () => {
+  it('with an id join a recovered pending send, or resend a dead letter', async () => {
     const first = await life('a')
     const named = { ...DURABLE, id: 'order-8' } as const
     const sender = await first.agent('sender')
@@ -237,7 +237,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(heard.sort(), [8, 9])
   })
 
-  it('that their senders named are joined for what each asked: that it is stored, or that it has ended', async () => {
+  it('with the same id resolve on storage or settlement, as each caller requested', async () => {
     const a = await life('a')
     const sender = await a.agent('sender')
     const named = { id: 'order-1' }
@@ -250,7 +250,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.equal(end.value!.status, 'delivered')
   })
 
-  it('hear of the stop of their node, whoever has them', async () => {
+  it('notify every waiter when their node stops', async () => {
     const a = await life('a')
     const sender = await a.agent('sender')
     let handling = 0
@@ -267,7 +267,7 @@ describe('durable messages over loopback, with data folders', () => {
     await until('the ends', () => ends.every(({ error }) => error?.code === 'ERR_STOPPED'))
   })
 
-  it('that are letters in memory stay so, where nobody is there when they are sent again', async () => {
+  it('remain in-memory dead letters if a replay finds no receiver', async () => {
     await using node = await createNode()
     const sender = await node.agent('sender')
     const worker = await node.agent('worker', { receive: () => new Promise(() => {}) })
@@ -280,7 +280,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.ok((await letters(node)).some(({ data }) => data === 2))
   })
 
-  it('to all members with a key are in order at each, and none waits for another', async () => {
+  it('sent to all instances keep key order at each, independently', async () => {
     const a = await life('a')
     await a.agent('worker', { receive: () => new Promise(() => {}) })
     const heard: number[] = []
@@ -291,7 +291,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(heard, [1, 2, 3])
   })
 
-  it('are letters that say what the last attempt failed of', async () => {
+  it("record the last attempt's error in the dead letter", async () => {
     const a = await life('a')
     await a.agent('worker', {
       receive: () => {

@@ -3,7 +3,7 @@ import { type Agent, type Context, createMessage, encode, MeshError, type Node }
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
 
-describe('the API, “Errors”', () => {
+describe('error API', () => {
   let mesh: Mesh<[object, object]>
   let a: Node
   let sender: Agent
@@ -30,7 +30,7 @@ describe('the API, “Errors”', () => {
     throw new Error('nothing was thrown')
   }
 
-  it('“every error is a MeshError: name is the class, code is stable, retryable says whether trying again can help”', async () => {
+  it('every error is a MeshError with a name, a stable code and a retryable flag', async () => {
     const patiently = { delivery: 'at-least-once', maxRetries: 0 } as const
     const cases: [work: () => unknown, name: string, code: string, retryable: boolean][] = [
       [() => sender.send('nobody', 1), 'RoutingError', 'ERR_NO_RESPONDERS', true],
@@ -57,7 +57,7 @@ describe('the API, “Errors”', () => {
   })
 
   for (const where of [0, 1] as const) {
-    it(`whatever is thrown, it is the sender's error and nobody's end ${where === 0 ? 'on one node' : 'across a link'}`, async () => {
+    it(`reports any thrown value to the sender without crashing ${where === 0 ? 'on one node' : 'across a link'}`, async () => {
       const wicked: Record<string, () => unknown> = {
         nothing: () => {
           throw undefined
@@ -103,7 +103,7 @@ describe('the API, “Errors”', () => {
     })
   }
 
-  it('“cause keeps what lay beneath”', async () => {
+  it('keeps the underlying error as cause', async () => {
     const last = (await thrown(() => sender.send('far', 1, { delivery: 'at-least-once', maxRetries: 0 }))).cause
     assert.ok(last instanceof MeshError)
     assert.deepEqual([last.name, last.code, last.message], ['RangeError', 'E_STOCK', 'out of stock'])
@@ -114,7 +114,7 @@ describe('the API, “Errors”', () => {
     assert.equal((await asking).cause, reason)
   })
 
-  it('“an error that a remote handler threw keeps its code and message, never its stack”', async () => {
+  it("keeps a remote handler error's code and message but not its stack", async () => {
     const error = await thrown(() => sender.request('far', 1, { type: 'fail' }))
     assert.deepEqual(JSON.parse(JSON.stringify(error)), {
       name: 'RangeError',

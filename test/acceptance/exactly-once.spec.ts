@@ -81,7 +81,7 @@ describe('exactly-once over loopback, with data folders', () => {
     return agent.receive(receive, { ...ONCE, concurrency })
   }
 
-  it('has each effect once, from another host and from the same', async () => {
+  it('applies each effect once, for remote and local senders', async () => {
     const b = await life('b')
     const agent = await counter(b)
     const a = await life('a', [b])
@@ -92,7 +92,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 200)
   })
 
-  it('has it once where the link is cut between the commit and its acknowledgement', async () => {
+  it('applies an effect once if the link breaks between commit and acknowledgement', async () => {
     const b = await life('b')
     let cuts = 0
     const agent = await counter(b, async (message, ctx) => {
@@ -113,7 +113,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.ok(receipts.some(({ attempts }) => attempts > 1))
   })
 
-  it('has it once where the receiver ends between the commit and its acknowledgement', async () => {
+  it('applies an effect once if the receiver stops between commit and acknowledgement', async () => {
     const b = await life('b')
     const stopped = Promise.withResolvers<void>()
     await counter(b, async (message, ctx) => {
@@ -140,7 +140,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 12)
   })
 
-  it('has it once where the sender ends before it was told', async () => {
+  it('applies an effect once if the sender stops before the acknowledgement', async () => {
     const b = await life('b')
     const first = await life('a', [b])
     const held = Promise.withResolvers<void>()
@@ -161,7 +161,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 1_210)
   })
 
-  it('runs a handler again whose commit met a conflict, and counts all of them', async () => {
+  it('reruns a handler after a commit conflict and loses no update', async () => {
     const b = await life('b')
     let runs = 0
     const receive = async (message: { data: number }, ctx: Context): Promise<void> => {
@@ -178,7 +178,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 100)
   })
 
-  it('leaves nothing of a handler that throws', async () => {
+  it('discards the changes of a handler that throws', async () => {
     const b = await life('b')
     const attempts: number[] = []
     const agent = await counter(b, async (message, ctx) => {
@@ -211,7 +211,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await here.state.get('total'), 3)
   })
 
-  it('says of nothing that it is delivered while the disk fails, and has each effect once after that', async () => {
+  it('acknowledges nothing while the disk fails, then applies each effect once', async () => {
     const { node: b, disk } = await lifeOnFailingDisk('b')
     const agent = await counter(b)
     const a = await life('a', [b])
@@ -233,7 +233,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 1_111)
   })
 
-  it('weighs on nobody with what could not be stored', async () => {
+  it('does not let a failed write burden later messages', async () => {
     const { node, disk } = await lifeOnFailingDisk('a')
     const [first] = [
       await node.agent('worker', { receive: () => {} }),

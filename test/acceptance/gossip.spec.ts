@@ -15,7 +15,7 @@ describe('node.gossip', () => {
   })
   afterEach(() => mesh.stop())
 
-  it('refuses by name what it cannot do', async () => {
+  it('names invalid arguments in its errors', async () => {
     const { gossip } = a
     await assert.rejects(gossip.spread('config.*', 1), { code: 'ERR_INVALID_TOPIC' })
     await assert.rejects(gossip.spread('a', 1, { ttl: 0 }), { code: 'ERR_CONFIG', details: { key: 'ttl' } })
@@ -41,7 +41,7 @@ describe('node.gossip', () => {
     assert.throws(() => map.set('x', 1), { code: 'ERR_STOPPED' })
   })
 
-  it('reaches who was cut off for as long as the rumour lives, and nobody later', async () => {
+  it("reaches a reconnected node only within the rumour's lifetime", async () => {
     const heard: unknown[] = []
     void (async () => {
       for await (const { message } of b.gossip.listen('news')) heard.push(message.data)
@@ -56,7 +56,7 @@ describe('node.gossip', () => {
     assert.deepEqual(heard, ['long'])
   })
 
-  it('lets a node leave only once somebody else knows what it has spread', async () => {
+  it("delays a node's departure until a peer has its rumours", async () => {
     await a.gossip.spread('will', 'all to b')
     await a.stop()
     for await (const { message } of b.gossip.listen('will')) {
@@ -65,7 +65,7 @@ describe('node.gossip', () => {
     }
   })
 
-  it('gives a copy of its own to whoever reads a map, and each watcher what a key is now', async () => {
+  it('gives map readers copies and watchers the current value', async () => {
     const map = a.gossip.map<{ list: number[] }>('settings')
     const changes = map.watch()
     for (const number of [1, 2, 3]) map.set('x', { list: [number] })
@@ -76,7 +76,7 @@ describe('node.gossip', () => {
     assert.deepEqual([...map], [['x', { list: [3] }]])
   })
 
-  it('tells what is written to a map that was closed and opened again, before all of it has come back', async () => {
+  it('propagates writes to a reopened map before it has resynchronised', async () => {
     const other = b.gossip.map<number>('flags')
     const first = a.gossip.map<number>('flags')
     await mesh.run(Promise.all([first.ready, other.ready]))
@@ -93,7 +93,7 @@ describe('node.gossip', () => {
     assert.deepEqual([[...second].sort(), [...other].sort()], [all, all])
   })
 
-  it('keeps on disk what a durable map holds', async () => {
+  it('persists durable maps', async () => {
     await using folder = await temporaryFolder()
     const open = async (work: (map: GossipMap<unknown>) => void | Promise<void>): Promise<void> => {
       await using node = await createNode({ dataDir: folder.path })
@@ -110,7 +110,7 @@ describe('node.gossip', () => {
     await open((map) => assert.deepEqual([...map], [['kept', new Date(0)]]))
   })
 
-  it('keeps durable maps apart whatever their names, and what was written to one just before it was closed', async () => {
+  it('isolates durable maps with any names and persists writes made just before closing', async () => {
     await using folder = await temporaryFolder()
     await using node = await createNode({ dataDir: folder.path })
     const open = (name: string): GossipMap<unknown> => node.gossip.map<unknown>(name, { durable: true })

@@ -14,7 +14,7 @@ import {
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { until } from '../kit/until.ts'
 
-describe('the API, “A message”', () => {
+describe('message API', () => {
   let mesh: Mesh<[object, object]>
   let sender: Agent
   const got: Message[] = []
@@ -41,7 +41,7 @@ describe('the API, “A message”', () => {
   }
 
   for (const name of ['near', 'far']) {
-    it(`one that was received (${name}) is encoded, decoded and made a CloudEvent like any other, losing nothing`, async () => {
+    it(`a received message (${name}) survives encoding, decoding and CloudEvent conversion`, async () => {
       await sender.send(name, data, { subject: 's', key: 'k', ttl: 60_000, id: 'mine', delivery: 'at-least-once' })
       const reply = await sender.request(name, data, { type: 'echo' })
       for (const message of [got[0]!, reply]) {
@@ -61,7 +61,7 @@ describe('the API, “A message”', () => {
       assert.deepEqual([got[0]!.id, got[0]!.routing?.key, got[0]!.subject], ['mine', 'k', 's'])
     })
 
-    it(`one that was received (${name}) is data as well: sent on, answered with, published`, async () => {
+    it(`a received message (${name}) can be the data of a send, reply or publication`, async () => {
       await sender.send(name, data)
       const message = got[0]!
       const plain = decode(encode(message, 'json'), 'json')
@@ -73,7 +73,7 @@ describe('the API, “A message”', () => {
       assert.deepEqual(got[1]!.data, plain)
     })
 
-    it(`a reply (${name}) refers to its request and goes on in its trace`, async () => {
+    it(`a reply (${name}) refers to its request and continues its trace`, async () => {
       await sender.send(name, 1, { delivery: 'at-least-once' })
       const { type, source, routing, trace } = await sender.request(name, 1, { type: 'echo', id: 'asked' })
       assert.deepEqual([type, routing?.correlation], ['echo.reply', 'asked'])
@@ -81,7 +81,7 @@ describe('the API, “A message”', () => {
       assert.match(trace!.traceparent, /^00-[0-9a-f]{32}-[0-9a-f]{16}-0[01]$/)
     })
 
-    it(`what the wire cannot carry is refused at once, wherever the receiver lives (${name})`, async () => {
+    it(`rejects unserialisable data immediately for any receiver (${name})`, async () => {
       const long = 'x'.repeat(20_000)
       for (const [options, code] of [
         [{ type: long }, 'ERR_MESSAGE_TOO_LARGE'],
@@ -100,7 +100,7 @@ describe('the API, “A message”', () => {
     })
   }
 
-  it('“what the caller leaves out, the message’s type decides”, a type that was registered here included', async () => {
+  it('takes defaults from the message type, including registered types', async () => {
     const type = 'acceptance.alarm'
     messageTypes.register(type, {
       priority: 'critical',
@@ -125,7 +125,7 @@ describe('the API, “A message”', () => {
     ])
   })
 
-  it('what is no message at all is ERR_INVALID_MESSAGE, what is no bytes ERR_MALFORMED', () => {
+  it('rejects non-messages with ERR_INVALID_MESSAGE and non-bytes with ERR_MALFORMED', () => {
     for (const none of [null, undefined, 5, 'text', {}, []] as never[]) {
       assert.throws(() => encode(none, 'json'), { code: 'ERR_INVALID_MESSAGE' })
       assert.throws(() => encode(none, 'messagepack'), { code: 'ERR_INVALID_MESSAGE' })

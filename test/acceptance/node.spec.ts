@@ -3,7 +3,7 @@ import { createNode, type Node } from '../../src/index.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
 
-describe('the API, “A node is one agent host”', () => {
+describe('node API', () => {
   let mesh: Mesh<[object, object, object]>
   let a: Node
   let b: Node
@@ -15,7 +15,7 @@ describe('the API, “A node is one agent host”', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('ready: “messages can be routed”, at once, to what was registered before', async () => {
+  it('routes to existing agents as soon as ready resolves', async () => {
     const echo = ({ data }: { data: unknown }) => data
     await b.agent('early', { handle: { echo } })
     await using late = await createNode({ bootstrap: a.multiaddrs })
@@ -24,7 +24,7 @@ describe('the API, “A node is one agent host”', () => {
     assert.equal((await caller.request('early', 7, { type: 'echo' })).data, 7)
   })
 
-  it('ready: bounded by its signal and its timeout, and named when it is asked for nonsense', async () => {
+  it('ready honours its signal and timeout, and names invalid options', async () => {
     const reason = new Error('enough')
     await assert.rejects(a.ready({ peers: 99, timeout: 20 }), { code: 'ERR_TIMEOUT', retryable: true })
     await assert.rejects(a.ready({ peers: 99, signal: AbortSignal.abort(reason) }), {
@@ -37,7 +37,7 @@ describe('the API, “A node is one agent host”', () => {
     await a.ready({ peers: 0 })
   })
 
-  it('monitor: “up, down and moved”, and moved says from where', async () => {
+  it('monitor reports up, down and moved, with the previous host', async () => {
     const heard = record(a.monitor('nomad'))
     const first = await b.agent('nomad')
     await heard.first(({ kind }) => kind === 'agent-up')
@@ -57,7 +57,7 @@ describe('the API, “A node is one agent host”', () => {
     )
   })
 
-  it('monitor: a name has not moved while somebody still has it, nor when it is back where it was', async () => {
+  it('monitor reports no move while an instance remains or when it returns to the same host', async () => {
     const heard = record(a.monitor('settled'))
     const [one, two] = [await b.agent('settled'), await c.agent('settled')]
     await one.close()
@@ -70,7 +70,7 @@ describe('the API, “A node is one agent host”', () => {
     )
   })
 
-  it('“a PeerId is accepted as an object or as its string”', async () => {
+  it('accepts a PeerId as an object or a string', async () => {
     await Promise.all([b, c].map((node) => node.agent('anywhere', { receive: () => undefined })))
     const sender = await a.agent('sender')
     for (const peer of [c.peerId, String(c.peerId)]) {
@@ -80,7 +80,7 @@ describe('the API, “A node is one agent host”', () => {
     }
   })
 
-  it('agent: a name is any text that the wire carries, and found by it', async () => {
+  it('accepts and resolves any encodable agent name', async () => {
     const caller = await a.agent('linguist')
     for (const name of ['a b', 'a/b?c#d%', '日本', '__proto__', '*', '..', 'ü'.repeat(127)]) {
       await b.agent(name, { handle: { who: (_, { sender }) => sender.agent } })
@@ -94,19 +94,19 @@ describe('the API, “A node is one agent host”', () => {
     }
   })
 
-  it('libp2p: “the libp2p host underneath”', () => {
+  it('exposes the underlying libp2p host', () => {
     assert.ok(a.libp2p.peerId.equals(a.peerId))
     assert.equal(a.libp2p.status, 'started')
   })
 
-  it('stop: a timeout that is none is named, and the node goes on', async () => {
+  it('stop rejects an invalid timeout and leaves the node running', async () => {
     for (const timeout of [-1, '5', Number.NaN] as never[]) {
       await assert.rejects(a.stop({ timeout }), { code: 'ERR_CONFIG', details: { key: 'timeout' } })
     }
     assert.equal(a.state, 'started')
   })
 
-  it('stop: what is held afterwards says ERR_STOPPED, whatever it is asked', async () => {
+  it('handles fail with ERR_STOPPED after stop', async () => {
     const node = await createNode({ bootstrap: a.multiaddrs })
     await node.ready({ peers: 3, timeout: 60_000 })
     const agent = await node.agent('survivor')

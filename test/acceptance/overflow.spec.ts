@@ -10,9 +10,9 @@ import { until } from '../kit/until.ts'
 const ONCE = { delivery: 'at-most-once' } as const
 const ACKNOWLEDGED = { delivery: 'at-least-once', maxRetries: 20 } as const
 
-describe('the API, “Overflow”, of an agent', () => {
+describe('mailbox overflow', () => {
   for (const overflow of ['drop-oldest', 'drop-newest'] as const) {
-    it(`${overflow}: an event and a counter say what, whose and why; nobody is slowed`, async () => {
+    it(`${overflow}: reports drops by event and counter without slowing senders`, async () => {
       await using mesh = await meshOf({}, {})
       const [server, client] = mesh.nodes
       const events = record(server.events())
@@ -35,7 +35,7 @@ describe('the API, “Overflow”, of an agent', () => {
     })
   }
 
-  it('reject: the sender is slowed at the high watermark, and ERR_BACKPRESSURE where it may not wait', async () => {
+  it('reject: slows the sender at the high watermark, or fails with ERR_BACKPRESSURE if it cannot wait', async () => {
     await using mesh = await meshOf({}, {})
     const [server, client] = mesh.nodes
     const events = record(server.events())
@@ -97,10 +97,10 @@ describe('the API, “Overflow”, of an agent', () => {
   })
 })
 
-describe('the API, “Overflow”, of a subscription', () => {
+describe('subscription overflow', () => {
   const options = { overflow: 'spill-to-disk', ...SMALL } as const
 
-  it('spill-to-disk: all of it in order, however slowly it is read, and after a restart', async () => {
+  it('spill-to-disk: delivers everything in order to a slow reader and after a restart', async () => {
     await using folder = await temporaryFolder()
     await using mesh = await meshOf({}, {})
     const [other] = mesh.nodes
@@ -135,7 +135,7 @@ describe('the API, “Overflow”, of a subscription', () => {
     assert.equal(begun.all[0]!.data, 2_000)
   })
 
-  it('redirect: a named agent takes what finds no room', async () => {
+  it('redirect: sends the overflow to a named agent', async () => {
     await using mesh = await meshOf({}, {})
     const [here, other] = mesh.nodes
     const taken: unknown[][] = []
@@ -156,7 +156,7 @@ describe('the API, “Overflow”, of a subscription', () => {
 })
 
 describe('a node whose event loop cannot keep up', () => {
-  it('sheds what matters least, says so, and takes everything again afterwards', async () => {
+  it('sheds low-priority messages, reports it and recovers', async () => {
     await using mesh = await meshOf({}, {})
     const [server, client] = mesh.nodes
     // The loop that is late is this process's: both nodes', and the test's.

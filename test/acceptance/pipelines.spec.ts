@@ -4,7 +4,7 @@ import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { collect } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-describe('the API, “Pipelines”', () => {
+describe('pipeline API', () => {
   let mesh: Mesh<[object, object]>
   let a: Node
   let b: Node
@@ -23,7 +23,7 @@ describe('the API, “Pipelines”', () => {
   beforeEach(() => void aborted.splice(0))
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('process: its signal ends it at once, what is in flight and the source with it', async () => {
+  it('aborting process cancels in-flight items and the source', async () => {
     await using pipeline = await a.pipeline('left', { stages: stuck })
     const controller = new AbortController()
     const reason = new Error('enough')
@@ -46,7 +46,7 @@ describe('the API, “Pipelines”', () => {
     assert.deepEqual(await collect(pipeline.process([1, 2, 3])), [2, 4, 6])
   })
 
-  it('process: its timeout ends it too, and a source that ends in time never hears of either', async () => {
+  it('process honours its timeout and does not interrupt a source that ends in time', async () => {
     await using pipeline = await a.pipeline('late', { stages: stuck })
     await assert.rejects(collect(pipeline.process([1], { timeout: 20 })), { code: 'ERR_TIMEOUT', retryable: true })
     await until('the handler’s signal', () => aborted.length === 1)
@@ -56,7 +56,7 @@ describe('the API, “Pipelines”', () => {
     assert.throws(() => pipeline.process([1], { timeout: -1 }), { code: 'ERR_CONFIG', details: { key: 'timeout' } })
   })
 
-  it('process: reads whatever is iterable, and says at once what is not', async () => {
+  it('process accepts any iterable and rejects other values immediately', async () => {
     await using pipeline = await a.pipeline('any', { stages })
     assert.deepEqual(await collect(pipeline.process(new Set([1, 2]))), [2, 4])
     assert.deepEqual(await collect(pipeline.process('12')), [2, 4])
@@ -65,7 +65,7 @@ describe('the API, “Pipelines”', () => {
     }
   })
 
-  it('a stage that tries again tells its agent the attempt', async () => {
+  it('passes the attempt number to a retried stage', async () => {
     const attempts: number[] = []
     const third = (_: unknown, { attempt }: { attempt: number }) => {
       if (attempts.push(attempt) < 3) throw new Error('not yet')
@@ -77,7 +77,7 @@ describe('the API, “Pipelines”', () => {
     assert.deepEqual([await collect(pipeline.process([1])), attempts], [[3], [1, 2, 3]])
   })
 
-  it('“feed it by its id from any host”, where an id is one pipeline in the whole mesh', async () => {
+  it('can be fed from any host by its mesh-wide id', async () => {
     const pipeline = await a.pipeline('one', { stages })
     await until('the other host to know', () => b.agents('phoenix.pipeline.one').length === 1)
     assert.deepEqual(await Promise.all([a, b].map((node) => node.pipelines.get('one').send(4))), [8, 8])
@@ -92,7 +92,7 @@ describe('the API, “Pipelines”', () => {
     await (await b.pipeline('one', { stages })).close()
   })
 
-  it('“per stage: in, out, failed, retried, queued, latency percentiles”', async () => {
+  it('reports counts and latency percentiles per stage', async () => {
     await using pipeline = await a.pipeline('counted', { stages })
     await collect(pipeline.process([1, 2, 3]))
     const [stage] = pipeline.stats().stages

@@ -9,8 +9,8 @@ const add: Receiver = async ({ data }, ctx) => {
   await ctx.commit([{ type: 'put', key: 'total', value: total + data }])
 }
 
-describe('the API, “`createNode({ controlPlane: { voters } })` gives the default one”', () => {
-  it('agents are placed and moved by it over real links, and their state outlives every host', async () => {
+describe('the default control plane', () => {
+  it('places and moves agents over real links, and preserves their state across hosts', async () => {
     await using folder = await temporaryFolder()
     const dataDir = (i: number): string => join(folder.path, String(i))
     // A PeerId is in the folder from the first start on.

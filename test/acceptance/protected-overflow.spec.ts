@@ -7,10 +7,10 @@ import { until } from '../kit/until.ts'
 const SMALL = { maxQueue: { messages: 2, bytes: 2 ** 20 }, highWatermark: 2, lowWatermark: 1 }
 const never = (): Promise<void> => new Promise(() => {})
 
-describe('protected messages that find no room', function () {
+describe('overflow of protected messages', function () {
   this.timeout(60_000)
 
-  it('come back from disk with all that was proven of them', async () => {
+  it('preserves verification results when spilling to disk', async () => {
     await using folder = await temporaryFolder()
     await using mesh = await meshOf({}, { dataDir: folder.path })
     const [here, there] = mesh.nodes
@@ -32,7 +32,7 @@ describe('protected messages that find no room', function () {
     }
   })
 
-  it('are sent on as well protected as they came, by whoever has no room', async () => {
+  it('preserves the protection level when redirecting', async () => {
     await using mesh = await meshOf({}, {}, {})
     const [here, there, beyond] = mesh.nodes
     const read: Message[] = []

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Agent, Message, Node } from '../../src/index.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 
-describe('messages between agents are protected', () => {
+describe('message protection', () => {
   let mesh: Mesh<[object, object]>
   let planner: Agent
   const received: Message[] = []
@@ -33,7 +33,7 @@ describe('messages between agents are protected', () => {
       { signed: true, authenticated: true, encrypted: true }
     ]
   ] as const) {
-    it(`as they ask for it: ${Object.keys(asked)}`, async () => {
+    it(`applies the requested protection: ${Object.keys(asked)}`, async () => {
       for (const delivery of ['at-least-once', 'exactly-once'] as const) {
         const receipt = await planner.send('worker', { n: 1 }, { delivery, ...asked })
         assert.equal(receipt.status, 'delivered')
@@ -51,7 +51,7 @@ describe('messages between agents are protected', () => {
     })
   }
 
-  it('also streams, both ways', async () => {
+  it('covers streams in both directions', async () => {
     async function* numbers() {
       for (let i = 0; i < 100; i++) yield i
     }
@@ -65,7 +65,7 @@ describe('messages between agents are protected', () => {
     assert.ok(parts.every(({ security }) => security?.encrypted))
   })
 
-  it('and what is signed is proven to who was not there', async () => {
+  it('lets a third party verify a signed message', async () => {
     await planner.send('worker', { n: 7 }, { sign: true, id: 'order 7' })
     const { security, time } = received.at(-1)!
     const { keys, peerId } = mesh.nodes[0] as Node
@@ -83,7 +83,7 @@ describe('messages between agents are protected', () => {
     }
   })
 
-  it('and those that ask for nothing say nothing', async () => {
+  it('reports none for unprotected messages', async () => {
     await planner.send('worker', 1)
     assert.equal(received.at(-1)?.security, undefined)
   })

@@ -6,7 +6,7 @@ import { until } from '../kit/until.ts'
 /** So slow that nothing is refilled while a test runs. */
 const NEVER = 1e-6
 
-describe('the API, “Limits, letters, rates”', () => {
+describe('rate limit API', () => {
   let mesh: Mesh<[object, object, object]>
   let nodes: readonly Node[]
   let node: Node
@@ -18,7 +18,7 @@ describe('the API, “Limits, letters, rates”', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('gives what is there, else says what is left', async () => {
+  it('grants available tokens, or reports how many remain', async () => {
     node.rateLimits.create('tool-calls', { capacity: 5, refillRate: NEVER })
     assert.deepEqual(await node.rateLimits.acquire('tool-calls', 3), { granted: true, remaining: 2 })
     assert.deepEqual(await node.rateLimits.acquire('tool-calls', 3), { granted: false, remaining: 2 })
@@ -33,7 +33,7 @@ describe('the API, “Limits, letters, rates”', () => {
     }
   })
 
-  it('lets those that wait in by their order, at the rate', async () => {
+  it('admits waiters in order at the refill rate', async () => {
     node.rateLimits.create('slow', { capacity: 2, refillRate: 100 })
     await node.rateLimits.acquire('slow', 2)
     const order: number[] = []
@@ -47,7 +47,7 @@ describe('the API, “Limits, letters, rates”', () => {
     assert.deepEqual(order, [0, 1, 2])
   })
 
-  it('ends a wait by its timeout or signal, and who waits behind goes on', async () => {
+  it('cancels a wait on timeout or abort and serves the next waiter', async () => {
     node.rateLimits.create('empty', { capacity: 2, refillRate: NEVER })
     await node.rateLimits.acquire('empty', 1)
     const controller = new AbortController()
@@ -61,7 +61,7 @@ describe('the API, “Limits, letters, rates”', () => {
     await assert.rejects(node.rateLimits.acquire('empty', 1, { signal: AbortSignal.abort() }), { code: 'ERR_ABORTED' })
   })
 
-  it('refuses what can never be, what is not there, and what makes no sense', async () => {
+  it('rejects impossible requests, unknown limits and invalid arguments', async () => {
     const { rateLimits } = node
     const options = { capacity: 2, refillRate: 1, burst: 1 }
     rateLimits.create('small', options)
@@ -83,7 +83,7 @@ describe('the API, “Limits, letters, rates”', () => {
     await assert.rejects(rateLimits.acquire('tool-calls', 1, null as never), wrong('options'))
   })
 
-  it('takes a second creation for the first, unless the options differ', () => {
+  it('treats repeated creation as idempotent unless the options differ', () => {
     const { rateLimits } = node
     const first = rateLimits.create('twice', { capacity: 2, refillRate: 1 })
     assert.deepEqual(rateLimits.create('twice', { capacity: 2, refillRate: 1, burst: 0 }), first)
@@ -94,7 +94,7 @@ describe('the API, “Limits, letters, rates”', () => {
     }
   })
 
-  it('shares one limit between three nodes: together they get what one would', async () => {
+  it('shares one budget between three nodes', async () => {
     const options = { capacity: 300, refillRate: NEVER, distributed: true }
     await Promise.all(nodes.map((one) => one.rateLimits.create('shared', options).ready))
     assert.throws(() => nodes[1]!.rateLimits.create('shared', { ...options, capacity: 301 }), { code: 'ERR_CONFIG' })
@@ -117,7 +117,7 @@ describe('the API, “Limits, letters, rates”', () => {
     }
   })
 
-  it('answers of a shared limit that was only just created what is there, not that nothing is', async () => {
+  it('reports the available tokens of a newly created shared limit', async () => {
     const options = { capacity: 30, refillRate: NEVER, distributed: true }
     for (const { rateLimits } of nodes) rateLimits.create('young', options)
     const answers = await Promise.all(nodes.map(({ rateLimits }) => rateLimits.acquire('young')))
@@ -130,14 +130,14 @@ describe('the API, “Limits, letters, rates”', () => {
     await assert.rejects(late, { code: 'ERR_TIMEOUT' })
   })
 
-  it('refuses options that another node of the mesh has otherwise', async () => {
+  it("rejects options that conflict with another node's", async () => {
     const options = { capacity: 30, refillRate: 1, distributed: true }
     await nodes[0]!.rateLimits.create('differs', options).ready
     const create = () => nodes[1]!.rateLimits.create('differs', { ...options, burst: 1 })
     assert.throws(create, { code: 'ERR_CONFIG' })
   })
 
-  it('ends every wait where the node stops', async () => {
+  it('ends every wait when the node stops', async () => {
     await using mesh = await meshOf({})
     const [alone] = mesh.nodes
     alone.rateLimits.create('shared', { capacity: 1, refillRate: NEVER, distributed: true })

@@ -4,7 +4,7 @@ import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
 describe('a host that was compromised', () => {
-  it('is revoked by whom the rules name, on every node, and by nobody else', async () => {
+  it('can be revoked mesh-wide only by authorized peers', async () => {
     await using mesh = await meshOf({}, {}, {}, {})
     const [operator, honest, other, stolen] = mesh.nodes
     const allow = { effect: 'allow', from: '*', to: '*' } as const

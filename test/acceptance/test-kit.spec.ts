@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
-describe('the API, “The test kit”', () => {
-  it('“mesh.partition([0, 1], [2, 3, 4]); await mesh.advance(10_000); mesh.heal()”', async () => {
+describe('test kit API', () => {
+  it('supports partition, advance and heal', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 42, latency: [1, 20], loss: 0.01 })
     const known = () => mesh.nodes.map((node) => node.peers().length)
     const registered = mesh.nodes[4]!.agent('worker', { handle: { echo: ({ data }) => data } })
@@ -23,7 +23,7 @@ describe('the API, “The test kit”', () => {
     assert.equal((await ask()).data, 1)
   })
 
-  it('every call is awaited as on a real node: virtual time passes by itself until it settles', async () => {
+  it('advances virtual time automatically until an awaited call settles', async () => {
     const mesh = await createMesh({ nodes: 5, seed: 42, latency: [1, 20], loss: 0.01 })
     const worker = await mesh.nodes[4]!.agent('worker', { handle: { echo: ({ data }) => data } })
     const caller = await mesh.nodes[0]!.agent('caller')
@@ -39,7 +39,7 @@ describe('the API, “The test kit”', () => {
     await mesh.stop()
   })
 
-  it('a call takes the time that the network takes: latency, and what is lost is sent again', async () => {
+  it('simulates latency and retransmission delays', async () => {
     await using near = await createMesh({ nodes: 2, latency: [10, 10], fragmentation: 0 })
     assert.equal(await roundTrip(near, 20), 20)
     await using far = await createMesh({ nodes: 2, latency: [300, 300], fragmentation: 0 })
@@ -48,7 +48,7 @@ describe('the API, “The test kit”', () => {
     assert((await roundTrip(poor, 20)) > 40)
   })
 
-  it('an advance is exact, whatever is pending', async () => {
+  it('advances by the exact duration despite pending calls', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 7 })
     const handle = {
       slow: async () => {
@@ -72,7 +72,7 @@ describe('the API, “The test kit”', () => {
     assert(mesh.now > before + 1_000 && mesh.now < before + 1_100)
   })
 
-  it('the same seed gives the same trace, byte for byte, for calls that are awaited as they stand', async () => {
+  it('produces identical traces from the same seed for directly awaited calls', async () => {
     const [first, again, other] = [await script(42), await script(42), await script(43)]
     const difference = first.findIndex((line, i) => line !== again[i])
     assert.equal(difference, -1, `line ${difference}: ${first[difference]} became ${again[difference]}`)
@@ -80,7 +80,7 @@ describe('the API, “The test kit”', () => {
     assert.notDeepEqual(other, first)
   })
 
-  it('a program ends that leaves a reader waiting in the background', async () => {
+  it('lets a program exit with a pending background reader', async () => {
     const program = `
       import { createMesh } from ${JSON.stringify(import.meta.resolve('../../src/testing/index.ts'))}
       const mesh = await createMesh({ nodes: 3 })
@@ -93,7 +93,7 @@ describe('the API, “The test kit”', () => {
     await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program])
   })
 
-  it('an option that is wrong is named: a share above 1 would lose for ever, a time that is none stop the clock', async () => {
+  it('names invalid probabilities and durations', async () => {
     const wrong: [options: object, key: string][] = [
       [{}, 'nodes'],
       [{ nodes: 0 }, 'nodes'],

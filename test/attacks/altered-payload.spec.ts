@@ -6,7 +6,7 @@ import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: an altered payload', () => {
   for (const asked of [{ authenticate: true }, { sign: true }, { encrypt: true }]) {
-    it(`costs the channel and reaches no handler: ${Object.keys(asked)}`, async () => {
+    it(`closes the channel and reaches no handler: ${Object.keys(asked)}`, async () => {
       await using victim = await openInternals()
       await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
       const events = record(victim.node.events())

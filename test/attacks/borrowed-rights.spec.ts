@@ -10,10 +10,10 @@ const TOKEN = 'a-token-of-sixteen-letters'
 const allow = (action: 'host' | 'request' | 'send' | 'vote', from: string, to: string) =>
   ({ effect: 'allow', action, from, to }) as const
 
-describe('attack: rights borrowed from a node that lets one in', function () {
+describe("attack: borrowing an intermediate node's rights", function () {
   this.timeout(60_000)
 
-  it('are none for who comes by its gateway: his name counts, where a rule binds it there', async () => {
+  it('authorizes a gateway client by its own name, if a rule binds it to that node', async () => {
     const { node: gateway, url, trust } = await http2Node({ tokens: { shop: TOKEN } })
     await using _ = gateway
     await using bank = await createNode({ bootstrap: gateway.multiaddrs })
@@ -36,7 +36,7 @@ describe('attack: rights borrowed from a node that lets one in', function () {
     assert.equal(await ask(), 200)
   })
 
-  it('are none for whose message is sent on: it is said by the agent that had no room for it', async () => {
+  it('attributes a redirected message to the redirecting agent', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 21 })
     const [bank, middle, thief] = mesh.nodes as [Node, Node, Node]
     const heard: unknown[] = []

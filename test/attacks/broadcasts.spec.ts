@@ -6,7 +6,7 @@ import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { type Recording, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-describe('a member of the broadcast that is none of the mesh', () => {
+describe('a broadcast peer that is not a mesh member', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let other: Node
@@ -29,7 +29,7 @@ describe('a member of the broadcast that is none of the mesh', () => {
   })
   afterEach(() => mesh[Symbol.asyncDispose]())
 
-  it('forges publications: none is passed on, and it is shut out', async () => {
+  it('is banned for forging publications, and none is forwarded', async () => {
     const elsewhere = record(other.events())
     await using flood = await forgeries(String(node.multiaddrs[0]))
     await withHonestTraffic(other, node, async () => {
@@ -48,7 +48,7 @@ describe('a member of the broadcast that is none of the mesh', () => {
     ['grafts and announces', grafts],
     ['says nothing, in words of one byte,', murmurs]
   ] as const) {
-    it(`${what} without end: its connection ends before gossipsub has read all that, and nobody else's`, async () => {
+    it(`${what} endlessly: only its connection closes, before gossipsub reads everything`, async () => {
       await using attack = await flood(String(node.multiaddrs[0]))
       const { peer } = attack
       await withHonestTraffic(other, node, async () => {
@@ -63,7 +63,7 @@ describe('a member of the broadcast that is none of the mesh', () => {
     })
   }
 
-  it('is heard as long as it says what others say too, however much that is', async () => {
+  it('is not limited while it relays the same messages as other peers', async () => {
     const said = 3_000
     const reader = (await node.agent('counter')).subscribe('tick.*')
     const heard = (async () => {

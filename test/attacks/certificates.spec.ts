@@ -13,7 +13,7 @@ import { type Recording, record } from '../kit/record.ts'
 
 const HOSTS = ['localhost', '127.0.0.1']
 
-describe('attack: who should not get through a TLS handshake', function () {
+describe('attack: the TLS handshake rejects a client that', function () {
   this.timeout(60_000)
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority
@@ -66,19 +66,19 @@ describe('attack: who should not get through a TLS handshake', function () {
     assert.ok(node.counters().outsidersRefused > counted)
   }
 
-  it('shows a certificate that is over', async () => {
+  it('presents an expired certificate', async () => {
     await authority.issue('old', HOSTS, 0)
     await refused(/CERT_HAS_EXPIRED/, async () => shake(await credentials('old')))
   })
 
-  it('shows one that was revoked', async () => {
+  it('presents a revoked certificate', async () => {
     await authority.issue('stolen', HOSTS, 9)
     await authority.revoke(at('stolen.crt'))
     await events.first(({ kind }) => kind === 'certificate-reloaded')
     await refused(/CERT_REVOKED/, async () => shake(await credentials('stolen')))
   })
 
-  it('shows one of an authority of the same name', async () => {
+  it('presents a certificate from another authority with the same name', async () => {
     await using elsewhere = await temporaryFolder()
     const forger = await CertificateAuthority.create(elsewhere.path, 'tests', 30)
     const { cert, key } = await forger.issue('honest', HOSTS, 9)
@@ -86,12 +86,12 @@ describe('attack: who should not get through a TLS handshake', function () {
     await refused(/not trusted/, async () => shake({ ...(await credentials('honest')), ...forged }))
   })
 
-  it('shows none', () =>
+  it('presents no certificate', () =>
     refused(/did not return a certificate/, async () =>
       shake({ ...(await credentials('honest')), cert: undefined, key: undefined })
     ))
 
-  it('began the handshake before its certificate was revoked, and ends it afterwards', async () => {
+  it('has its certificate revoked during the handshake', async () => {
     await authority.issue('patient', HOSTS, 9)
     const own = await credentials('patient')
     const held: Buffer[] = []

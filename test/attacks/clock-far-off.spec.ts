@@ -5,8 +5,8 @@ import { record } from '../kit/record.ts'
 
 const HOUR = 3_600_000
 
-describe('attack: a clock far off', () => {
-  it('makes no key good before its time, and is told of', async () => {
+describe('attack: large clock skew', () => {
+  it('does not make a key valid early, and is reported', async () => {
     await using liar = await openInternals()
     liar.clock.ahead = HOUR
     await using victim = await openInternals({ bootstrap: liar.node.multiaddrs })
@@ -20,7 +20,7 @@ describe('attack: a clock far off', () => {
     })
   })
 
-  it('protects no message: what was signed an hour ahead would be good for an hour more', async () => {
+  it("cannot extend a message's validity by signing it an hour ahead", async () => {
     await using victim = await openInternals()
     await using liar = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())

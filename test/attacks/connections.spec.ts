@@ -27,7 +27,7 @@ class Sockets implements Disposable {
   }
 }
 
-describe('whoever connects and should not', () => {
+describe('attack: unwanted connections', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let other: Node
@@ -52,7 +52,7 @@ describe('whoever connects and should not', () => {
   })
   afterEach(() => mesh[Symbol.asyncDispose]())
 
-  it('floods a node with handshakes that lead nowhere: one address has so many, and the rest is refused unread', async () => {
+  it('limits pending handshakes per address and refuses the rest unread', async () => {
     await using flood = await handshakes(String(node.multiaddrs[0]))
     await withHonestTraffic(other, node, async () => {
       for (let i = 0; i < 100; i++) await flood.stroke()
@@ -62,7 +62,7 @@ describe('whoever connects and should not', () => {
     assert(events.all.filter(({ kind }) => kind === 'refused').length < 20, 'a flood is no flood of events')
   })
 
-  it('floods a node with connections from all addresses of a subnet: that has so many too, and none of the rest becomes a socket', async () => {
+  it('limits connections per subnet and creates no socket for the rest', async () => {
     await using flood = await connections(String(node.multiaddrs[0]))
     const began = performance.now()
     using sockets = new Sockets()
@@ -78,7 +78,7 @@ describe('whoever connects and should not', () => {
     assert(sockets.count <= 4 * (8 + seconds + 1), `${sockets.count} sockets in ${seconds} s`)
   })
 
-  it('has left before it is asked who it is: it becomes no socket either', async () => {
+  it('creates no socket for a client that has already disconnected', async () => {
     using sockets = new Sockets()
     await withHonestTraffic(other, node, async () => {
       // This process accepts nothing meanwhile.
@@ -90,7 +90,7 @@ describe('whoever connects and should not', () => {
     assert.equal(sockets.count, 0)
   })
 
-  it('is denied while the node runs: its connections end, and new ones are refused', async () => {
+  it('closes and refuses the connections of a peer denied at run time', async () => {
     await using stranger = await connectRawPeer(node)
     await withHonestTraffic(other, node, async () => {
       node.gate.use({ deny: [stranger.peer], unlimited: ['127.0.0.1'] })
@@ -101,7 +101,7 @@ describe('whoever connects and should not', () => {
     })
   })
 
-  it('comes from a subnet that is denied: it does not get as far as a handshake', async () => {
+  it('refuses a denied subnet before the handshake', async () => {
     node.gate.use({ deny: ['127.0.0.0/8'], unlimited: [] })
     const socket = connect(port(), '127.0.0.1')
     let heard = 0
@@ -111,7 +111,7 @@ describe('whoever connects and should not', () => {
     assert(refused('ERR_FORBIDDEN'))
   })
 
-  it('is not allowed: only those who are named can connect', async () => {
+  it('admits only peers on the allow list', async () => {
     node.gate.use({ allow: [other.peerId], unlimited: ['127.0.0.1'] })
     await withHonestTraffic(other, node, async () => {
       await using stranger = await connectRawPeer(node)
@@ -120,7 +120,7 @@ describe('whoever connects and should not', () => {
     assert(refused('ERR_FORBIDDEN'))
   })
 
-  it('comes six times at once, and is in no more often than one peer may be', async () => {
+  it('enforces the per-peer limit on six simultaneous connections', async () => {
     const key = await generateKeyPair('Ed25519')
     const peer = peerIdFromPrivateKey(key)
     const comes = () => RawPeer.to(String(node.multiaddrs[0]), {}, key)
@@ -132,7 +132,7 @@ describe('whoever connects and should not', () => {
     })
   })
 
-  it('earns refusal after refusal: it is shut out, and its address has to wait before it comes as somebody else', async () => {
+  it('bans a repeatedly refused peer and delays new identities from its address', async () => {
     const protocol = '/phoenix/point-to-point/1.0.0/normal'
     await using stranger = await connectRawPeer(node)
     await withHonestTraffic(other, node, async () => {

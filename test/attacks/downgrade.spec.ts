@@ -5,8 +5,8 @@ import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 import { tapSecure } from '../kit/wiretap.ts'
 
-describe('attack: protection is negotiated away', () => {
-  it('the offer is changed on its way: nothing is said on that channel', async () => {
+describe('attack: protection downgrade', () => {
+  it('sends nothing on a channel whose offer was altered', async () => {
     await using victim = await openInternals()
     await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
     const got: unknown[] = []
@@ -30,7 +30,7 @@ describe('attack: protection is negotiated away', () => {
     assert.deepEqual(got, [])
   })
 
-  it('the peer says that it has no secure channels: nothing goes without', async () => {
+  it('sends nothing unprotected when the peer claims to lack secure channels', async () => {
     await using victim = await openInternals()
     await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())

@@ -3,8 +3,8 @@ import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
-describe('attack: a key that is over', () => {
-  it('is refused, whoever shows it', async () => {
+describe('attack: an expired key', () => {
+  it('is rejected from any peer', async () => {
     await using thief = await openInternals()
     await using victim = await openInternals({ bootstrap: thief.node.multiaddrs })
     const events = record(victim.node.events())

@@ -22,7 +22,7 @@ describe('attack: a publication or rumour in another host’s name', () => {
     await mesh[Symbol.asyncDispose]()
   })
 
-  it('is not handed out, and told of, while the other speaks for itself', async () => {
+  it("is dropped and reported, while the real host's messages arrive", async () => {
     const reader = await victim.agent('reader')
     const treasurer = await other.agent('treasurer')
     const refusals = record(victim.events())

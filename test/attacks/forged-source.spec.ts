@@ -13,7 +13,7 @@ function speakingAs(victim: NodeInternals, agent: string, { node, services }: No
 }
 
 describe('attack: a forged source', () => {
-  it('costs whoever speaks as an agent of another host the stream, with rules and without', async () => {
+  it("closes the forger's stream, with or without access rules", async () => {
     await using bank = await openInternals()
     await using victim = await openInternals({ bootstrap: bank.node.multiaddrs })
     await using forger = await openInternals({ bootstrap: bank.node.multiaddrs })

@@ -46,7 +46,7 @@ const attacks: Record<string, { says: Uint8Array[]; code: string }> = {
   }
 }
 
-describe('a stranger that talks garbage', () => {
+describe('attack: a peer that sends garbage', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let caller: Agent
@@ -97,7 +97,7 @@ describe('a stranger that talks garbage', () => {
   })
 
   for (const [what, { says, code }] of Object.entries(attacks)) {
-    it(`loses each stream on which it says ${what}, and that is counted as ${code}`, async () => {
+    it(`loses each stream on which it sends ${what}, counted as ${code}`, async () => {
       const before = refused(code)
       const streams = await Promise.all(ours.map((protocol) => stranger.open(protocol)))
       for (const stream of streams) for (const chunk of says) stream.send(chunk)
@@ -116,7 +116,7 @@ describe('a stranger that talks garbage', () => {
     await until('every stream to be reset', () => streams.every(over))
   })
 
-  it('harms nobody with noise, on any protocol that the node has', async () => {
+  it('causes no harm with random bytes on any protocol', async () => {
     const all = node.libp2p.getProtocols()
     for (let round = 0; round < 4; round++) {
       const streams = await Promise.allSettled(all.map((protocol) => stranger.open(protocol)))
@@ -131,7 +131,7 @@ describe('a stranger that talks garbage', () => {
     }
   })
 
-  it('harms nobody with frames whose bodies are noise, of every kind', async () => {
+  it('causes no harm with random bodies in any frame kind', async () => {
     for (const protocol of ours) {
       for (const kind of PROTOCOL_KINDS) {
         const stream = await stranger.open(protocol)
@@ -166,14 +166,14 @@ describe('a stranger that talks garbage', () => {
     assert.ok(refused('ERR_LIMIT') > 400)
   })
 
-  it('may lose its connection when it opens a thousand at once, and nobody else loses anything', async () => {
+  it('affects only its own connection by opening a thousand streams at once', async () => {
     await using hasty = await connectRawPeer(node)
     await Promise.allSettled(Array.from({ length: 1_000 }, (_, i) => hasty.open(ours[i % ours.length]!)))
     assert.equal((await caller.request('worker', 4, { type: 'double' })).data, 8)
     assert.ok((node.libp2p.getConnections(hasty.libp2p.peerId)[0]?.streams.length ?? 0) <= 700)
   })
 
-  it('harms nobody with sockets that say nothing, or nothing sensible', async () => {
+  it('causes no harm with silent or garbage-sending sockets', async () => {
     const port = Number(String(node.multiaddrs[0]).split('/')[4])
     const sockets = Array.from({ length: 100 }, () => connect(port, '127.0.0.1'))
     await Promise.all(sockets.map((socket) => once(socket, 'connect')))

@@ -10,9 +10,9 @@ import { connectRawPeer } from '../kit/raw-peer.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-describe('attack: a peer that poisons the hash table, or asks it without end', () => {
+describe('attack: a peer that poisons or floods the DHT', () => {
   for (const [what, type] of Object.entries(Ask)) {
-    it(`may say so much, then loses its streams; agents are found as before: ${what}`, async () => {
+    it(`loses its streams at the quota, and lookups keep working: ${what}`, async () => {
       await using mesh = await meshOf({}, {})
       const [node, other] = mesh.nodes
       const events = record(node.events())

@@ -83,7 +83,7 @@ describe('attack: over HTTP/2', function () {
       }))
   }
 
-  it('headers that are a thousand times as long as what is sent: nobody is asked', async () => {
+  it('headers that expand a thousandfold reach no agent', async () => {
     const before = asked.length
     const memory = process.memoryUsage().rss
     using frames = await Frames.to(url, ca)
@@ -101,7 +101,7 @@ describe('attack: over HTTP/2', function () {
     assert.ok(process.memoryUsage().rss - memory < MAX_MEMORY)
   })
 
-  it('a body that does not come to its end', () =>
+  it('an unfinished body', () =>
     refused(/^ERR_LIMIT$/, async () => {
       using client = new Client(url, ca)
       const streams = Array.from({ length: 50 }, () => client.session.request(ASK).on('error', () => {}))
@@ -110,7 +110,7 @@ describe('attack: over HTTP/2', function () {
       for (const stream of streams) assert.equal(stream.rstCode, constants.NGHTTP2_ENHANCE_YOUR_CALM)
     }))
 
-  it('a response that nobody reads', () =>
+  it('an unread response', () =>
     refused(/^ERR_LIMIT$/, async () => {
       using client = new Client(url, ca)
       const stream = client.session.request({ ...ASK, ':path': '/agents/worker/streams', 'ce-type': 'flood' })
@@ -120,7 +120,7 @@ describe('attack: over HTTP/2', function () {
       assert.equal(stream.rstCode, constants.NGHTTP2_ENHANCE_YOUR_CALM)
     }))
 
-  it('tokens that are guessed', () =>
+  it('token guessing', () =>
     refused(/^ERR_UNTRUSTED$/, async () => {
       using client = new Client(url, ca)
       const guesses = Array.from({ length: 50 }, (_, i) =>
@@ -129,7 +129,7 @@ describe('attack: over HTTP/2', function () {
       for (const { status } of await Promise.all(guesses)) assert.equal(status, 401)
     }))
 
-  it('a few compressed bytes that would be very many: nobody unpacks them', async () => {
+  it('a compression bomb is not decompressed', async () => {
     using client = new Client(url, ca)
     const bomb = gzipSync(new Uint8Array(2 ** 26))
     const memory = process.memoryUsage().rss

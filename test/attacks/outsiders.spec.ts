@@ -14,7 +14,7 @@ import { until } from '../kit/until.ts'
 const ATTACKER = '127.0.0.9'
 const MAX = 8
 
-describe('attack: connections to what a node serves outside the mesh', function () {
+describe('attack: connections to gateways', function () {
   this.timeout(60_000)
   let mapper: Awaited<ReturnType<typeof startPortMapper>>
   let node: Node
@@ -50,7 +50,7 @@ describe('attack: connections to what a node serves outside the mesh', function 
     await mapper?.[Symbol.asyncDispose]()
   })
 
-  it('that say nothing: one address has so many over HTTP/2, and places are left for others', async () => {
+  it('limits silent HTTP/2 connections per address, leaving room for others', async () => {
     const before = node.counters().connectionsRefused
     const flood = async (): Promise<void> => {
       const silent = knock(Number(new URL(url).port), 100)
@@ -62,13 +62,13 @@ describe('attack: connections to what a node serves outside the mesh', function 
     assert.ok(node.counters().connectionsRefused >= before + 100 - MAX)
   })
 
-  it('that say nothing: as many over Erlang’s protocol', async () => {
+  it('limits silent Erlang connections per address', async () => {
     const port = (await mapper.portOf('phoenix'))!
     const silent = knock(port, 50)
     await until('the surplus to be refused', () => silent.filter(({ destroyed }) => !destroyed).length <= MAX)
   })
 
-  it('that say nothing: as many as one address may have leave places for other Erlang nodes', async () => {
+  it('admits other Erlang nodes while one address is at its limit', async () => {
     const erlang = { name: 'busy@127.0.0.1', cookie: 'secret', epmdPort: mapper.port }
     await using _busy = await createNode({ transports: { erlang }, security: { connections: { unlimited: [] } } })
     const port = (await mapper.portOf('busy'))!
@@ -86,7 +86,7 @@ describe('attack: connections to what a node serves outside the mesh', function 
     assert.equal((await performHandshake(socket, handshake)).peer.node, erlang.name)
   })
 
-  it('from where nobody may come: they end, and there are no others', async () => {
+  it('closes and refuses connections from denied addresses', async () => {
     const port = Number(new URL(url).port)
     const [open] = knock(port, 1)
     await once(open!, 'connect')

@@ -10,7 +10,7 @@ import { meshOf } from '../kit/mesh.ts'
 import { connectRawPeer } from '../kit/raw-peer.ts'
 
 describe('a private network', () => {
-  it('has those who have its key, as text or in a file, and nobody else', async () => {
+  it('admits only nodes with its key, given as text or a file', async () => {
     await using folder = await temporaryFolder()
     const file = join(folder.path, 'swarm.key')
     const key = makeSwarmKey()
@@ -30,13 +30,13 @@ describe('a private network', () => {
 
   const refusal = { code: 'ERR_CONFIG', details: { key: 'privateNetwork' } }
 
-  it('is refused together with QUIC, which would let in everybody', async () => {
+  it('cannot be combined with QUIC, which would bypass the key', async () => {
     const privateNetwork = makeSwarmKey()
     await assert.rejects(createNode({ privateNetwork, transports: { quic: true } }), refusal)
     await assert.rejects(createNode({ privateNetwork, listen: ['/ip4/127.0.0.1/udp/0/quic-v1'] }), refusal)
   })
 
-  it('does not start with a key that is none or is not there, and warns of one that everybody on the machine can read', async () => {
+  it('rejects an invalid or missing key and warns about a world-readable one', async () => {
     await using folder = await temporaryFolder()
     const file = join(folder.path, 'swarm.key')
     await assert.rejects(createNode({ privateNetwork: file }), refusal)

@@ -4,8 +4,8 @@ import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 import { tapSecure } from '../kit/wiretap.ts'
 
-describe('attack: a request is reflected to whoever sent it', () => {
-  it('and does not pass for one of somebody else', async () => {
+describe('attack: a request reflected to its sender', () => {
+  it("is not accepted as another agent's request", async () => {
     await using victim = await openInternals()
     await using mirror = await openInternals({ bootstrap: victim.node.multiaddrs })
     const answered: unknown[] = []

@@ -24,8 +24,8 @@ async function packetOf({ peer, message, network, services }: Insider, data: str
   return sealPacket(signed, await network.host.sign(signatureInput(signed)))
 }
 
-describe('attack: a relay that replaces what it passes on', () => {
-  it('keeps nobody from the genuine payload, though it is first, and is told of', async () => {
+describe('attack: a relay that replaces payloads', () => {
+  it('is reported and cannot suppress the genuine payload by arriving first', async () => {
     const wide = { limits: { directFanout: 0 } }
     await using mesh = await meshOf(wide, wide)
     const [victim, other] = mesh.nodes

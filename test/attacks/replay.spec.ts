@@ -8,7 +8,7 @@ import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 import { tapSecure } from '../kit/wiretap.ts'
 
-describe('attack: a recorded message is sent again', () => {
+describe('attack: a replayed message', () => {
   /** The host that sent it says all of it once more, without its agent's key. */
   async function replay(
     from: NodeInternals,
@@ -30,7 +30,7 @@ describe('attack: a recorded message is sent again', () => {
   }
 
   for (const asked of [{ sign: true }, { authenticate: true }, { encrypt: true }]) {
-    it(`in vain: to the same node, to another, and after a restart: ${Object.keys(asked)}`, async () => {
+    it(`is rejected by the same node, by another and after a restart: ${Object.keys(asked)}`, async () => {
       await using folder = await temporaryFolder()
       const got: unknown[] = []
       const bank = { receive: ({ data }: { data: unknown }) => void got.push(data) }

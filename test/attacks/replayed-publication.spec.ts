@@ -12,7 +12,7 @@ import { until } from '../kit/until.ts'
 
 const wide = { limits: { directFanout: 0 } }
 
-describe('attack: publications that are played again', () => {
+describe('attack: replayed publications', () => {
   const { life, end } = restartableNodes()
 
   async function listen(node: Node) {
@@ -22,7 +22,7 @@ describe('attack: publications that are played again', () => {
     return { heard: record(subscription), refusals: record(node.events()) }
   }
 
-  it('are taken once: by who had them, by who comes later, and after a restart', async () => {
+  it('are not delivered again to existing, new or restarted subscribers', async () => {
     const publishing = await life('publisher', [], wide)
     const victim = await life('victim', [publishing], wide)
     await using insider = await insiderAmong([publishing, victim], wide)

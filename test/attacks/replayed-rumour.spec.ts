@@ -12,11 +12,11 @@ const LIFE = 1_000
 /** Clocks of one machine: what is over is over at once. */
 const exact = { security: { clockSkew: 0 } }
 
-describe('attack: a rumour that has died is spread anew', function () {
+describe('attack: replaying an expired rumour', function () {
   this.timeout(60_000)
   const { life, end } = restartableNodes()
 
-  it('comes to nobody: neither to who has forgotten it nor to who never heard it', async () => {
+  it('reaches neither nodes that forgot it nor nodes that never received it', async () => {
     const origin = await life('origin', [], exact)
     const victim = await life('victim', [origin], exact)
     await using insider = await insiderAmong([origin, victim], exact)

@@ -5,7 +5,7 @@ import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
 describe('attack: a stolen key that was revoked', () => {
-  it('is refused everywhere, also for what is under way', async () => {
+  it('is rejected on every node, including for in-flight messages', async () => {
     await using host = await openInternals()
     await using victim = await openInternals({ bootstrap: host.node.multiaddrs })
     const events = record(victim.node.events())

@@ -31,8 +31,8 @@ async function ground() {
   return { bank, owner, friend, thief, delegation, ask, [Symbol.asyncDispose]: close }
 }
 
-describe('attack: a delegation in the wrong hands', () => {
-  it('is worth nothing to who has stolen it', async () => {
+describe('attack: a stolen delegation', () => {
+  it('grants the thief nothing', async () => {
     await using given = await ground()
     const { bank, owner, friend, thief, delegation, ask } = given
     const events = record(bank.node.events())
@@ -46,7 +46,7 @@ describe('attack: a delegation in the wrong hands', () => {
     assert.ok(bank.node.counters().forbidden >= 2)
   })
 
-  it('cannot be widened: neither by another text, nor by giving it on', async () => {
+  it('cannot be widened by editing or re-delegating it', async () => {
     await using given = await ground()
     const { bank, owner, friend, thief, delegation, ask } = given
     const events = record(bank.node.events())

@@ -86,16 +86,16 @@ describe('attack: a stream that is abused', () => {
     assert(node.counters().streamsRefused > before)
   }
 
-  it('by a frame larger than any may be', () =>
+  it('by an oversized frame', () =>
     costs('ERR_MESSAGE_TOO_LARGE', /./, (stream) => stream.send(Uint8Array.of(0xff, 0xff, 0xff, 0x7f))))
 
-  it('by a number that does not end', () =>
+  it('by an unterminated varint', () =>
     costs('ERR_MALFORMED', /./, (stream) => stream.send(new Uint8Array(8).fill(0xff))))
 
   it('by a compression bomb', () =>
     costs('ERR_MALFORMED', /inside|compressed/, (stream) => stream.send(frame(Kind.message | COUNTED, bomb()))))
 
-  it('by whoever writes half a frame and waits: a slow write', () =>
+  it('by a slow writer that stops mid-frame', () =>
     costs('ERR_LIMIT', /unfinished/, (stream) => stream.send(frame(Kind.message | COUNTED, bomb()).subarray(0, 100))))
 
   /** So many requests, 100 at a time. */
@@ -112,9 +112,14 @@ describe('attack: a stream that is abused', () => {
   }
 
   it('by more than its credit allows, while nothing is answered', () =>
-    costs('ERR_PROTOCOL', /exceeded its flow-control credit/, asking('never', Number.POSITIVE_INFINITY), calls.PROTOCOL))
+    costs(
+      'ERR_PROTOCOL',
+      /exceeded its flow-control credit/,
+      asking('never', Number.POSITIVE_INFINITY),
+      calls.PROTOCOL
+    ))
 
-  it('by whoever asks and does not read: a slow read, which holds up nobody who asks the same', async () => {
+  it('by a slow reader, which does not delay other callers', async () => {
     const client = await other.agent('client')
     await costs(
       'ERR_LIMIT',
@@ -130,7 +135,7 @@ describe('attack: a stream that is abused', () => {
     )
   })
 
-  it('by opening one after the other and resetting it at once: it is shut out', async () => {
+  it('by rapid resets, which ban the peer', async () => {
     await using attack = await resets(String(node.multiaddrs[0]))
     const before = node.counters()
     await withHonestTraffic(other, node, () =>

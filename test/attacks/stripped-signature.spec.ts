@@ -8,7 +8,7 @@ import { record } from '../kit/record.ts'
 const policy = [{ type: 'pay.>', to: 'bank', sign: true }]
 
 describe('attack: a signature stripped off', () => {
-  it('is refused by whoever demands one, whatever the message says of itself', async () => {
+  it("is rejected where a signature is required, regardless of the message's claims", async () => {
     await using victim = await openInternals({ security: { policy } })
     await using attacker = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())
@@ -34,7 +34,7 @@ describe('attack: a signature stripped off', () => {
     })
   })
 
-  it('is none either where it is of something else, which its sender could deny later', async () => {
+  it('cannot be replaced by a signature over other content', async () => {
     await using victim = await openInternals({ security: { policy } })
     await using attacker = await openInternals({ bootstrap: victim.node.multiaddrs })
     const got: unknown[] = []
@@ -59,7 +59,7 @@ describe('attack: a signature stripped off', () => {
     assert.equal(victim.services.counters.unprotected, 1)
   })
 
-  it('does not befall whoever has the same policy, and agents of one node need none', async () => {
+  it('does not affect senders with the same policy or on the same node', async () => {
     await using victim = await openInternals({ security: { policy } })
     await using sender = await openInternals({ bootstrap: victim.node.multiaddrs, security: { policy } })
     const got: (boolean | undefined)[] = []

@@ -32,8 +32,8 @@ async function madeUp(): Promise<DeltaItem> {
   return { peer, incarnation, refutation: 0, state: 'alive', accuser: undefined, record: { record: own, blob }, ...log }
 }
 
-describe('a crowd of members that one peer has made up', () => {
-  it('is believed up to a bound, then costs it the stream; the view keeps those who are there', async () => {
+describe('attack: fake members announced by one peer', () => {
+  it('closes the stream at the limit and keeps real members in the view', async () => {
     await using mesh = await meshOf({ limits: { members: 16 } }, {})
     const [node, other] = mesh.nodes
     const events = record(node.events())

@@ -11,8 +11,8 @@ import { until as poll } from '../kit/until.ts'
 /** ms: the default of `security.clockSkew`. */
 const CLOCK_SKEW = 60_000
 
-describe('attack: a host speaks for another', () => {
-  it('is not believed when it vouches for an agent of the other, nor shows a certificate of it as its own', async () => {
+describe('attack: a host impersonates another', () => {
+  it("cannot certify the other host's agent or reuse its certificate", async () => {
     await using honest = await openInternals()
     await using forger = await openInternals({ bootstrap: honest.node.multiaddrs })
     const { keys } = honest.services
@@ -35,7 +35,7 @@ describe('attack: a host speaks for another', () => {
     })
   })
 
-  it('cannot revoke a key of the other: that costs it the stream', async () => {
+  it("loses the stream when it tries to revoke the other host's key", async () => {
     await using honest = await openInternals()
     await using forger = await openInternals({ bootstrap: honest.node.multiaddrs })
     await honest.node.agent('planner')
@@ -58,7 +58,7 @@ describe('attack: a host speaks for another', () => {
     })
   })
 
-  it('does not silence an agent of the other by vouching for the same public keys', async () => {
+  it("cannot block the other host's agent by certifying the same public keys", async () => {
     await using bank = await openInternals()
     await using honest = await openInternals({ bootstrap: bank.node.multiaddrs })
     await using thief = await openInternals({ bootstrap: bank.node.multiaddrs })
@@ -82,7 +82,7 @@ describe('attack: a host speaks for another', () => {
     })
   })
 
-  it('does not silence it by signing in the name of its key either', async () => {
+  it('cannot block that agent by signing with its key id', async () => {
     await using bank = await openInternals()
     await using honest = await openInternals({ bootstrap: bank.node.multiaddrs })
     await using thief = await openInternals({ bootstrap: bank.node.multiaddrs })

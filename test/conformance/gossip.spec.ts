@@ -34,7 +34,7 @@ for (const { name, lay, options } of grounds) {
     })
     after(() => ground.stop())
 
-    it('tells every node what matches, once, from whom it is and how far it came', async () => {
+    it('delivers matching rumours to every node once, with origin and hop count', async () => {
       const [first] = nodes as [Node]
       const heard = nodes.map((node) => hear(node, 'config.*'))
       const data = { limit: 40, at: new Date(0), of: new Map([['a', Uint8Array.of(1, 2)]]), big: 2n ** 70n }
@@ -59,7 +59,7 @@ for (const { name, lay, options } of grounds) {
       }
     })
 
-    it('tells who begins to listen what lives already', async () => {
+    it('delivers unexpired rumours to a new listener', async () => {
       const [first, , , last] = nodes as [Node, Node, Node, Node]
       await ground.run(first.gossip.spread('late.news', 'still true'))
       await ground.run(first.gossip.spread('late.news', 'over soon', { ttl: 1 }))
@@ -70,7 +70,7 @@ for (const { name, lay, options } of grounds) {
       assert.equal(late[0]!.message.data, 'still true')
     })
 
-    it('shares maps and sets: all have the same, and who comes later gets it whole', async () => {
+    it('replicates maps and sets to all nodes, including late joiners', async () => {
       const maps = nodes.map((node) => node.gossip.map<unknown>('flags'))
       const [a, b, c] = maps as [GossipMap, GossipMap, GossipMap]
       await ground.run(Promise.all(maps.map(({ ready }) => ready)))

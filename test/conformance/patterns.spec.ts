@@ -82,7 +82,7 @@ for (const [name, lay] of Object.entries(grounds)) {
       await ground.until(() => stopped)
     })
 
-    it('shares a group’s messages, acknowledges them, and retries what a handler threw at', async () => {
+    it("balances and acknowledges a group's messages, and retries after handler errors", async () => {
       const handled: string[] = []
       let failures = 2
       const receive = (who: string) => (message: { data: number }) => {
@@ -107,7 +107,7 @@ for (const [name, lay] of Object.entries(grounds)) {
       assert.equal(everyone.length, 2)
     })
 
-    it('publishes to matching subscriptions and says whom it reached', async () => {
+    it('publishes to matching subscriptions and reports the recipients', async () => {
       const listener = await agent(b, 'listener')
       const subscription = listener.subscribe('alerts.*.high', { filter: (message) => sizeOf(message) > 10 })
       const heard: number[] = []
@@ -125,7 +125,7 @@ for (const [name, lay] of Object.entries(grounds)) {
       assert.deepEqual(heard, [50, 60])
     })
 
-    it('hands out at least once, again where a loop was left, and slows the publisher of a slow one', async () => {
+    it('delivers at least once, redelivers after a loop exits and applies backpressure', async () => {
       const listener = await agent(b, 'careful')
       const few = { highWatermark: 10, lowWatermark: 2 }
       const subscription = listener.subscribe('audit.>', { delivery: 'at-least-once', ...few })

@@ -27,7 +27,7 @@ for (const [name, lay] of Object.entries(backends)) {
       return [near, accepted[0]!]
     }
 
-    it('connects both sides on the first open, and tells each once', async () => {
+    it('connects on the first open and notifies each side once', async () => {
       const seen: string[] = []
       a.onConnect = (peer) => seen.push(`a: ${peer === b.peer}`)
       b.onConnect = (peer) => seen.push(`b: ${peer === a.peer}`)
@@ -37,7 +37,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.deepEqual([a.connected(), b.connected()], [[b.peer], [a.peer]])
     })
 
-    it('dials an address and says who answered', async () => {
+    it("dials an address and returns the peer's id", async () => {
       assert.equal(await ground.run(a.dial(b.addresses()[0]!)), b.peer)
     })
 
@@ -51,7 +51,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.deepEqual(Buffer.concat(far.chunks), total)
     })
 
-    it('slows a writer whose reader is paused, and calls it back when the reader goes on', async () => {
+    it('blocks a writer while its reader is paused and notifies it on resume', async () => {
       const [near, far] = await pair()
       far.channel.pause()
       let written = 0
@@ -67,7 +67,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.equal(near.channel.write(text('again')), true)
     })
 
-    it('flushes before it closes, and tells both sides once', async () => {
+    it('flushes before closing and notifies both sides once', async () => {
       const [near, far] = await pair()
       near.channel.write(text('last words'))
       await ground.run(near.channel.close())
@@ -78,7 +78,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.equal(near.channel.write(text('too late')), true)
     })
 
-    it('resets at once where it is aborted', async () => {
+    it('resets immediately on abort', async () => {
       const [near, far] = await pair()
       near.channel.abort(new MeshError('ERR_PROTOCOL', 'enough'))
       assert.deepEqual(near.closes, ['ERR_PROTOCOL'])
@@ -95,7 +95,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.deepEqual([gone, a.connected()], [[b.peer], []])
     })
 
-    it('says precisely why a channel cannot be had', async () => {
+    it('reports why a channel cannot be opened', async () => {
       await assert.rejects(ground.run(a.open(b.peer, '/unknown')), { code: 'ERR_UNSUPPORTED' })
       const stranger = '12D3KooWRawPbxPtP1eZaJpumGnyWX2DcUyd3RQnydr3eAto4Az7'
       const aborted = AbortSignal.abort()
@@ -139,7 +139,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.deepEqual(new Set(heard), new Set(['b news 32']))
     })
 
-    it('finds in the hash table who provides a key, and what was put there, where it is valid', async () => {
+    it('finds providers and valid values in the DHT', async () => {
       const [one, two] = ground.networks.map(({ routing }) => routing)
       for (const table of [one!, two!]) {
         table.validate('/phoenix-test/', async (_, value) => value[0] === 1)

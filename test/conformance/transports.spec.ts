@@ -23,12 +23,12 @@ for (const [name, lay] of Object.entries(crossings)) {
     const transports = (host: Host, peer: string): string[] =>
       [...new Set(host.connections(peer).map(({ transport }) => transport))].sort()
 
-    it('are told from the addresses of the peer, the preferred first', () => {
+    it("are derived from the peer's addresses, in order of preference", () => {
       assert.deepEqual(a.offers(b.peer), ['tcp', 'quic'])
       assert.deepEqual(a.offers('nobody'), [])
     })
 
-    it('each have a connection once it is asked for, beside each other and to stay', async () => {
+    it('each keep their own connection once requested', async () => {
       const near: Ear[] = []
       for (const transport of [undefined, 'quic', 'tcp', 'quic'] as const) {
         near.push(listen(await ground.run(a.open(b.peer, '/test', { transport }))))
@@ -42,7 +42,7 @@ for (const [name, lay] of Object.entries(crossings)) {
       assert.deepEqual(accepted.map((ear) => ear.text()).sort(), ['0', '1', '2', '3'])
     })
 
-    it('end together when the peer hangs up, which is told once', async () => {
+    it('close together with one notification when the peer disconnects', async () => {
       const gone: string[] = []
       a.onDisconnect = (peer) => gone.push(peer)
       const near = [
@@ -55,7 +55,7 @@ for (const [name, lay] of Object.entries(crossings)) {
       assert.deepEqual(gone, [b.peer])
     })
 
-    it('are the only way where they were asked for', async () => {
+    it('do not fall back when explicitly requested', async () => {
       await assert.rejects(ground.run(a.open(b.peer, '/test', { transport: 'relay' })), {
         code: 'ERR_PEER_UNREACHABLE'
       })

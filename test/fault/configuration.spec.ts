@@ -14,8 +14,8 @@ async function refusal(options: NodeOptions): Promise<MeshError> {
   return node
 }
 
-describe('a node that cannot be what it is told to be', () => {
-  it('names the key that nobody knows', async () => {
+describe('a misconfigured node', () => {
+  it('names the unknown key', async () => {
     const slip = await refusal({ regoin: 'eu' } as NodeOptions)
     assert.deepEqual([slip.name, slip.code, slip.details?.key], ['ConfigError', 'ERR_CONFIG', 'regoin'])
     assert.match(slip.message, /did you mean region/)
@@ -33,7 +33,7 @@ describe('a node that cannot be what it is told to be', () => {
     assert.doesNotMatch(error.message, /\n\s+at /)
   })
 
-  it('names the identity file that is no key, and does not touch it', async () => {
+  it('names an invalid identity file and leaves it unchanged', async () => {
     for (const bytes of [Buffer.alloc(0), Buffer.from('not a key'), Buffer.alloc(10_000, 1), Buffer.alloc(68, 8)]) {
       await using folder = await temporaryFolder()
       const file = join(folder.path, 'identity.key')
@@ -67,7 +67,7 @@ describe('a node that cannot be what it is told to be', () => {
     await node.ready({ timeout: 20_000 })
   })
 
-  it('dials nobody by TCP without transports.tcp, and works alone', async () => {
+  it('makes no TCP dials without transports.tcp, and works alone', async () => {
     await using other = await createNode()
     await using node = await createNode({ bootstrap: other.multiaddrs, transports: { tcp: false }, start: false })
     const events = record(node.events())
@@ -79,7 +79,7 @@ describe('a node that cannot be what it is told to be', () => {
     assert.equal((await caller.request('worker', 2, { type: 'double' })).data, 4)
   })
 
-  it('takes a bootstrap file that is not there yet, and reads it again', async () => {
+  it('rereads a bootstrap file that was initially missing', async () => {
     await using folder = await temporaryFolder()
     const file = join(folder.path, 'peers.txt')
     await using node = await createNode({ bootstrap: file, start: false })
@@ -91,7 +91,7 @@ describe('a node that cannot be what it is told to be', () => {
     await node.ready({ timeout: 20_000 })
   })
 
-  it('is not held up by a bootstrap address where somebody accepts and never speaks', async () => {
+  it('is not blocked by a bootstrap address that accepts but never responds', async () => {
     const silent = createServer(() => {}).listen(0, '127.0.0.1')
     await once(silent, 'listening')
     const { port } = silent.address() as { port: number }

@@ -62,7 +62,7 @@ async function startAfterRepair(dataDir: string): Promise<Node> {
 }
 
 describe('a disk that is full, read-only or damaged', () => {
-  it('that is full: a send that cannot be stored says so, what was stored is delivered, and with room it goes on', async function () {
+  it('full: rejects new sends, delivers stored ones and recovers when space is freed', async function () {
     await using disk = await smallDisk(512 * 1024)
     if (disk === undefined) return this.skip()
     let before: number[]
@@ -84,7 +84,7 @@ describe('a disk that is full, read-only or damaged', () => {
     assert.deepEqual(received, expected)
   })
 
-  it('that is read-only: the node does not start, and names the folder', async function () {
+  it('read-only: fails to start and names the folder', async function () {
     await using disk = await smallDisk(2 ** 20)
     if (disk === undefined) return this.skip()
     await (await createNode({ dataDir: disk.path })).stop()
@@ -97,7 +97,7 @@ describe('a disk that is full, read-only or damaged', () => {
     await (await createNode({ dataDir: disk.path })).stop()
   })
 
-  it('that is damaged: all that is intact is delivered as it was, and the damage is told', async () => {
+  it('damaged: delivers intact messages and reports the damage', async () => {
     await using folder = await temporaryFolder()
     {
       await using node = await createNode({ dataDir: folder.path })
@@ -113,7 +113,7 @@ describe('a disk that is full, read-only or damaged', () => {
     assert.equal(received.size, 199)
   })
 
-  it('that was cut short: all before the cut is delivered', async () => {
+  it('truncated: delivers everything before the truncation', async () => {
     await using folder = await temporaryFolder()
     {
       await using node = await createNode({ dataDir: folder.path })

@@ -14,7 +14,7 @@ const failure = (promise: Promise<unknown>): Promise<MeshError> =>
     (error) => error
   )
 
-describe('what agents do wrong', () => {
+describe('faulty agents', () => {
   let mesh: Mesh<[object, object]>
   let client: Node
   let server: Node
@@ -39,7 +39,7 @@ describe('what agents do wrong', () => {
   after(() => mesh[Symbol.asyncDispose]())
   afterEach(() => well())
 
-  it('a receiver that throws: the sender is told after its retries, and of what nobody acknowledges an event tells', async () => {
+  it('reports a throwing receiver to the sender after retries, or by event for unacknowledged sends', async () => {
     let calls = 0
     await server.agent('thrower', {
       receive: () => {
@@ -60,7 +60,7 @@ describe('what agents do wrong', () => {
     ])
   })
 
-  it('a receiver that never returns: its time ends, its signal aborts, and the next message has its turn', async () => {
+  it('aborts a hanging receiver on timeout and handles the next message', async () => {
     const reasons: unknown[] = []
     const handled: unknown[] = []
     await server.agent('sleeper', {
@@ -77,7 +77,7 @@ describe('what agents do wrong', () => {
     assert.deepEqual([handled, reasons], [['next'], ['ERR_TIMEOUT']])
   })
 
-  it('a responder that never returns costs its callers their timeout, and nobody else a thing', async () => {
+  it('times out only the callers of a hanging responder', async () => {
     let entered = 0
     await server.agent('abyss', {
       handle: {
@@ -101,7 +101,7 @@ describe('what agents do wrong', () => {
     assert.ok(entered > 256, `${entered} calls got in`)
   })
 
-  it('a message that is too large is refused by name, either way, and its link lives on', async () => {
+  it('rejects an oversized message in either direction and keeps the link', async () => {
     const connection = client.libp2p.getConnections(server.peerId)[0]
     await server.agent('giant', {
       handle: {
@@ -127,7 +127,7 @@ describe('what agents do wrong', () => {
     assert.equal(client.libp2p.getConnections(server.peerId)[0], connection)
   })
 
-  it('a message that only its receiver finds too large is refused all the same, also as the first on its link', async () => {
+  it("rejects a message above the receiver's size limit, even as the first on a link", async () => {
     await using fresh = await meshOf({ name: 'small', limits: { messageBytes: 64 * KIB } }, { name: 'large' })
     const [small, large] = fresh.nodes
     await small.agent('modest', { receive: () => {}, handle: { echo: ({ data }) => data } })
@@ -139,7 +139,7 @@ describe('what agents do wrong', () => {
     assert.equal((await sender.request('modest', 1, { type: 'echo', timeout: 10_000 })).data, 1)
   })
 
-  it('data that no format can carry is refused with the path to it', async () => {
+  it('rejects unserialisable data and names its path', async () => {
     const data = { list: [1, { deed: () => {} }] }
     await assert.rejects(caller.send('healthy', data), (error: MeshError) => {
       assert.equal(error.code, 'ERR_UNREPRESENTABLE')
@@ -150,7 +150,7 @@ describe('what agents do wrong', () => {
     await assert.rejects(caller.request('odd', 0, { type: 'odd' }), { code: 'ERR_UNREPRESENTABLE' })
   })
 
-  it('a name that nobody hosts, and a host that has no such agent, are said at once', async () => {
+  it('fails immediately for an unknown agent or a host without that agent', async () => {
     const nobody = { name: 'RoutingError', code: 'ERR_NO_RESPONDERS' }
     for (const delivery of ['at-most-once', 'at-least-once'] as const) {
       await assert.rejects(caller.send('nobody', 1, { delivery }), nobody)

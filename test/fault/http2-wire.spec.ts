@@ -6,7 +6,7 @@ import { Client, EVENT, http2Node, over } from '../kit/http2-node.ts'
 import { until } from '../kit/until.ts'
 
 /** What clients can do to a node below HTTP/2. */
-describe('a node that serves HTTP/2 to a client', () => {
+describe('an HTTP/2 server with a stalled client', () => {
   let node: Node
   let url: string
   let trust: Authority
@@ -23,7 +23,7 @@ describe('a node that serves HTTP/2 to a client', () => {
   })
   after(() => node.stop())
 
-  it('that stops to read its socket gives its place to others', async () => {
+  it('frees the slot of a client that stops reading', async () => {
     const sockets: Socket[] = []
     const wire: Server = createServer((near) => {
       const far = connect(Number(new URL(url).port), '127.0.0.1')
@@ -55,7 +55,7 @@ describe('a node that serves HTTP/2 to a client', () => {
     wire.close()
   })
 
-  it('that says nothing does not hold up its end', async () => {
+  it('stops without waiting for a silent client', async () => {
     const own = await http2Node({}, { limits: { handshakeTimeout: 120_000 } })
     const silent = connect(Number(new URL(own.url).port), '127.0.0.1').on('error', () => {})
     await once(silent, 'connect')

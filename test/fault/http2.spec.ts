@@ -61,7 +61,7 @@ describe('a node that serves HTTP/2', () => {
     }
   }
 
-  it('speaks TLS 1.3, 1.2 with the specification’s suites, and nothing older or weaker', async () => {
+  it('accepts only TLS 1.3, and TLS 1.2 with the allowed cipher suites', async () => {
     const own = 'phoenix-agent/1.0'
     assert.deepEqual(await shake({ ALPNProtocols: ['h2', own] }), ['TLSv1.3', 'TLS_AES_256_GCM_SHA384', own])
     const older: ConnectionOptions = { ALPNProtocols: ['h2'], maxVersion: 'TLSv1.2' }
@@ -80,7 +80,7 @@ describe('a node that serves HTTP/2', () => {
     await assert.rejects(shake({ ca: (await authority()).ca }), { code: 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' })
   })
 
-  it('answers nobody whom it does not know, but whether it is well', async () => {
+  it('serves only health checks to unauthenticated clients', async () => {
     using client = new Client(url, trust.ca)
     for (const headers of [{}, { authorization: 'Bearer wrong' }, { authorization: `Basic ${TOKEN}` }]) {
       const answer = await client.post('/agents/worker/requests', { ...EVENT, ...headers })
@@ -93,7 +93,7 @@ describe('a node that serves HTTP/2', () => {
     assert.equal((await client.get('/agents')).status, 401)
   })
 
-  it('lets in by certificate alone, and calls by its alternative name', async () => {
+  it('authenticates by certificate and names the client by its subject alternative name', async () => {
     const served = await http2Node({ mutual: true, ca: trust.ca })
     try {
       const trusted = served.trust.ca
@@ -110,7 +110,7 @@ describe('a node that serves HTTP/2', () => {
     }
   })
 
-  it('refuses what is too large, and reads no more of it', async () => {
+  it('rejects an oversized request and stops reading it', async () => {
     using client = new Client(url, trust.ca)
     const stream = client.session.request({ ':method': 'POST', ':path': '/agents/worker/requests', ...EVENT, ...KNOWN })
     stream.on('error', () => {})
@@ -131,7 +131,7 @@ describe('a node that serves HTTP/2', () => {
     assert.ok(huge instanceof Error || huge.status === 431 || huge.status === 0 || Number.isNaN(huge.status))
   })
 
-  it('holds nothing of what a client sends that takes no answer', async () => {
+  it('does not buffer input from a client that reads no responses', async () => {
     using client = new Client(url, trust.ca, { settings: { initialWindowSize: 0 } })
     const stream = client.session.request({ ':method': 'POST', ':path': '/agents/worker/requests', ...EVENT })
     stream.on('error', () => {})
@@ -142,7 +142,7 @@ describe('a node that serves HTTP/2', () => {
     assert.equal(await Promise.race([sent, over(stream)]), 'sent')
   })
 
-  it('cancels what it asked for a client that has left', async () => {
+  it("cancels a disconnected client's requests", async () => {
     let aborted = false
     await using _ = await node.agent('patient', {
       handle: { '*': (__, { signal }) => new Promise(() => signal.addEventListener('abort', () => (aborted = true))) }
@@ -161,13 +161,13 @@ describe('a node that serves HTTP/2', () => {
     await until('the handler to hear of it', () => aborted)
   })
 
-  it('closes a session that has nothing to say', async () => {
+  it('closes an idle session', async () => {
     using client = new Client(url, trust.ca)
     await once(client.session, 'remoteSettings')
     await over(client.session)
   })
 
-  it('survives what is no HTTP/2, and tells of it', async () => {
+  it('survives and reports invalid HTTP/2 input', async () => {
     const { hostname: host, port } = new URL(url)
     const socket = connectTls({ host, port: Number(port), ca: trust.ca, ALPNProtocols: ['h2'] })
     socket.on('error', () => {})
@@ -179,7 +179,7 @@ describe('a node that serves HTTP/2', () => {
     )
   })
 
-  it('does not start where it cannot listen, or has no certificate', async () => {
+  it('fails to start if it cannot listen or has no certificate', async () => {
     const own = await trust.issue(LOOPBACK)
     const listen = url.slice('https://'.length)
     await assert.rejects(createNode({ transports: { http2: { listen, ...own } } }), { code: 'ERR_LISTEN' })

@@ -18,8 +18,8 @@ const TOKEN = 'a-token-of-sixteen-letters'
 const allow = (action: 'request' | 'send' | 'publish' | 'subscribe' | 'host' | 'pipeline', from: string, to: string) =>
   ({ effect: 'allow', action, from, to }) as const
 
-describe('authority over libp2p', () => {
-  it('holds for messages, requests, streams and datagrams, and is told', async () => {
+describe('authorization over libp2p', () => {
+  it('covers messages, requests, streams and datagrams, and reports denials', async () => {
     const transports = { datagram: { listen: '127.0.0.1:0' } }
     await using mesh = await meshOf({ transports }, { transports })
     const [bank, shop] = mesh.nodes
@@ -63,7 +63,7 @@ describe('authority over libp2p', () => {
     assert.ok(!heard.includes('no'))
   })
 
-  it('holds for pipelines: who feeds one, and whom its stages may ask', async () => {
+  it('covers feeding a pipeline and calling its stages', async () => {
     await using mesh = await meshOf({}, {}, {})
     const [works, boss, stranger] = mesh.nodes
     const ids = mesh.nodes.map((node) => node.peerId.toString())
@@ -77,7 +77,7 @@ describe('authority over libp2p', () => {
     await assert.rejects((await boss.agent('any')).request('parser', 1, { type: 'secret' }), FORBIDDEN)
   })
 
-  it('knows who calls over HTTP/2 by his token or his certificate', async () => {
+  it('identifies HTTP/2 clients by token or certificate', async () => {
     const rules = [allow('request', 'shop', 'ledger'), allow('request', 'billing.example', 'ledger')]
     const more = [allow('publish', 'shop', 'orders.>'), allow('subscribe', 'shop', 'orders.>')]
     const callers = await authority()
@@ -114,7 +114,7 @@ describe('authority over libp2p', () => {
     assert.equal((await client.post('/agents/ledger/requests', bearer(`${TOKEN}!`), '1')).status, 403)
   })
 
-  it('knows Erlang nodes by their names, and finds those processes that they may have', async () => {
+  it('identifies Erlang nodes by name and resolves only their permitted processes', async () => {
     const cookie = 'a secret'
     await using mapper = await startPortMapper()
     await using beam = await startBeam(['-name', SHOP, '-setcookie', cookie], mapper.env)
@@ -132,7 +132,7 @@ describe('authority over libp2p', () => {
     assert.notEqual(await call('ledger'), 7)
   })
 
-  it('reads its file again when that has changed, and keeps the rules where it is broken', async () => {
+  it('reloads a changed rules file and keeps the old rules if it is invalid', async () => {
     await using folder = await temporaryFolder()
     const file = join(folder.path, 'authority.yaml')
     const write = async (text: string): Promise<void> => {

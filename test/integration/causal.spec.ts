@@ -48,18 +48,18 @@ describe('causal order over libp2p', () => {
       }
     }
 
-    it(`what follows from a message comes after it, although that takes longer: ${delivery}`, async () => {
+    it(`delivers a delayed message before its causal successors: ${delivery}`, async () => {
       const { data, waited, first } = await run('causal')
       assert.deepEqual(data, ['m1', 'after m1'])
       assert.deepEqual(waited, [undefined, { dependencies: { [first]: 1 } }])
     })
 
-    it(`and without that order before it: ${delivery}`, async () => {
+    it(`lets successors overtake it without causal ordering: ${delivery}`, async () => {
       assert.deepEqual((await run('none')).data, ['after m1', 'm1'])
     })
   }
 
-  it('a node that stops hands out first what waits for its turn', async () => {
+  it('delivers held-back messages before a node stops', async () => {
     await using hosts = await triangle()
     const { a, b, c } = hosts
     const came: unknown[] = []

@@ -14,7 +14,7 @@ import { until } from '../kit/until.ts'
 const run = promisify(execFile)
 
 /** As an operator has it: files made by the command, on a node that nobody restarts, with clients of other makes. */
-describe('certificates of a node that runs', function () {
+describe('certificates of a running node', function () {
   this.timeout(60_000)
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let node: Node
@@ -63,12 +63,12 @@ describe('certificates of a node that runs', function () {
     await folder[Symbol.asyncDispose]()
   })
 
-  it('let in who shows one of the authority, by its name', async () => {
+  it('admit and name clients certified by the authority', async () => {
     assert.equal((await curl('shop')).stdout, '"spiffe://example/shop"')
     assert.equal((await curl('desk')).stdout, '"desk.example"')
   })
 
-  it('are proved anew with every connection', async () => {
+  it('are verified on every connection', async () => {
     const session = at('session')
     assert.match(await shake('-sess_out', session), /Verify return code: 0/)
     assert.match(await shake('-sess_in', session), /^New, TLSv1\.3/m)
@@ -76,7 +76,7 @@ describe('certificates of a node that runs', function () {
     assert.match(await shake('-tls1_2', '-sess_in', session), /^New, TLSv1\.2/m)
   })
 
-  it('change without a restart, and nobody loses a connection', async () => {
+  it('rotate without a restart or lost connections', async () => {
     using shop = await asking('shop')
     assert.equal(await who(shop), '"spiffe://example/shop"')
     const former = await shake()
@@ -88,7 +88,7 @@ describe('certificates of a node that runs', function () {
     assert.equal(await who(shop), '"spiffe://example/shop"')
   })
 
-  it('are revoked: who is connected with one is cut off, and does not come back; others notice nothing', async () => {
+  it('disconnect and refuse only their holder when revoked', async () => {
     using shop = await asking('shop')
     using desk = await asking('desk')
     await Promise.all([who(shop), who(desk)])
@@ -104,7 +104,7 @@ describe('certificates of a node that runs', function () {
     assert.ok(node.counters().outsidersRefused > 0)
   })
 
-  it('can be of another authority for each peer, whose lists are its own', async () => {
+  it('can use a separate authority and revocation list per peer', async () => {
     await using elsewhere = await temporaryFolder()
     const other = await CertificateAuthority.create(elsewhere.path, 'elsewhere', 1)
     const others = { ...(await other.issue('caller', ['caller'], 1)), crl: join(elsewhere.path, AUTHORITY.crl) }
@@ -120,7 +120,7 @@ describe('certificates of a node that runs', function () {
     })
   })
 
-  it('are looked at by whoever calls, too', async () => {
+  it('are also verified by the client', async () => {
     const peers = { [url]: {} }
     const own = { ...trust(), cert: at('desk.crt'), key: at('desk.key') }
     await using caller = await createNode({ transports: { http2: { ...own, peers } } })

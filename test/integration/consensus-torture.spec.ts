@@ -8,7 +8,7 @@ const ROUNDS = 8
 describe('five voters in processes of their own, killed, stopped and cut off', function () {
   this.timeout(600_000)
 
-  it('lose no acknowledged write, and what their clients saw has an order', async function () {
+  it('lose no acknowledged write and produce a linearizable history', async function () {
     await using trial = await Trial.begin({ rounds: ROUNDS })
     const { network } = trial.voters
     const { ordeals, operations, verdicts, acknowledged, lost } = await trial.run()

@@ -60,7 +60,7 @@ describe('consensus over libp2p', () => {
     )
   })
 
-  it('goes on without a leader that stops, tells a watcher all of it, and takes it back with what it had', async () => {
+  it("survives a leader's stop without watch gaps, and lets it rejoin with its data", async () => {
     const watched: unknown[] = []
     const controller = new AbortController()
     const watching = (async () => {

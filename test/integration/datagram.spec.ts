@@ -16,7 +16,7 @@ async function overDatagrams(agent: Agent): Promise<void> {
 }
 
 describe('integration: datagrams over UDP', () => {
-  it('bring requests and messages both ways, at the host that listens and at the one that asks', async () => {
+  it('carry requests and messages in both directions', async () => {
     await using mesh = await meshOf(DATAGRAMS, DATAGRAMS)
     const [a, b] = mesh.nodes
     const heard: unknown[] = []
@@ -37,7 +37,7 @@ describe('integration: datagrams over UDP', () => {
     assert.equal(back.data, 1)
   })
 
-  it('go over IPv6, and between a host that has both and one that has IPv4 alone, whoever begins', async () => {
+  it('work over IPv6, and both ways between dual-stack and IPv4 hosts', async () => {
     const on = (listen: string) => ({ transports: { datagram: { listen } } })
     for (const [one, other] of [
       ['[::1]:0', '[::1]:0'],
@@ -51,7 +51,7 @@ describe('integration: datagrams over UDP', () => {
     }
   })
 
-  it('go on while somebody floods the port with garbage, all of which is counted', async () => {
+  it('keep working during a garbage flood and count its packets', async () => {
     const port = await freePort()
     await using mesh = await meshOf({ transports: { datagram: { listen: `127.0.0.1:${port}` } } }, DATAGRAMS)
     const [a, b] = mesh.nodes
@@ -76,7 +76,7 @@ describe('integration: datagrams over UDP', () => {
     assert.ok(a.counters().datagramsRefused <= sent)
   })
 
-  it('are no condition: who has none gets the same over a stream', async () => {
+  it('fall back to a stream for peers without datagrams', async () => {
     await using mesh = await meshOf({}, DATAGRAMS)
     const [a, b] = mesh.nodes
     await a.agent('worker', { handle: { echo: ({ data }) => data } })
@@ -85,7 +85,7 @@ describe('integration: datagrams over UDP', () => {
     assert.equal(b.counters().datagramsRefused, 0)
   })
 
-  it('tell which address cannot be had', async () => {
+  it('report an address that cannot be bound', async () => {
     const port = await freePort()
     const taken = createSocket('udp4')
     await new Promise<void>((resolve) => taken.bind(port, '127.0.0.1', resolve))

@@ -54,18 +54,18 @@ describe('a node among Erlang nodes that speak TLS', function () {
     await folder[Symbol.asyncDispose]()
   })
 
-  it('asks them and is asked, each having shown who it is', async () => {
+  it('exchanges requests with mutual authentication', async () => {
     assert.equal((await safe('over TLS')).data, 'over TLS')
     assert.equal(await vault.run(`gen_server:call({clerk, '${PHOENIX}'}, 7)`), 7)
   })
 
-  it('lets in nobody who has the cookie alone', async () => {
+  it('rejects a peer that has only the cookie', async () => {
     await using plain = await startBeam(['-name', 'plain@127.0.0.1', '-setcookie', COOKIE], mapper.env)
     assert.deepEqual(await plain.run(`net_adm:ping('${PHOENIX}')`), new Atom('pang'))
     await events.first((event) => event.kind === 'refused' && 'protocol' in event && event.protocol === 'erlang')
   })
 
-  it('lets in nobody by the certificate of another host', async () => {
+  it('rejects a certificate for another host', async () => {
     await using intruder = await startSecure('intruder@127.0.0.1', 'intruder.example')
     await intruder.run(`net_adm:ping('${PHOENIX}')`)
     await events.first((event) => event.kind === 'refused' && 'message' in event && /another host/.test(event.message))
@@ -73,7 +73,7 @@ describe('a node among Erlang nodes that speak TLS', function () {
     assert.equal((await safe('still')).data, 'still')
   })
 
-  it('has another certificate without losing a connection, and loses those of whom it believes no longer', async () => {
+  it('keeps connections when rotating its certificate, and drops peers that are no longer trusted', async () => {
     let lost = false
     const down = vault.run(`monitor_node('${PHOENIX}', true), receive {nodedown, _} -> gone end`)
     void down.then(() => (lost = true))

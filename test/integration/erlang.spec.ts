@@ -65,7 +65,7 @@ describe('a node among Erlang nodes', () => {
 
   const comes = (count: number) => until('what was sent', () => received.length >= count)
 
-  it('is found, and counts as a hidden one', async () => {
+  it('is discovered as a hidden node', async () => {
     assert.deepEqual(await shop.run(`net_adm:ping('${PHOENIX}')`), is('pong'))
     assert.deepEqual(await depot.run(`net_kernel:connect_node('${PHOENIX}')`), true)
     assert.deepEqual(
@@ -74,15 +74,15 @@ describe('a node among Erlang nodes', () => {
     )
   })
 
-  it('leaves global names of the cluster to the others', async () => {
+  it('does not take part in global name registration', async () => {
     await shop.run(
       `pong = net_adm:ping('${DEPOT}'), ok = global:sync(), yes = global:register_name(till, whereis(init))`
     )
     assert.equal(await depot.run(`ok = global:sync(), node(global:whereis_name(till)) =:= '${SHOP}'`), true)
   })
 
-  describe('whose agents Erlang reaches', () => {
-    it('takes what is sent to a name, in order', async () => {
+  describe('from Erlang to agents', () => {
+    it('receives messages sent to a name in order', async () => {
       await shop.run(`[{planner, '${PHOENIX}'} ! N || N <- lists:seq(1, 3000)]`)
       await comes(3_000)
       assert.deepEqual(
@@ -91,7 +91,7 @@ describe('a node among Erlang nodes', () => {
       )
     })
 
-    it('takes terms as data', async () => {
+    it('converts terms to data', async () => {
       await shop.run(`{planner, '${PHOENIX}'} ! #{id => 1, <<"sku">> => [<<"a">>, {ok, 1.5}], at => {'$date', 0}}`)
       await shop.run(`gen_server:cast({planner, '${PHOENIX}'}, {'order.placed', [nil]})`)
       await comes(2)
@@ -107,7 +107,7 @@ describe('a node among Erlang nodes', () => {
       assert.match(String((failure.elements[1] as Tuple).elements[1]), /./)
     })
 
-    it('loses a term that is no data, and nothing with it', async () => {
+    it('drops only the message with an unconvertible term', async () => {
       const dropped = node.events()
       const answer = (await shop.run(`
         Deep = lists:foldl(fun(_, Inner) -> {Inner} end, leaf, lists:seq(1, 400)),
@@ -124,19 +124,19 @@ describe('a node among Erlang nodes', () => {
       }
     })
 
-    it('stops what nobody waits for any longer', async () => {
+    it('cancels abandoned calls', async () => {
       const asked = `catch gen_server:call({planner, '${PHOENIX}'}, wait, 100), ok`
       assert.deepEqual(await shop.run(asked), is('ok'))
       await comes(1)
       assert.equal(received.length, 1)
     })
 
-    it('says at once that nobody has a name', async () => {
+    it('reports an unknown name immediately', async () => {
       const called = `try gen_server:call({nobody, '${PHOENIX}'}, x) catch exit:{Reason, _} -> Reason end`
       assert.deepEqual(await shop.run(called), is('noproc'))
     })
 
-    it('tells monitors that an agent goes', async () => {
+    it('notifies monitors when an agent closes', async () => {
       const agent = await node.agent('temp')
       const gone = shop.run(`R = monitor(process, {temp, '${PHOENIX}'}), self() ! up, receive up -> ok end,
         {planner, '${PHOENIX}'} ! watching, receive {'DOWN', R, process, {temp, _}, Reason} -> Reason end`)
@@ -145,7 +145,7 @@ describe('a node among Erlang nodes', () => {
       assert.deepEqual(await gone, is('shutdown'))
     })
 
-    it('tells processes that are linked to an agent that it goes', async () => {
+    it('notifies linked processes when an agent closes', async () => {
       await shop.run(
         keeper('linker').replace(
           "{'$gen_call', From, kept}",
@@ -159,18 +159,18 @@ describe('a node among Erlang nodes', () => {
       await until('its end', async () => (await shop.run('whereis(linker)')) instanceof Atom)
     })
 
-    it('spawns nothing for others', async () => {
+    it('refuses spawn requests', async () => {
       const spawned = `try erpc:call('${PHOENIX}', erlang, node, []) catch error:{erpc, Reason} -> Reason end`
       assert.deepEqual(await shop.run(spawned), is('notsup'))
     })
   })
 
-  describe('whose agents reach Erlang', () => {
+  describe('from agents to Erlang', () => {
     const stock = { name: 'stock', peer: SHOP }
 
     const kept = (beam: Beam): Promise<Term> => beam.run('gen_server:call(stock, kept)')
 
-    it('sends to a process by name, and knows when it has it', async () => {
+    it('sends to a named process and confirms delivery', async () => {
       const receipt = await planner.send(stock, { text: 'é', items: [1, tuple(atom('ok'), null)] })
       assert.deepEqual([receipt.status, receipt.transport, receipt.peer], ['delivered', 'erlang', SHOP])
       await planner.send(stock, 1, { type: 'order.placed' })
@@ -179,13 +179,13 @@ describe('a node among Erlang nodes', () => {
       assert.equal(await shop.run(expected), true)
     })
 
-    it('keeps the order of what nobody acknowledges', async () => {
+    it('keeps unacknowledged messages in order', async () => {
       for (let i = 0; i < 1_000; i++) await planner.send(stock, i, { delivery: 'at-most-once' })
       await planner.send(stock, 'end')
       assert.equal(await shop.run('gen_server:call(stock, kept) =:= lists:seq(0, 999) ++ [<<"end">>]'), true)
     })
 
-    it('hears that there is no such process', async () => {
+    it('reports a missing process', async () => {
       await assert.rejects(planner.request({ name: 'nobody', peer: SHOP }, 1), { code: 'ERR_NO_RESPONDERS' })
       const once = { timeout: 2_000, maxRetries: 0 }
       await assert.rejects(planner.send({ name: 'nobody', peer: SHOP }, 1, once), /no process nobody|nobody has not/)
@@ -204,7 +204,7 @@ describe('a node among Erlang nodes', () => {
       await assert.rejects(planner.request(stock, atom('silence'), { timeout: 100 }), { code: 'ERR_TIMEOUT' })
     })
 
-    it('writes to a process that it was told of, and gives back what only Erlang knows', async () => {
+    it('sends to a received pid and round-trips Erlang-only terms', async () => {
       await shop.run(`{planner, '${PHOENIX}'} ! {whereis(stock), make_ref(), fun lists:map/2}`)
       await comes(1)
       const [pid, ...rest] = received[0] as [{ $pid: string }, ...unknown[]]
@@ -234,14 +234,14 @@ describe('a node among Erlang nodes', () => {
       assert.deepEqual((await large).data, { bytes })
     })
 
-    it('hears that a server died of what it was asked', async () => {
+    it('reports a server that crashes during a call', async () => {
       await shop.run(keeper('fragile'))
       const asked = planner.request({ name: 'fragile', peer: SHOP }, atom('crash'))
       await assert.rejects(asked, { code: 'ERR_HANDLER', message: /fragile ended: crashed/ })
     })
   })
 
-  it('notices a node that dies, and connects to the next one of its name', async () => {
+  it('detects a dead node and reconnects when it restarts', async () => {
     const watching = depot.run(`monitor_node('${PHOENIX}', true), true`)
     assert.equal(await watching, true)
     const waiting = planner.request({ name: 'stock', peer: DEPOT }, atom('silence'))
@@ -254,7 +254,7 @@ describe('a node among Erlang nodes', () => {
     assert.equal((await planner.request({ name: 'stock', peer: DEPOT }, 2)).data, 2)
   })
 
-  it('tells Erlang when it goes itself', async () => {
+  it('notifies Erlang when it stops', async () => {
     const other = await createNode({
       transports: { erlang: { name: 'short@127.0.0.1', cookie: COOKIE, epmdPort: mapper.port } }
     })
@@ -265,7 +265,7 @@ describe('a node among Erlang nodes', () => {
     assert.deepEqual(await gone, is('short@127.0.0.1'))
   })
 
-  it('neither lets in nor joins a node with another cookie', async () => {
+  it('refuses connections to and from a node with another cookie', async () => {
     await using stranger = await erlangNode('stranger@127.0.0.1', mapper.env, 'another')
     const refusals: string[] = []
     const ended = new AbortController()
@@ -287,7 +287,7 @@ describe('a node among Erlang nodes', () => {
     await events
   })
 
-  it('says what is missing where nobody maps ports, or the name is taken', async () => {
+  it('reports a missing port mapper or a name in use', async () => {
     const start = (name: string, epmdPort: number) =>
       createNode({ transports: { erlang: { name, cookie: COOKIE, epmdPort } } })
     await assert.rejects(start('lonely@127.0.0.1', 1), { code: 'ERR_LISTEN', message: /epmd -daemon/ })

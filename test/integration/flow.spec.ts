@@ -7,7 +7,7 @@ import { until } from '../kit/until.ts'
 const mailbox = { messages: 200, highWatermark: 100, lowWatermark: 20 }
 
 describe('a receiver that does not keep up', () => {
-  it('stops its senders at a bounded number, says so, and loses nothing that was taken', async () => {
+  it('blocks senders at its limit, reports it and loses no accepted message', async () => {
     await using mesh = await meshOf({ limits: { mailbox, creditMessages: 500 } }, {})
     const [server, client] = mesh.nodes
     const gate = Promise.withResolvers<void>()
@@ -47,7 +47,7 @@ describe('a receiver that does not keep up', () => {
     assert.equal(events.all.filter(({ kind }) => kind === 'dropped').length, 0)
   })
 
-  it('gets nothing of which its sender was told that it was refused, in a burst too', async () => {
+  it('receives no rejected message, even in a burst', async () => {
     await using mesh = await meshOf({ limits: { mailbox, creditMessages: 500 } }, {})
     const [server, client] = mesh.nodes
     const gate = Promise.withResolvers<void>()
@@ -72,7 +72,7 @@ describe('a receiver that does not keep up', () => {
     assert.deepEqual(handled, taken)
   })
 
-  it('gets each acknowledged message once all the same, from many senders at once', async () => {
+  it('receives each acknowledged message once from many concurrent senders', async () => {
     const patient = { limits: { deliveryTimeout: 60_000 } }
     await using mesh = await meshOf({ limits: { mailbox } }, patient, patient)
     const [server, ...clients] = mesh.nodes

@@ -30,7 +30,7 @@ describe('two meshes joined by HTTP/2', () => {
     })
   }
 
-  it('find an agent over there by its name alone, and ask it', async () => {
+  it('resolve and call a remote agent by name', async () => {
     const asked: unknown[] = []
     await using worker = await east.agent('worker', {
       handle: {
@@ -52,7 +52,7 @@ describe('two meshes joined by HTTP/2', () => {
     await assert.rejects(planner.request('worker', 1), { code: 'ERR_NO_RESPONDERS' })
   })
 
-  it('send messages, each handled once, and hear of what was refused', async () => {
+  it('deliver each message once and report rejections', async () => {
     const taken: unknown[] = []
     const [peer] = east.endpoints
     await using _ = await east.agent('clerk', {
@@ -73,7 +73,7 @@ describe('two meshes joined by HTTP/2', () => {
     })
   })
 
-  it('hear of what nobody acknowledges, where it was refused', async () => {
+  it('report rejections of unacknowledged messages', async () => {
     const [peer] = east.endpoints
     const events = west.events()
     const { status } = await planner.send({ name: 'nobody', peer }, 1, { delivery: 'at-most-once' })
@@ -86,7 +86,7 @@ describe('two meshes joined by HTTP/2', () => {
     assert.equal(west.counters().dropped, 1)
   })
 
-  it('send nothing that agents must protect: over there they have no keys', async () => {
+  it('refuse messages that require agent keys', async () => {
     const taken: unknown[] = []
     await using _ = await east.agent('bank', { receive: ({ data }) => void taken.push(data), handle: { pay: () => 1 } })
     await until('the name to be known', () => west.agents('bank').length === 1)
@@ -135,7 +135,7 @@ describe('two meshes joined by HTTP/2', () => {
     await assert.rejects(broken(), { code: 'E_MIDWAY', message: 'midway' })
   })
 
-  it('talk in the other direction too, and never pass a message back', async () => {
+  it('work in the reverse direction without forwarding loops', async () => {
     const south = await join('south', { [west.endpoints[0]!]: {} })
     try {
       await using _ = await west.agent('greeter', { handle: { greet: ({ data }) => `hello ${data}` } })
@@ -155,7 +155,7 @@ describe('two meshes joined by HTTP/2', () => {
     }
   })
 
-  it('lose its agents with a peer, and find them when it is back', async () => {
+  it("remove a lost peer's agents and rediscover them when it returns", async () => {
     const own = await trust.issue(LOOPBACK)
     const options = { mutual: true, ca: trust.ca, ...own }
     const first = await createNode({ transports: { http2: { listen: '127.0.0.1:0', ...options } } })

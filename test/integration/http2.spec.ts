@@ -90,7 +90,7 @@ describe('agents of any language, over HTTP/2', () => {
       assert.deepEqual(senders, ['anonymous'])
     })
 
-    it('subscribes, and goes on where it stopped', async () => {
+    it('subscribes and resumes from its last position', async () => {
       const reading = spawn('curl', curl('-N', `${url}/topics/orders.*`))
       let text = ''
       reading.stdout.on('data', (chunk) => (text += chunk))
@@ -157,7 +157,7 @@ describe('agents of any language, over HTTP/2', () => {
     })
   })
 
-  it('h2load finds nothing to complain about', async () => {
+  it('h2load reports no errors', async () => {
     await writeFile(join(folder.path, 'body.json'), '{"a":1}')
     // A machine that is busy sheds what is less.
     const urgent = { 'ce-phoenixrouting': '{"priority":"critical"}' }
@@ -172,7 +172,7 @@ describe('agents of any language, over HTTP/2', () => {
     assert.match(stdout, /TLS Protocol: TLSv1\.3[\s\S]*Cipher: TLS_AES_256_GCM_SHA384[\s\S]*Application protocol: h2/)
   })
 
-  it('are told by status and code what went wrong', async () => {
+  it('get an HTTP status and an error code for failures', async () => {
     const codes = async (path: string, headers: object, body = '{}') => {
       const answer = await client.post(path, { 'content-type': 'application/json', ...headers }, body)
       assert.equal(answer.headers['content-type'], 'application/problem+json')
@@ -197,7 +197,7 @@ describe('agents of any language, over HTTP/2', () => {
     assert.deepEqual(await codes('/healthz', EVENT), [405, 'ERR_USAGE'])
   })
 
-  it('send the same event once, however often they try, and other data under its id never', async () => {
+  it('have retries deduplicated and cannot reuse an id for other data', async () => {
     const send = async (source: string, body: string) => {
       const headers = { ...EVENT, 'ce-id': 'once', 'ce-source': source, 'content-type': 'text/plain; charset=UTF-8' }
       const answer = await client.post('/agents/worker/messages', headers, body)
@@ -214,7 +214,7 @@ describe('agents of any language, over HTTP/2', () => {
     )
   })
 
-  it('send batches, and hear of each event', async () => {
+  it('send batches and get a result per event', async () => {
     const event = (id: string, more: object = {}) => ({
       specversion: '1.0',
       id,
@@ -236,7 +236,7 @@ describe('agents of any language, over HTTP/2', () => {
     assert.deepEqual(await send(), [202, []])
   })
 
-  it('say how a message is to be delivered', async () => {
+  it('set delivery options', async () => {
     const asked = {
       ...EVENT,
       'ce-id': 'qos',
@@ -251,7 +251,7 @@ describe('agents of any language, over HTTP/2', () => {
     assert.equal(message!.trace?.traceparent.slice(0, 35), '00-0af7651916cd43dd8448eb211c80319c')
   })
 
-  it('follow the names that can be asked for', async () => {
+  it('watch the available agent names', async () => {
     const first = await client.get('/agents')
     assert.deepEqual(JSON.parse(first.body).agents, ['worker'])
     const known = { 'if-none-match': first.headers.etag }

@@ -20,7 +20,7 @@ describe('joining over libp2p', () => {
     await Promise.all(running.splice(0).map((node) => node.stop({ drain: false })))
   })
 
-  it('makes one mesh of twelve that start at once, whoever is there first', async () => {
+  it('forms one mesh from twelve nodes that start concurrently', async () => {
     const seeds = [
       await createNode({ name: 'seed-0', start: false }),
       await createNode({ name: 'seed-1', start: false })
@@ -43,7 +43,7 @@ describe('joining over libp2p', () => {
     assert.equal((await caller.request('worker', 0, { type: 'who' })).data, 5)
   })
 
-  it('brings a node back that lost everyone, when its bootstrap peer is up again at the same place', async () => {
+  it('rejoins an isolated node when its bootstrap peer returns at the same address', async () => {
     await using folder = await temporaryFolder()
     const first = await createNode({ name: 'seed', dataDir: folder.path, ...fast })
     const listen = first.multiaddrs.filter((address) => !`${address}`.includes('p2p-circuit'))
@@ -72,7 +72,7 @@ describe('joining over libp2p', () => {
     )
   })
 
-  it('does not confuse a node that is back at once with its former life', async () => {
+  it('distinguishes a quickly restarted node from its previous incarnation', async () => {
     await using folder = await temporaryFolder()
     // A folder belongs to one node at a time, and the former life goes on here: the identity is what they share.
     await using next = await temporaryFolder()
@@ -97,7 +97,7 @@ describe('joining over libp2p', () => {
     assert.equal(seed.peers().length, 1)
   })
 
-  it('has an agent found and a subscription reached though nobody waited for the node to be ready', async () => {
+  it('reaches agents and subscriptions without waiting for ready', async () => {
     const seed = await start({ name: 'seed' })
     const caller = await seed.agent('caller')
     for (let round = 0; round < 5; round++) {

@@ -32,7 +32,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
   })
   after(() => Promise.all(hosts.map((host) => host.kill())))
 
-  it('join, and go over to HyParView once they are too many for a full mesh', async () => {
+  it('join and switch to HyParView above the full-mesh limit', async () => {
     const settled = async () =>
       (await overlays()).every(
         ({ members, type, neighbours }) =>
@@ -41,7 +41,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
     await until('everybody knows everybody and has a few neighbours', settled, PATIENCE)
   })
 
-  it('talk: an agent is found from everywhere, and a publication reaches everybody once', async () => {
+  it('resolve an agent from every node and receive a publication once each', async () => {
     const home = await hosts[1]!.call('residents')
     await hosts[1]!.call('register', EACH - 1, 'oracle')
     // A node on a busy machine may refuse a request, which is then asked again.
@@ -55,7 +55,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
     for (const all of await news()) assert.deepEqual(all.toSorted(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
   })
 
-  it('leave, and cut nobody off', async () => {
+  it('leave without isolating any node', async () => {
     const leaving = Math.ceil(EACH / 4)
     await Promise.all(hosts.map((host) => host.call('leave', leaving)))
     const rest = NODES - PROCESSES * leaving

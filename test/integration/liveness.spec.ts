@@ -29,7 +29,7 @@ describe('a peer that falls silent', () => {
     await node.stop({ drain: false })
   })
 
-  it('is dead to the others when its process is killed, and its agents are gone', async () => {
+  it('is declared dead and loses its agents when its process is killed', async () => {
     await host.kill()
     const left = await events.first(({ kind }) => kind === 'peer-left')
     assert.deepEqual([left.peer, left.reason], [host.peerId, 'dead'])
@@ -38,7 +38,7 @@ describe('a peer that falls silent', () => {
     assert.deepEqual([node.peers(), node.agents('worker')], [[], []])
   })
 
-  it('is dead to the others when it is frozen with its sockets open, and back when it thaws', async () => {
+  it('is declared dead while suspended with open sockets, and rejoins on resume', async () => {
     const caller = await node.agent('caller')
     assert.equal((await caller.request('worker', 0, { type: 'who' })).data, 'silent')
     host.freeze()
@@ -57,7 +57,7 @@ describe('a peer that falls silent', () => {
     assert.equal(await host.call('ask', 'worker', 'add', [1, 2]), 3)
   })
 
-  it('is not dead while an event loop stands still for less than the bound, its own or the other’s', async () => {
+  it('stays alive if either event loop stalls for less than the failure timeout', async () => {
     const stall = 0.4 * limits.failureTimeout
     const caller = await node.agent('caller')
     await host.call('watch')

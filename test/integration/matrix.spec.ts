@@ -69,7 +69,7 @@ describe('the selection matrix', () => {
     await mapper?.[Symbol.asyncDispose]()
   })
 
-  it('has the specification’s rows', () => {
+  it('has the expected rows', () => {
     assert.deepEqual(
       TABLE.map(([name]) => name!.replaceAll('*', '')),
       Object.keys(SCENARIOS)

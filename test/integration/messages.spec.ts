@@ -22,7 +22,7 @@ const values = {
 const SCHEMA = 'https://example.com/schema'
 
 describe('messages between nodes', () => {
-  it('arrive as they were sent, whatever the formats of the two, and whether they compress', async () => {
+  it('arrive unchanged with every combination of format and compression', async () => {
     const protobuf = { formats: ['protobuf', 'messagepack', 'json'], compression: false } as const
     const large = { ...values, records: Array.from({ length: 500 }, (_, id) => ({ id, text: 'a record like others' })) }
     await using mesh = await meshOf({}, { formats: ['json'] }, { formats: ['messagepack'] }, protobuf)
@@ -40,7 +40,7 @@ describe('messages between nodes', () => {
     }
   })
 
-  it('bring every attribute, who sent them, and the trace through every hop', async () => {
+  it('carry their attributes, sender and trace across every hop', async () => {
     await using mesh = await meshOf({}, {}, {})
     const [a, b, c] = mesh.nodes
     const seen: { message: Message; ctx: Pick<Context, 'sender' | 'attempt'> }[] = []
@@ -81,7 +81,7 @@ describe('messages between nodes', () => {
     assert.equal(trace(reply)[1], trace(one!.message)[1])
   })
 
-  it('are the receiver’s own, also where both agents are on one node', async () => {
+  it('are copied for the receiver, even on the same node', async () => {
     await using mesh = await meshOf({}, {})
     const [a, b] = mesh.nodes
     const kept: { list: number[] }[] = []

@@ -56,7 +56,7 @@ class Neighbours implements AsyncDisposable {
   }
 }
 
-describe('hosts behind address translation', function () {
+describe('hosts behind NAT', function () {
   this.timeout(300_000)
 
   before(async function () {
@@ -102,7 +102,7 @@ describe('hosts behind address translation', function () {
     assert.deepEqual((await counting).ways, ['quic'])
   })
 
-  it('go on through the relay where a router takes another port for each destination', async () => {
+  it('keep using the relay behind a symmetric NAT', async () => {
     await using neighbours = await Neighbours.create(['symmetric', 'symmetric'], {})
     const { left, right } = neighbours
     await right.call('receiver', 'worker')

@@ -5,7 +5,7 @@ import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-describe('what a node knows', () => {
+describe('node introspection', () => {
   let mesh: Mesh<[object, object]>
   let a: Node
   let b: Node
@@ -16,7 +16,7 @@ describe('what a node knows', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('is told by peers(): the others, where they stand, what they host, how far they are', async () => {
+  it('peers() lists other nodes with their location, agents and distance', async () => {
     await b.agent('worker')
     await b.agent('worker')
     await b.agent('planner')
@@ -38,7 +38,7 @@ describe('what a node knows', () => {
     assert.ok(peer!.rtt! > 0 && peer!.rtt! < 1_000)
   })
 
-  it('is told by agents(): every instance, here and there', async () => {
+  it('agents() lists local and remote instances', async () => {
     const own = await a.agent('worker')
     const all = a.agents('worker')
     assert.equal(all.length, 3)
@@ -59,7 +59,7 @@ describe('what a node knows', () => {
     assert.equal(a.agents('worker').length, 2)
   })
 
-  it('is told by monitor(): up and down, from the call on, of that name only', async () => {
+  it('monitor() reports subsequent up and down events for one name', async () => {
     const changes = a.monitor('watched')
     const other = await b.agent('unwatched')
     const agent = await b.agent('watched')
@@ -79,7 +79,7 @@ describe('what a node knows', () => {
     )
   })
 
-  it('is told by explain(): each choice with its reason, and who else could', async () => {
+  it('explain() gives each choice with its reason and alternatives', async () => {
     const distant = await b.agent('thinker')
     const { member, runnersUp, ...choices } = a.explain({ type: 'thought', data: { n: 1 } }, 'thinker')
     assert.deepEqual(member, { peer: String(b.peerId), instance: distant.instance })
@@ -108,7 +108,7 @@ describe('what a node knows', () => {
     assert.deepEqual([nobody.member, nobody.route.chosen], [undefined, 'none'])
   })
 
-  it('keeps its identity in its folder, and has another without one', async () => {
+  it('keeps its identity in the data folder, or generates a new one without it', async () => {
     await using folder = await temporaryFolder()
     const lives: string[] = []
     for (const dataDir of [folder.path, folder.path, undefined]) {

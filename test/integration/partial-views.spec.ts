@@ -64,7 +64,7 @@ describe('twenty nodes whose views hold five', () => {
   })
   after(() => Promise.all(hosts.map((host) => host.kill())))
 
-  it('are twenty, and each knows five of them', () => {
+  it('each know five members', () => {
     const everybody = new Set(mesh.map(({ peerId }) => peerId))
     assert.equal(everybody.size, PROCESSES * EACH)
     for (const { peerId, view } of mesh) {
@@ -73,7 +73,7 @@ describe('twenty nodes whose views hold five', () => {
     }
   })
 
-  it('find an agent on a node outside their view by the table, and reach it', async () => {
+  it('find and reach an agent outside their view through the DHT', async () => {
     const home = mesh.at(-3)!
     await register(home, 'oracle')
     const askers = outsiders(home)
@@ -85,7 +85,7 @@ describe('twenty nodes whose views hold five', () => {
     assert.equal(await ask(askers[0]!, 'nobody'), 'ERR_NO_RESPONDERS')
   })
 
-  it('end a request for an agent that was withdrawn as nobody’s, and find it where it is registered next', async () => {
+  it('fail requests to a withdrawn agent and find it after it registers elsewhere', async () => {
     const [home, next] = [mesh.at(-2)!, mesh.at(EACH + 2)!]
     await register(home, 'nomad')
     const [asker] = outsiders(home, next)
@@ -96,7 +96,7 @@ describe('twenty nodes whose views hold five', () => {
     await until('its new home', async () => (await ask(asker!, 'nomad')) === next.peerId)
   })
 
-  it('believe of a host only what that host has signed, and nothing that has expired', async () => {
+  it('accept only unexpired records signed by their host', async () => {
     const home = mesh.at(-1)!
     await register(home, 'honest')
     const forger = await stranger(hosts[0]!.addresses[0]!)
@@ -132,7 +132,7 @@ describe('twenty nodes whose views hold five', () => {
     }
   })
 
-  it('find what is left of a group when a fifth of the mesh is killed', async () => {
+  it("find a group's surviving instances after a fifth of the mesh is killed", async () => {
     const [doomed, survivor] = [mesh.at(-1)!, mesh.at(2.5 * EACH)!]
     await register(doomed, 'group')
     await register(survivor, 'group')

@@ -20,7 +20,7 @@ describe('a pipeline across hosts', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('keeps the order of its inputs, works on as many at once as it is told, and counts', async () => {
+  it('keeps input order, honours its concurrency and counts items', async () => {
     let inWork = 0
     let most = 0
     await b.agent('shuffler', {
@@ -55,7 +55,7 @@ describe('a pipeline across hosts', () => {
     )
   })
 
-  it('slows its source by its last stage: what is pulled ahead is bounded end to end', async () => {
+  it('propagates backpressure from the last stage to the source', async () => {
     const gate = Promise.withResolvers<void>()
     await b.agent('quick', { handle: { pass: ({ data }) => data } })
     await c.agent('sluggish', {
@@ -84,7 +84,7 @@ describe('a pipeline across hosts', () => {
     assert.deepEqual(await results, numbers(500))
   })
 
-  it('stands in the middle of a pipe of it-pipe', async () => {
+  it('works as an it-pipe transform', async () => {
     await using pipeline = await a.pipeline('piped', { stages: [{ name: 'double', agent: 'doubler' }] })
     const doubled = await pipe(numbers(50), pipeline, (results) => collect(results))
     assert.deepEqual(
@@ -93,7 +93,7 @@ describe('a pipeline across hosts', () => {
     )
   })
 
-  it('retries, skips and keeps aside, and loses nothing else', async () => {
+  it('retries, skips and dead-letters failed items without losing others', async () => {
     const failures = new Map<number, number>()
     await c.agent('moody', {
       handle: {
@@ -191,7 +191,7 @@ describe('a pipeline across hosts', () => {
     )
   })
 
-  it('pulls no further than its watermark when nobody takes its results', async () => {
+  it('stops pulling at its watermark when results are not read', async () => {
     await using pipeline = await a.pipeline('bounded', {
       stages: [{ name: 'double', agent: 'doubler', concurrency: 4 }],
       highWatermark: 20

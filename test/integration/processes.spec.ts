@@ -58,7 +58,7 @@ describe('five node processes that join through one bootstrap peer', () => {
     )
   })
 
-  it('share a group’s load; when a member is killed in mid-stream another gets what it had not acknowledged', async () => {
+  it("share a group's load and redeliver a killed instance's unacknowledged messages", async () => {
     const [victim, ...others] = [hosts[3]!, hosts[1]!, hosts[2]!]
     for (const host of [victim, ...others]) await host.call('receiver', 'group', 2)
     const sender = await gateway.agent('crowd')
@@ -81,7 +81,7 @@ describe('five node processes that join through one bootstrap peer', () => {
     await until('its agents to be gone', () => gateway.agents('group').length === 2)
   })
 
-  it('tell the owner what a pipeline had not finished when the host that coordinated it was killed', async () => {
+  it("report a pipeline's unfinished items when its coordinator is killed", async () => {
     const [coordinator, worker] = [hosts[0]!, hosts[1]!]
     await worker.call('abyss', 'abyss')
     await coordinator.call('pipeline', 'doomed', 'work', 'abyss')
@@ -101,7 +101,7 @@ describe('five node processes that join through one bootstrap peer', () => {
     )
   })
 
-  it('notice a farewell at once, with its reason', async () => {
+  it('detect a graceful departure immediately, with its reason', async () => {
     const leaver = await startHost('leaver')
     await until('the newcomer', () => gateway.peers().some(({ name }) => name === 'leaver'))
     const events = record(gateway.events())

@@ -18,7 +18,7 @@ describe('publishing between nodes', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('reaches what the patterns match, once each, past their predicates, and proves it', async () => {
+  it('reaches each subscription once if its pattern and filter match, and reports it', async () => {
     const one = listeners[0]!.subscribe('orders.*.created')
     const rest = listeners[1]!.subscribe('orders.>')
     const picky = listeners[2]!.subscribe('orders.*.created', { filter: ({ data }) => (data as number) > 2 })
@@ -43,7 +43,7 @@ describe('publishing between nodes', () => {
     await Promise.all([one, rest, picky].map((subscription) => subscription.close()))
   })
 
-  it('loses no first message: once ready has resolved everything is heard, from any node, round after round', async () => {
+  it('delivers every publication from any node once ready has resolved', async () => {
     for (let round = 0; round < 25; round++) {
       const from = await nodes[round % 4]!.agent(`herald-${round}`)
       const topic = `round.${round}.start`
@@ -79,7 +79,7 @@ describe('publishing between nodes', () => {
     }
   })
 
-  it('drops for a reader that does not read what its policy says, and says so', async () => {
+  it('applies the overflow policy to a stalled reader and reports drops', async () => {
     const events = record(nodes[1]!.events())
     const limits = { highWatermark: 8, lowWatermark: 2, maxQueue: { messages: 10, bytes: 2 ** 24 } }
     await using newest = listeners[0]!.subscribe('flood', { overflow: 'drop-oldest', ...limits })
@@ -98,7 +98,7 @@ describe('publishing between nodes', () => {
     )
   })
 
-  it('refuses what is no topic, and times out with evidence where too few listen', async () => {
+  it('rejects invalid topics and times out with details if there are too few subscribers', async () => {
     await assert.rejects(publisher.publish('orders..created', 1), { code: 'ERR_INVALID_TOPIC' })
     await assert.rejects(publisher.publish('orders.*', 1), { code: 'ERR_INVALID_TOPIC' })
     assert.throws(() => listeners[0]!.subscribe('orders.>.created'), { code: 'ERR_INVALID_TOPIC' })

@@ -53,7 +53,7 @@ async function newSince(before: Record<'tcp' | 'udp', Set<string>>, protocol: 't
 }
 
 describe('nodes that speak QUIC', () => {
-  it('need nothing but UDP: without TCP they have no socket of it', async () => {
+  it('open no TCP socket when TCP is disabled', async () => {
     const { tcp, udp, transport } = await talk({ transports: { tcp: false, quic: true } })
     assert.deepEqual([tcp, transport], [0, 'quic'])
     assert.ok(udp > 0)
@@ -79,7 +79,7 @@ describe('nodes that speak QUIC', () => {
     await until('an answer to the new address', () => ask().then(Boolean, () => false), 60_000)
   })
 
-  it('say of a peer that speaks only TCP that it does, and of themselves', async () => {
+  it("report both sides' transports when a peer supports only TCP", async () => {
     await using mesh = await meshOf({ transports: { quic: true } }, {})
     const [both, one] = mesh.nodes
     for (const node of mesh.nodes) await node.agent('worker')
@@ -91,7 +91,7 @@ describe('nodes that speak QUIC', () => {
     assert.deepEqual(other(one, both), ['tcp', 'quic: switched off at this node (transports.quic)'])
   })
 
-  it('talk over TCP where both speak that too', async () => {
+  it('use TCP if both sides support it', async () => {
     const { tcp, udp, transport } = await talk({ transports: { quic: true } })
     assert.equal(transport, 'tcp')
     assert.ok(tcp > 0 && udp > 0, `${tcp} and ${udp} sockets`)

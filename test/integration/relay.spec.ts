@@ -31,7 +31,7 @@ describe('two nodes that cannot be dialled', () => {
     assert.equal(left.peers().find(({ name }) => name === 'relay')?.transport, 'tcp')
   })
 
-  it('slow each other through it: what is under way is bounded by the credit of its receiver', async () => {
+  it("limit relayed in-flight data to the receiver's credit", async () => {
     const limits = { mailbox: { messages: 50 }, creditMessages: 1_024 }
     await using mesh = await meshOf(
       { name: 'relay' },
@@ -64,7 +64,7 @@ describe('two nodes that cannot be dialled', () => {
     )
   })
 
-  it('find another way when the peer that relays for them stops', async () => {
+  it('find another path when their relay stops', async () => {
     const nowhere = { listen: [] }
     await using mesh = await meshOf({}, {}, { name: 'left', ...nowhere }, { name: 'right', ...nowhere })
     const [one, other, left, right] = mesh.nodes

@@ -17,7 +17,7 @@ describe('requests between nodes', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('carry class, code and message of what the handler threw, and never a stack', async () => {
+  it("carry a handler error's class, code and message but not its stack", async () => {
     class OwnError extends Error {
       override readonly name = 'OwnError'
       readonly code = 'E_OWN'
@@ -50,7 +50,7 @@ describe('requests between nodes', () => {
     assert.deepEqual(read, [1])
   })
 
-  it('say at once that nobody has the name, or answers the type', async () => {
+  it('fail immediately for an unknown agent or type', async () => {
     // No timeout could have passed: the request's own is an hour.
     const patient = { type: 'x', timeout: 3_600_000 }
     await assert.rejects(caller.request('nobody-at-all', 0, patient), { code: 'ERR_NO_RESPONDERS', retryable: true })
@@ -89,7 +89,7 @@ describe('requests between nodes', () => {
     assert.match(String(reasons[1]), /ERR_(TIMEOUT|ABORTED)/)
   })
 
-  it('answer many at once on one stream, each its own', async () => {
+  it('match concurrent replies to their requests on one stream', async () => {
     const open: ((value: unknown) => void)[] = []
     await server.agent('gate', {
       handle: { pass: ({ data }) => new Promise((resolve) => open.push(() => resolve(data))) }
@@ -104,7 +104,7 @@ describe('requests between nodes', () => {
     )
   })
 
-  it('stop a producer whose reader is slow: what is under way stays bounded', async () => {
+  it('limit in-flight parts when the reader is slow', async () => {
     let made = 0
     let over = false
     await server.agent('fountain', {

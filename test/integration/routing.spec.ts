@@ -14,7 +14,7 @@ const who = { type: 'who' }
 const KEYS = 64
 
 describe('routing between nodes', () => {
-  it('prefers its own node, then its zone, then its region, then whoever there is', async () => {
+  it('prefers the same node, then zone, then region, then any instance', async () => {
     const here = { region: 'eu', zone: 'eu-a' }
     await using mesh = await meshOf(
       { name: 'own', ...here },
@@ -35,7 +35,7 @@ describe('routing between nodes', () => {
     await assert.rejects(caller.request('worker', 0, who), { code: 'ERR_NO_RESPONDERS' })
   })
 
-  it('spreads calls over equals by how busy they are, and reaches the one that is asked for', async () => {
+  it('balances equally near instances by load and honours an explicit target', async () => {
     await using mesh = await meshOf({}, {}, {}, {})
     const [client, ...servers] = mesh.nodes
     const gate = Promise.withResolvers<void>()
@@ -64,7 +64,7 @@ describe('routing between nodes', () => {
     }
   })
 
-  it('measures round trips and load, and leaves alone whom others keep busy', async () => {
+  it('measures round trips and load, and avoids instances that other callers keep busy', async () => {
     const place = { region: 'eu', zone: 'eu-a' }
     await using client = await createNode({ name: 'client', ...place })
     const bootstrap = client.multiaddrs.map(String)
@@ -98,7 +98,7 @@ describe('routing between nodes', () => {
     )
   })
 
-  it('opens the circuit of a target that fails, probes it, closes it when it is well, and tells', async () => {
+  it("opens, probes and closes a failing target's circuit, and reports it", async () => {
     await using mesh = await meshOf({}, {})
     const [client, server] = mesh.nodes
     let well = false
@@ -132,7 +132,7 @@ describe('routing between nodes', () => {
     assert.deepEqual(circuit, ['circuit-opened', 'circuit-half-opened', 'circuit-closed'])
   })
 
-  it('tries a request that was under way elsewhere only where that does no harm', async () => {
+  it('retries an in-flight request elsewhere only if that is safe', async () => {
     const near = { region: 'eu', zone: 'eu-a' }
     await using mesh = await meshOf(near, { name: 'near', ...near }, { name: 'far', region: 'us', zone: 'us-a' })
     const [client, nearer, farther] = mesh.nodes
@@ -156,7 +156,7 @@ describe('routing between nodes', () => {
     assert.equal((await again).data, 'far')
   })
 
-  it('brings messages with one key to one member, in order', async () => {
+  it('routes messages with the same key to one instance, in order', async () => {
     await using mesh = await meshOf({}, {}, {})
     const [client, ...servers] = mesh.nodes
     const handled = new Map<string, [string, number][]>()
@@ -192,7 +192,7 @@ describe('routing between nodes', () => {
     for (const instances of owners.values()) assert.equal(instances.size, 1)
   })
 
-  it('brings requests with one key to one member, from every node, its own too', async () => {
+  it('routes requests with the same key to one instance from every node', async () => {
     await using mesh = await meshOf({}, {})
     const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`)
     for (const node of mesh.nodes) {

@@ -32,7 +32,7 @@ describe('stopping a node', () => {
     await assert.rejects(node.ready(), { code: 'ERR_STOPPED' })
   })
 
-  it('waits for what is being handled, and refuses no acknowledgement that is due', async () => {
+  it('waits for running handlers and sends their acknowledgements', async () => {
     await using mesh = await meshOf({}, {})
     const [client, server] = mesh.nodes
     const gate = Promise.withResolvers<void>()
@@ -79,7 +79,7 @@ describe('stopping a node', () => {
     assert.deepEqual([client.state, server.state], ['stopped', 'stopped'])
   })
 
-  it('waits for what is under way, however short its time is', async () => {
+  it('waits for in-flight messages even with a short timeout', async () => {
     await using node = await createNode()
     await node.agent('worker', { receive: () => new Promise((resolve) => setTimeout(resolve, 50)) })
     const sender = await node.agent('sender')
@@ -102,7 +102,7 @@ describe('stopping a node', () => {
     assert.deepEqual(await loops, ['resolved', 'resolved', 'resolved'])
   })
 
-  it('ends what waits in a mailbox of its own, and an agent that is closed afterwards', async () => {
+  it('settles messages in local mailboxes and allows closing an agent afterwards', async () => {
     const node = await createNode()
     const entered = Promise.withResolvers<void>()
     await node.agent('abyss', {
@@ -122,7 +122,7 @@ describe('stopping a node', () => {
     await sender[Symbol.asyncDispose]()
   })
 
-  it('frees its port for the next', async () => {
+  it('releases its port', async () => {
     const first = await createNode()
     const listen = first.multiaddrs.map((address) => String(address).replace(/\/p2p\/.*/, ''))
     await first.stop()

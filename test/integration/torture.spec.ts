@@ -18,7 +18,7 @@ describe('sender and receiver, killed again and again', () => {
     await torture({ guarantee: 'at-least-once' })
   })
 
-  it('apply nothing twice, though whatever was not synced is lost and syncs fail', async () => {
+  it('apply nothing twice despite lost unsynced writes and failed syncs', async () => {
     const { twice } = await torture({ guarantee: 'exactly-once', faults: { syncFailure: 0.02 } })
     assert.deepEqual(twice, [])
   })

@@ -20,7 +20,7 @@ import { meshOf } from '../kit/mesh.ts'
 import { Spans } from '../kit/spans.ts'
 
 describe('tracing', () => {
-  it('has one trace for all that follows from a message, over two nodes', async () => {
+  it('keeps a message and its successors in one trace across two nodes', async () => {
     const exporter = new Spans()
     const observability = { tracing: { sample: 1, exporter } }
     const mesh = await meshOf({ observability }, { observability })
@@ -73,7 +73,7 @@ describe('tracing', () => {
     assert(!JSON.stringify(exporter.all.map(({ attributes, events }) => [attributes, events])).includes('secret'))
   })
 
-  it('shares the traces of the process: spans of the handler’s own are between a message and what it sends', async () => {
+  it("nests a handler's own spans between the received and sent messages", async () => {
     const storage = new AsyncLocalStorage<Context>()
     const manager: ContextManager = {
       active: () => storage.getStore() ?? ROOT_CONTEXT,
@@ -131,7 +131,7 @@ describe('tracing', () => {
     }
   })
 
-  it('has on record what comes in sampled from outside the mesh', async () => {
+  it('records sampled traces from outside the mesh', async () => {
     const exporter = new Spans()
     const { node, url, trust } = await http2Node({}, { observability: { tracing: { sample: 0, exporter } } })
     await node.agent('clerk', { handle: { test: () => 1 } })
@@ -146,7 +146,7 @@ describe('tracing', () => {
     assert.equal(exporter.named('request clerk').parentSpanContext?.spanId, 'b7ad6b7169203331')
   })
 
-  it('tells a collector by OTLP over HTTP, and a node whose collector is away stops all the same', async () => {
+  it('exports by OTLP over HTTP, and stops even if the collector is down', async () => {
     const posted: { url: string | undefined; body: string }[] = []
     const server = createServer(async (request, response) => {
       posted.push({ url: request.url, body: await text(request) })

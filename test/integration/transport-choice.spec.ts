@@ -52,13 +52,13 @@ describe('the transport between two hosts', function () {
     return choice.reason
   }
 
-  it('changes where packets are lost', async () => {
+  it('changes under packet loss', async () => {
     await takes('another', 'tcp')
     await link.shape({ loss: 0.08 })
     assert.match(await takes('another', 'quic'), /ms round trip/)
   })
 
-  it('changes with the distance, and what is large has its own', async () => {
+  it('depends on distance and message size', async () => {
     await link.shape({})
     await takes('chosen', 'tcp')
     await link.shape({ delay: 25 })
@@ -68,7 +68,7 @@ describe('the transport between two hosts', function () {
     assert.equal((await near.call('choice', 'chosen', 100_000)).transport, 'tcp')
   })
 
-  it('is not worse than the best other, where packets are lost', async () => {
+  it('matches the best alternative under packet loss', async () => {
     await link.shape({ delay: 15, loss: 0.03 })
     const means: Record<(typeof ROADS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
     for (let round = 0; round < ROUNDS; round++) {

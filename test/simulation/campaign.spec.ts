@@ -45,7 +45,7 @@ describe('a campaign', () => {
 
   const play = (name: string, work: Scenario['play']) => runSeed({ name, play: work }, 1)
 
-  it('takes a hang and a throw for failures', async () => {
+  it('treats hangs and exceptions as failures', async () => {
     const forever = await play('forever', async (it) => {
       const mesh = await it.mesh({ nodes: 1 })
       await it.ended(mesh, [it.watch(mesh, 'never', new Promise(() => {}))], 'everything ends')
@@ -58,7 +58,7 @@ describe('a campaign', () => {
     assert.equal(thrown.violation?.invariant, 'nothing throws or hangs')
   })
 
-  it('remembers a claim that failed inside a handler, whose caller only sees an error', async () => {
+  it('records an invariant violation inside a handler', async () => {
     const outcome = await play('inside', async (it) => {
       const mesh = await it.mesh({ nodes: 1 })
       const handle = { ask: () => it.must(false, 'never asked') }

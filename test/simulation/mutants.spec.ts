@@ -17,8 +17,8 @@ const played = promises.flatMap((promise) =>
   writtenDown.filter((mutant) => mutant.promise === promise).slice(0, OF_EACH)
 )
 
-describe('bugs put into production code on purpose', () => {
-  it('are at least five against each promise, each in a place that is there once', () => {
+describe('mutants of production code', () => {
+  it('number at least five per invariant, and each matches its source once', () => {
     for (const promise of promises) {
       const against = mutants.filter((mutant) => mutant.promise === promise)
       assert.ok(against.length >= 5, promise)
@@ -33,7 +33,7 @@ describe('bugs put into production code on purpose', () => {
     assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length)
   })
 
-  it(`are noticed, ${OF_EACH} of each promise within ${SEEDS} seeds`, async () => {
+  it(`are detected, ${OF_EACH} per invariant within ${SEEDS} seeds`, async () => {
     const soon = promises.flatMap((promise) =>
       mutants.filter((mutant) => mutant.promise === promise && mutant.soon === true).slice(0, OF_EACH)
     )
@@ -47,7 +47,7 @@ describe('bugs put into production code on purpose', () => {
   })
 
   for (const mutant of played) {
-    it(`are noticed: ${mutant.name} (${mutant.seed} seeds)`, async function () {
+    it(`are detected: ${mutant.name} (${mutant.seed} seeds)`, async function () {
       this.timeout(240_000)
       const caught = await runMutant(mutant, mutant.seed!, 1)
       // What a seed does changes with the code, and with it which one notices.

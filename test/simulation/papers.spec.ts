@@ -6,7 +6,7 @@ import { SimulationRun } from '../../scripts/simulate/simulation-run.ts'
 const NODES = 300
 
 describe(`the experiments of the papers on HyParView and Plumtree, with ${NODES} nodes`, () => {
-  it('reach everybody at no redundancy, and again after 30, 50 and 80 % of the nodes fail at once', async () => {
+  it('reach every node without redundancy, and again after 30, 50 and 80 % of nodes fail at once', async () => {
     const play = new SimulationRun('papers', 1)
     await compare(play, NODES)
     assert.equal(play.figures.length, 10)

@@ -67,13 +67,13 @@ describe('a history of a register', () => {
     it(`is linearizable: ${name}`, () => assert.equal(verdict(...history).answer, 'linearizable'))
 
   for (const [name, history] of Object.entries(not))
-    it(`is not: ${name}`, () => {
+    it(`is not linearizable: ${name}`, () => {
       const { answer, example } = verdict(...history)
       assert.equal(answer, 'not linearizable')
       assert.equal(hasAnOrder(example!.operations) && hasAnOrder(history), false)
     })
 
-  it('is judged key by key', () => {
+  it('is checked per key', () => {
     const verdicts = check([write(1, 1, 2), { ...read(null, 3, 4), key: 'y' }, read(null, 5, 6)])
     assert.deepEqual(
       verdicts.map(({ key, operations, answer }) => ({ key, operations, answer })),
@@ -103,8 +103,8 @@ function flipped(history: readonly Operation[], random: () => number): Operation
   })
 }
 
-describe('histories made up at random', () => {
-  it('are linearizable where a register has answered', () => {
+describe('random histories', () => {
+  it('are linearizable when produced by a real register', () => {
     fc.assert(
       fc.property(few, (making) => {
         const history = generateHistory({ ...making, operations: 50 * making.operations }, seeded(making.seed))
@@ -113,7 +113,7 @@ describe('histories made up at random', () => {
     )
   })
 
-  it('are judged as every order of every choice judges them, and so are the counter-examples', () => {
+  it('get the same verdict as brute force, as do their counterexamples', () => {
     const answers = { linearizable: 0, 'not linearizable': 0, undecided: 0 }
     const judge = (making: Parameters<typeof generateHistory>[0] & { seed: number }): void => {
       const random = seeded(making.seed)
@@ -127,7 +127,7 @@ describe('histories made up at random', () => {
     assert.ok(answers['not linearizable'] > 200 && answers.linearizable > 200, JSON.stringify(answers))
   })
 
-  it('are mostly not where one read of many saw an old value', () => {
+  it('are usually not linearizable with one stale read', () => {
     let caught = 0
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed)
@@ -142,7 +142,7 @@ describe('histories made up at random', () => {
     assert.ok(caught >= 15, `${caught} of 20`)
   })
 
-  it('of 10,000 operations, ten at a time, are judged within 100,000 configurations', () => {
+  it('of 10,000 operations, ten at a time, are decided within 100,000 configurations', () => {
     for (const making of [
       { values: 1e9, unknown: 0.02, cas: 0.2 },
       { values: 5, unknown: 0.02, cas: 0.2 }

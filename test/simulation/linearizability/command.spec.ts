@@ -15,7 +15,7 @@ const stale = [
 ]
 
 describe('npm run linearizable', () => {
-  it('says which operations no order fits, and where what they saw came from', async () => {
+  it('prints the conflicting operations and the writes that they observed', async () => {
     const { status, stdout } = await judged(stale.map((line) => JSON.stringify(line)).join('\n'))
     assert.equal(status, 1)
     assert.match(stdout, /key x, 3 operations: not linearizable/)
@@ -24,7 +24,7 @@ describe('npm run linearizable', () => {
     assert.match(stdout, /4 operations, keys: 1 linearizable, 1 not, 0 undecided/)
   })
 
-  it('finds nothing to say of a history that is', async () => {
+  it('accepts a linearizable history', async () => {
     const { status, stdout } = await judged(
       stale
         .slice(0, 2)
@@ -35,7 +35,7 @@ describe('npm run linearizable', () => {
     assert.match(stdout, /^2 operations, keys: 1 linearizable, 0 not, 0 undecided/)
   })
 
-  it('names the line that is none of a history', async () => {
+  it('names an invalid line', async () => {
     const { status, stderr } = await judged(
       `${JSON.stringify(stale[0])}\n\n{"op":"read","key":"x","start":3,"end":2}\n`
     )
@@ -47,7 +47,7 @@ describe('npm run linearizable', () => {
 describe('a line of a history', async () => {
   const line = { client: 1, op: 'cas', key: 'x', value: [1, 2], start: 1, end: 2, result: true }
 
-  it('needs no end where nobody knows it', () => {
+  it('may omit the end if the outcome is unknown', () => {
     const { end: _end, ...open } = line
     assert.deepEqual(parseHistory(JSON.stringify(open)), [{ ...line, end: null }])
   })

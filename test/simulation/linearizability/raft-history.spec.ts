@@ -33,8 +33,8 @@ class Told {
 
 const notLinearizable = { name: 'Violation', message: /^linearizability/ }
 
-describe('what clients of the simulated group saw', () => {
-  it('has an order where they were told what is so', () => {
+describe('the client history of a simulated Raft group', () => {
+  it('is linearizable with correct responses', () => {
     const told = new Told()
     told.read()
     told.propose(1, 1, ['write', 'x', 1])
@@ -47,7 +47,7 @@ describe('what clients of the simulated group saw', () => {
     assert.doesNotThrow(() => told.judge())
   })
 
-  it('has none where a read was served from a state that lacks what had been told', () => {
+  it('is not linearizable if a read misses an acknowledged write', () => {
     const told = new Told()
     told.propose(1, 1, ['write', 'x', 1])
     told.apply(1, 1, ['write', 'x', 1])
@@ -55,7 +55,7 @@ describe('what clients of the simulated group saw', () => {
     assert.throws(() => told.judge(), notLinearizable)
   })
 
-  it('has one with a write of which nobody knows, seen or not', () => {
+  it('is linearizable with a write of unknown outcome, observed or not', () => {
     for (const applied of [true, false]) {
       const told = new Told()
       told.propose(1, 1, ['write', 'x', 1])
@@ -67,7 +67,7 @@ describe('what clients of the simulated group saw', () => {
     }
   })
 
-  it('has none where an entry took effect in whose place another was committed', () => {
+  it('is not linearizable if an overwritten entry took effect', () => {
     const told = new Told()
     told.propose(1, 1, ['write', 'x', 1])
     told.apply(1, 2, ['write', 'x', 9])
@@ -77,7 +77,7 @@ describe('what clients of the simulated group saw', () => {
     assert.throws(() => told.judge(), notLinearizable)
   })
 
-  it('has none where a compare-and-set that was refused had found what it expected', () => {
+  it('is not linearizable if a matching compare-and-set failed', () => {
     const told = new Told()
     told.propose(1, 1, ['write', 'x', 1])
     told.apply(1, 1, ['write', 'x', 1])
