@@ -233,7 +233,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(await agent.state.get('total'), 1_111)
   })
 
-  it('does not let a failed write burden later messages', async () => {
+  it('does not count unstored messages as in flight', async () => {
     const { node, disk } = await lifeOnFailingDisk('a')
     const [first] = [
       await node.agent('worker', { receive: () => {} }),
