@@ -124,6 +124,7 @@ export type { PipelineOptions, StageOptions } from './pipeline/options.ts'
 export type { Pipeline } from './pipeline/pipeline.ts'
 export type {
   LogOffset,
+  LogProgress,
   PublishOptions,
   SubscribeFrom,
   SubscribeOptions,

@@ -8,35 +8,64 @@ export interface EventOffset {
   readonly publisher: string
   readonly epoch: number
   readonly sequence: number
+  /** The publisher's process run at this offset, which reveals a restored log. */
+  readonly run?: number | undefined
 }
 
 /** A reader's offsets for all publishers that it has received from. */
 export interface Progress {
   /** Subscription start in wall-clock ms. Unlisted publishers are read from this time. */
   readonly since: number
+  /** Nodes that left up to this wall-clock time are accounted for. Defaults to `since`. */
+  readonly checked?: number | undefined
   readonly places: readonly EventOffset[]
 }
 
 const PLACE = /^([A-Za-z0-9]{1,128})\.([0-9a-z]{1,11})\.([0-9a-z]{1,11})$/
 
+/** Annotations have the form of offsets, so that version 0.1.0 accepts them. No peer ID starts with a zero. */
+const ANNOTATION = '0'
+const CHECKED = `${ANNOTATION}t`
+
 /** The id of an event: `<since>,<publisher>.<epoch>.<sequence>,…`, numbers in base 36. */
-export function formatProgress({ since, places }: Progress): string {
+export function formatProgress({ since, checked, places }: Progress): string {
   let text = since.toString(36)
-  for (const { publisher, epoch, sequence } of places) {
-    text += `,${publisher}.${epoch.toString(36)}.${sequence.toString(36)}`
+  for (const { publisher, epoch, sequence, run } of places) {
+    text += entry(publisher, epoch, sequence)
+    if (run !== undefined) text += entry(runKey(publisher), run, sequence)
   }
-  return text
+  return checked === undefined ? text : text + entry(CHECKED, checked, 0)
 }
 
 /** Throws `ERR_MALFORMED` for an invalid id. */
 export function parseProgress(id: string): Progress {
   const [since = '', ...rest] = id.split(',')
-  const places = rest.map((text) => {
-    const [, publisher, epoch, sequence] = PLACE.exec(text) ?? []
-    return { publisher: publisher!, epoch: numberOf(epoch), sequence: numberOf(sequence) }
+  const offsets: EventOffset[] = []
+  const annotations = new Map<string, { value: number; sequence: number }>()
+  for (const text of rest) {
+    const [, key = '', first, second] = PLACE.exec(text) ?? []
+    const value = numberOf(first)
+    const sequence = numberOf(second)
+    if (key.startsWith(ANNOTATION)) annotations.set(key, { value, sequence })
+    else offsets.push({ publisher: key, epoch: value, sequence })
+  }
+  if (offsets.length > MAX_OFFSETS) throw noId()
+  const places = offsets.map((offset) => {
+    const run = annotations.get(runKey(offset.publisher))
+    // Version 0.1.0 advances an offset without updating its annotation.
+    return run?.sequence === offset.sequence ? { ...offset, run: run.value } : offset
   })
-  if (places.length > MAX_OFFSETS) throw noId()
-  return { since: numberOf(since), places }
+  const progress = { since: numberOf(since), places }
+  const checked = annotations.get(CHECKED)?.value
+  return checked === undefined ? progress : { ...progress, checked }
+}
+
+function entry(key: string, value: number, sequence: number): string {
+  return `,${key}.${value.toString(36)}.${sequence.toString(36)}`
+}
+
+function runKey(publisher: string): string {
+  return `${ANNOTATION}r${publisher.slice(-6)}`
 }
 
 function numberOf(text = ''): number {

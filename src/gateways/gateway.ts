@@ -9,6 +9,7 @@ import type { AgentContract } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { IdempotentActions } from '../delivery/sender/idempotent-actions.ts'
 import type { LinkEvent } from '../links/link-table.ts'
+import type { Departures } from '../membership/departures.ts'
 import type { Origin } from '../messaging/source.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { ForeignHosts } from '../routing/foreign-types.ts'
@@ -41,6 +42,7 @@ export interface GatewayComponents {
   hostRefusal(caller: string, name: string): MeshError | undefined
   /** `limits.maxCrashes`. */
   readonly maxCrashes: number
+  readonly departures: Departures
   readonly actions: IdempotentActions
   /** The agents that external callers can reach. Excludes agents on external hosts. */
   agents(name?: string): Iterable<AgentLocation>

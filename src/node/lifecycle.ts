@@ -4,6 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import { CONTROL_PLANE } from '../consensus/groups.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
+import { Departures } from '../membership/departures.ts'
 import { isAgentChange } from './events.ts'
 import { metricsOf } from './metrics/metrics.ts'
 import { ReadinessTracker } from './readiness.ts'
@@ -59,6 +60,7 @@ export class Lifecycle {
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
       hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
       maxCrashes: services.config.limits.maxCrashes,
+      departures: new Departures(services.membership, clock),
       actions: services.delivery.actions,
       agents: (name) => routeSync.locations(name, registry),
       changes: (signal) => services.events.read(signal, isAgentChange),

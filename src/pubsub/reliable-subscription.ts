@@ -14,7 +14,7 @@ import type { OrderedSubscription, Settling } from './ordered/ordered-subscripti
 import { PendingKeyQueue, type Postponement, type ReliableIterator } from './pending-key-queue.ts'
 import type { Publication } from './subscription-spill.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
-import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
+import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
 
 export interface ReliableSubscriptionComponents extends MessageFilterComponents {
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
@@ -139,7 +139,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     )
   }
 
-  offsets(): Omit<LogOffset, 'time'>[] {
+  offsets(): LogProgress[] {
     return this.feed?.offsets() ?? []
   }
 

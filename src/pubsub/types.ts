@@ -168,6 +168,14 @@ export interface LogOffset {
   readonly run?: number | undefined
 }
 
+/** How far a subscription has read one publisher's log. */
+export interface LogProgress extends Omit<LogOffset, 'time'> {
+  /** The number of entries that are known to exist and have not been received. */
+  readonly unfetched: number
+  /** How often this subscription has found the log replaced, or restored from a copy. */
+  readonly resets: number
+}
+
 export interface SubscriptionStats {
   received: number
   delivered: number
@@ -214,7 +222,7 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
   /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */
   readonly position: LogOffset | undefined
   /** The acknowledged position in each publisher's log, for `from.after`. Empty without `durable` or `from`. */
-  offsets?(): Omit<LogOffset, 'time'>[]
+  offsets?(): LogProgress[]
   /** Closes the subscription. A durable one saves its position first, or rejects with `ERR_STORAGE`. */
   close(): Promise<void>
   /** Closes the subscription and deletes its stored position. Rejects with `ERR_STORAGE`. */

@@ -8,7 +8,7 @@ import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { Postponement, ReliableIterator } from './pending-key-queue.ts'
 import type { QueueIterator } from './queue-subscription.ts'
-import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
+import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
 export interface ReadObserver {
@@ -66,7 +66,7 @@ export class UnsealedSubscription implements Subscription {
     return this.#inner.position
   }
 
-  offsets(): Omit<LogOffset, 'time'>[] {
+  offsets(): LogProgress[] {
     return this.#inner.offsets?.() ?? []
   }
 

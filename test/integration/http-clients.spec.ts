@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { cp } from 'node:fs/promises'
 import { get } from 'node:https'
 import { connect } from 'node:net'
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents'
@@ -192,6 +193,43 @@ describe('ordinary HTTP clients', function () {
     for (const data of ['no id', 'no id', 'last']) await second.post('/topics/sales', data)
     const { data } = await read(`${second.url}/topics/sales`, /"last".*\n/, id)
     assert.deepEqual(data, ['once', 'keyed', 'no id', 'no id', 'last'])
+  })
+
+  for (const joined of ['before', 'after']) {
+    it(`are told once of a gap if a publisher has left that joined ${joined} they disconnected`, async () => {
+      await using gateway = await plainNode()
+      const url = `${gateway.url}/topics/sales`
+      const early = await read(url, /^id:.*\n/m)
+      await using publisher = await plainNode({}, { bootstrap: gateway.node.multiaddrs })
+      await publisher.node.ready()
+      const { id } = joined === 'after' ? early : await read(url, /^id:.*\n/m)
+      await publisher.post('/topics/sales', 'lost')
+      await publisher.node.stop()
+      await until('the publisher to leave', () => gateway.node.peers().length === 0)
+      const told = await read(url, /^data.*\n/m, id)
+      assert.match(told.text, new RegExp(`event:gap\n.*\n.*left the mesh: ${publisher.node.peerId}`))
+      await gateway.post('/topics/sales', 'next')
+      assert.deepEqual((await read(url, /"next".*\n/, told.id)).data, ['next'])
+    })
+  }
+
+  it('are told once of a gap, and get the new events, if a restored publisher has passed their offset', async () => {
+    await using folder = await temporaryFolder()
+    async function run(name: string, events: string[], last?: string) {
+      await using http = await plainNode({}, { dataDir: `${folder.path}/${name}` })
+      const url = `${http.url}/topics/sales`
+      const id = last ?? (await read(url, /^id:.*\n/m)).id
+      for (const data of events) await http.post('/topics/sales', data)
+      return await read(url, new RegExp(`"${events.at(-1)}".*\n`), id)
+    }
+    const first = await run('live', ['a'])
+    await cp(`${folder.path}/live`, `${folder.path}/backup`, { recursive: true })
+    const second = await run('live', ['b'], first.id)
+    assert.deepEqual(second.data, ['b'])
+    const restored = await run('backup', ['c', 'd'], second.id)
+    assert.match(restored.text, /^event:gap\n.*\n.*restored/)
+    assert.deepEqual(restored.data.slice(-2), ['c', 'd'])
+    assert.deepEqual((await run('backup', ['e'], restored.id)).data, ['e'])
   })
 
   it('are told of a gap if the log has moved on or was replaced', async () => {

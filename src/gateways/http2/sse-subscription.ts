@@ -2,7 +2,6 @@
 
 import { toCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_OFFSETS } from '../../../protocols/http2/constants.ts'
 import {
   checkpoint,
   EVENT_STREAM_HEADERS,
@@ -10,17 +9,16 @@ import {
   HEARTBEAT_MS,
   serverSentEvent
 } from '../../../protocols/http2/event-stream.ts'
-import { type EventOffset, formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
+import { parseProgress } from '../../../protocols/http2/offsets.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Subscription } from '../../pubsub/types.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpExchange } from './exchange.ts'
+import { SseCursor } from './sse-cursor.ts'
 
 /** Queue limit per client. The backlog stays in the publishers' logs. */
 const MAX_QUEUE = { messages: 256, bytes: 2 ** 20 }
-/** Publishers that have sent this client nothing are tracked up to this many offsets, since each lengthens every id. */
-const MAX_QUIET_OFFSETS = 16
 
 /**
  * The client reads the publishers' logs at its own pace and never slows a publisher. Each event id encodes its offset
@@ -30,32 +28,31 @@ export class SseSubscription {
   readonly #components: GatewayComponents
   readonly #exchange: HttpExchange
   readonly #pattern: string
-  /** Offsets by publisher, least recently updated first. */
-  readonly #offsets = new Map<string, EventOffset>()
-  #since: number
-  #id = ''
+  readonly #cursor: SseCursor
+  readonly #resumed: boolean
   #timer: Timer | undefined
 
   constructor(components: GatewayComponents, exchange: HttpExchange, pattern: string) {
     this.#components = components
     this.#exchange = exchange
     this.#pattern = pattern
-    this.#since = Math.floor(components.clock.now())
+    const last = String(exchange.headers['last-event-id'] ?? '')
+    this.#resumed = last !== ''
+    const progress = this.#resumed ? parseProgress(last) : { since: Math.floor(components.clock.now()), places: [] }
+    this.#cursor = new SseCursor(progress, (message) => this.#reportGap(new MeshError('ERR_GAP', message)))
   }
 
   /** Resolves when the client disconnects. */
   async run(caller: string): Promise<void> {
-    const { headers } = this.#exchange
-    const last = headers['last-event-id']
-    const resumed = typeof last === 'string' && last !== ''
-    if (resumed) this.#resume(last)
+    const { clock, departures } = this.#components
     const proxyAgent = this.#components.proxyAgent(caller, { hops: 1 })
     try {
-      const from = resumed ? { after: [...this.#offsets.values()], time: this.#since } : 'now'
+      const from = this.#resumed ? { after: this.#cursor.offsets, time: this.#cursor.since } : 'now'
       const subscription = proxyAgent.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
       this.#exchange.onGone = () => void subscription.close()
       await subscription.ready
       this.#exchange.open(200, EVENT_STREAM_HEADERS)
+      if (this.#resumed) this.#cursor.resume(departures, clock.now())
       this.#beat(subscription)
       while (!this.#exchange.over) await this.#copy(subscription)
     } catch (error) {
@@ -66,20 +63,13 @@ export class SseSubscription {
     }
   }
 
-  #resume(id: string): void {
-    const { since, places } = parseProgress(id)
-    this.#since = since
-    for (const place of places) this.#offsets.set(place.publisher, place)
-    this.#id = id
-  }
-
   /** Returns when the subscription ends or after reporting a gap. The next call continues after the gap. */
   async #copy(subscription: Subscription): Promise<void> {
     const exchange = this.#exchange
     try {
       for await (const message of subscription) {
-        if (subscription.position !== undefined) this.#advance(subscription.position)
-        exchange.write(serverSentEvent(this.#id, JSON.stringify(toCloudEvent(message))))
+        this.#advance(subscription)
+        exchange.write(serverSentEvent(this.#cursor.id, JSON.stringify(toCloudEvent(message))))
         const whenWritable = exchange.whenWritable()
         if (whenWritable !== undefined) await whenWritable
       }
@@ -91,21 +81,14 @@ export class SseSubscription {
   }
 
   #reportGap(error: unknown): void {
-    this.#exchange.write(serverSentEvent(this.#id, JSON.stringify(problemOf(error)), 'gap'))
+    this.#exchange.write(serverSentEvent(this.#cursor.id, JSON.stringify(problemOf(error)), 'gap'))
   }
 
-  #advance({ publisher, epoch, sequence }: EventOffset): void {
-    const known = this.#offsets.get(publisher)
-    if (known !== undefined && known.epoch !== epoch) {
-      this.#reportGap(
-        new MeshError('ERR_GAP', `Publisher ${publisher} has a new log. Unread messages of the old one are lost.`)
-      )
-    }
-    this.#offsets.delete(publisher)
-    // On resume, an evicted publisher's messages are replayed from the time that the client first subscribed.
-    if (this.#offsets.size >= MAX_OFFSETS) this.#offsets.delete(this.#offsets.keys().next().value!)
-    this.#offsets.set(publisher, { publisher, epoch, sequence })
-    this.#id = formatProgress({ since: this.#since, places: [...this.#offsets.values()] })
+  #advance(subscription: Subscription): void {
+    const { position } = subscription
+    if (position === undefined) return
+    if (!this.#cursor.continues(position)) this.#cursor.checkResets(subscription.offsets?.() ?? [])
+    this.#cursor.advance(position)
   }
 
   /**
@@ -114,15 +97,9 @@ export class SseSubscription {
   #beat(subscription: Subscription): void {
     this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat(subscription))
     if (this.#exchange.whenWritable() !== undefined) return
-    const before = this.#id
-    for (const offset of subscription.offsets?.().toSorted((a, b) => b.sequence - a.sequence) ?? []) {
-      const known = this.#offsets.get(offset.publisher)
-      const isNew =
-        known === undefined
-          ? this.#offsets.size < MAX_QUIET_OFFSETS
-          : known.epoch !== offset.epoch || known.sequence < offset.sequence
-      if (isNew) this.#advance(offset)
-    }
-    this.#exchange.write(this.#id === before ? HEARTBEAT : HEARTBEAT + checkpoint(this.#id))
+    const before = this.#cursor.id
+    this.#cursor.sync(subscription.offsets?.() ?? [], this.#components.departures, this.#components.clock.now())
+    const { id } = this.#cursor
+    this.#exchange.write(id === before ? HEARTBEAT : HEARTBEAT + checkpoint(id))
   }
 }

@@ -72,6 +72,8 @@ export class LogReader {
   #processed: LogRange | undefined
   /** The newest sequence number known to exist. */
   head = 0
+  /** How often the log was replaced or rolled back. */
+  resets = 0
   /** The end of the received range. Undefined before the first response. */
   #received: LogPosition | undefined
   #cursor = new LogCursor(0)
@@ -245,6 +247,7 @@ export class LogReader {
 
   #noteHead({ last, history }: Entries, restarted: boolean): void {
     if (restarted) {
+      this.resets++
       this.history = []
       this.#processed = undefined
     }

@@ -8,9 +8,10 @@ import type { QueueLimits } from '../../base/core/watermarks.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { Store } from '../../storage/types.ts'
+import { runOf } from '../core/log-history.ts'
 import type { LogLimits } from '../limits.ts'
 import type { ReliableSubscription } from '../reliable-subscription.ts'
-import type { PubSubEvent, SubscribeOptions } from '../types.ts'
+import type { LogProgress, PubSubEvent, SubscribeOptions } from '../types.ts'
 import { CursorStore } from './cursor-store.ts'
 import type { FollowedLog } from './followed-log.ts'
 import { GapRepair, type LogGap } from './gap-repair.ts'
@@ -123,8 +124,7 @@ export class LogClient {
     return {
       ready,
       settled: (place, bytes) => feed.settled(place, bytes),
-      offsets: () =>
-        [...feed.logs].flatMap(({ publisher, reader: { position } }) => (position ? [{ publisher, ...position }] : [])),
+      offsets: () => [...feed.logs].flatMap(progressOf),
       unfetched: () => feed.unfetched(),
       close,
       forget
@@ -220,6 +220,11 @@ export class LogClient {
     this.#unsubscribe()
     this.#timer?.cancel()
   }
+}
+
+function progressOf({ publisher, reader: { position, history, unfetched, resets } }: FollowedLog): LogProgress[] {
+  if (position === undefined) return []
+  return [{ publisher, ...position, run: runOf(history, position.sequence), unfetched, resets }]
 }
 
 function keyOf(owner: string, name: string): string {

@@ -1,7 +1,7 @@
 /** Interfaces shared by publication logs, their replicas and their readers. */
 
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
-import type { LogOffset } from '../types.ts'
+import type { LogOffset, LogProgress } from '../types.ts'
 
 /** All entries in `(after, to]`. */
 export interface Chunk {
@@ -41,7 +41,7 @@ export interface Feed {
   readonly ready: Promise<void>
   /** The number of entries known to be in publishers' logs and not yet fetched. */
   unfetched(): number
-  offsets(): Omit<LogOffset, 'time'>[]
+  offsets(): LogProgress[]
   settled(place: LogOffset, bytes: number | undefined): void
   close(): Promise<void>
   /**

@@ -42,6 +42,13 @@ describe('the id of a server-sent event', () => {
     assert.deepEqual(parseProgress(formatProgress(progress)), progress)
   })
 
+  it('carries annotations in the form of offsets, and ignores a run whose offset has moved', () => {
+    const progress = { since: 1, checked: 2, places: [{ publisher: 'Qm1', epoch: 3, sequence: 4, run: 5 }] }
+    assert.equal(formatProgress(progress), '1,Qm1.3.4,0rQm1.5.4,0t.2.0')
+    assert.deepEqual(parseProgress(formatProgress(progress)), progress)
+    assert.deepEqual(parseProgress('1,0rQm1.5.4,Qm1.3.9').places, [{ publisher: 'Qm1', epoch: 3, sequence: 9 }])
+  })
+
   it('is rejected if it has a foreign format', () => {
     const many = `1${',a.1.1'.repeat(MAX_OFFSETS + 1)}`
     for (const id of ['', '!', '1,', '1,a', '1,a.1', '1,a.1.1.1', '1,a.zzzzzzzzzzz.1', many]) {
