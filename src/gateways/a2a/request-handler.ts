@@ -222,12 +222,19 @@ function follow(task: Task, turn: Turn, session: Session): AsyncIterable<StreamR
 }
 
 function selectSkill(operations: readonly OperationDescription[], named: unknown): OperationDescription {
-  const wanted = named || (operations.length === 1 ? operations[0]!.type : '*')
+  const wanted = named || defaultSkill(operations)
   const type = wanted === '*' ? DEFAULT_TYPE : wanted
   const operation = operations.find((each) => each.type === type) ?? operations.find((each) => each.type === '*')
   if (operation !== undefined && typeof type === 'string') return { type, kind: operation.kind }
   const skills = operations.map((each) => `"${each.type}"`).join(', ')
   throw new RequestMalformedError(`Set "skill" in the message metadata to one of ${skills}.`)
+}
+
+/** An A2A client expects an answer, so the only handler that gives one is preferred to `receive` handlers. */
+function defaultSkill(operations: readonly OperationDescription[]): string {
+  const answering = operations.filter(({ kind }) => kind !== 'message')
+  const candidates = answering.length > 0 ? answering : operations
+  return candidates.length === 1 ? candidates[0]!.type : '*'
 }
 
 function dataOf({ parts }: Message): unknown {

@@ -120,6 +120,14 @@ describe('the A2A bridge', () => {
   beforeEach(() => running.clear())
   after(() => Promise.all([gateway.stop({ drain: false }), worker.stop({ drain: false })]))
 
+  it('prefers the only request handler to a catch-all receiver if no skill is named', async () => {
+    await using node = await serve()
+    await node.agent('helper', { handle: { greet: ({ data }) => `hello ${data}` }, receive: () => {} })
+    const client = await connect(node)
+    assert.deepEqual(valuesOf(await send(client, '', { text: 'Ada' }, { metadata: undefined })), ['hello Ada'])
+    assert.deepEqual(valuesOf(await send(client, '*', { text: 'Ada' })), [])
+  })
+
   for (const rest of [false, true]) {
     describe(rest ? 'over REST' : 'over JSON-RPC', () => {
       let client: Client
