@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { Client } from '@modelcontextprotocol/client'
@@ -30,7 +31,7 @@ describe('phoenix mcp', () => {
 
   it('serves a hosted server over stdio through a running node', async () => {
     const client = scope.adopt(new Client(INFO), (each) => each.close())
-    const args = [MAIN, 'mcp', 'serve', '--data', data, '--expose', 'test']
+    const args = [MAIN, 'mcp', 'serve', '--data', data, '--expose', 'other,test']
     await client.connect(new StdioClientTransport({ command: process.execPath, args }))
     assert.match(JSON.stringify(await client.callTool({ name: 'test_state' })), /"variables":\["FIXTURE_A"\]/)
     const arg1 = 'é\u2028'.repeat(50_000)
@@ -66,6 +67,26 @@ describe('phoenix mcp', () => {
       const { code, stderr } = await within(['mcp', ...args])
       assert.equal(code, 2)
       assert.match(stderr, message)
+    }
+  })
+
+  it('shares the mesh settings of ./phoenix.yaml with phoenix start, but not its folder or listeners', async () => {
+    await using folder = await temporaryFolder()
+    const http2 = { listen: '127.0.0.1:0', tokens: { shop: '0123456789abcdef' } }
+    const file = { dataDir: 'data', region: 'eu', transports: { http2 }, mcp: { expose: ['*'] } }
+    await writeFile(`${folder.path}/phoenix.yaml`, JSON.stringify(file))
+    const print = (...flags: string[]) => within(['mcp', 'host', 'a', '--print-config', ...flags, '--', 'x'])
+    const before = process.cwd()
+    process.chdir(folder.path)
+    try {
+      const { stdout, stderr } = await print()
+      assert.match(stderr, /ignoring dataDir, transports.http2, mcp in/)
+      assert.match(stdout, /^dataDir +- /m)
+      assert.match(stdout, /^region +"eu"/m)
+      assert.match((await print('--http', '127.0.0.1:0')).stdout, /tokens\.shop/)
+      assert.match((await print('--config', 'phoenix.yaml')).stdout, /^dataDir +"data"/m)
+    } finally {
+      process.chdir(before)
     }
   })
 

@@ -37,10 +37,11 @@ export const mcp: Register = (program, cli) => {
     'the folder for the identity and control socket (none by default)'
 }
 
-function patterns(value: string, previous?: string[]): string[] {
-  const { issues } = v.safeParse(exposeSchema, [value])
+function patterns(value: string, previous: string[] = []): string[] {
+  const listed = value.split(',').map((pattern) => pattern.trim())
+  const { issues } = v.safeParse(exposeSchema, listed)
   if (issues !== undefined) throw new InvalidArgumentError(`It ${issues[0].message}.`)
-  return collect(value, previous)
+  return [...previous, ...listed]
 }
 
 function variableOf(cli: Cli, text: string): [name: string, value: string] {

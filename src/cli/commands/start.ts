@@ -45,8 +45,9 @@ export function withStartFlags(command: Command): Command {
 export async function startNode(cli: Cli, flags: StartFlags, command?: CommandSettings): Promise<void> {
   const output = new Output(cli, flags)
   const { readSettings } = await import('../settings/settings.ts')
-  const { unknown, ...settings } = await readSettings(flags, cli.env, command)
+  const { unknown, skipped, ...settings } = await readSettings(flags, cli.env, command)
   for (const variable of unknown) output.note(`${variable} is not a known setting and is ignored`)
+  if (skipped.length > 0) output.note(`ignoring ${skipped.join(', ')} in ./phoenix.yaml; pass --config to use them`)
   if (flags.printConfig) printConfig(output, settings)
   else await run(cli, output, settings, flags.drainTimeout)
 }
@@ -120,10 +121,14 @@ function announce(output: Output, node: Node, agents: string[]): void {
   const { name, config, endpoints } = node
   const peerId = node.peerId.toString()
   const multiaddrs = node.multiaddrs.map(String)
-  const lines = [`node ${name}, PeerId ${peerId}`, ...multiaddrs.map((address) => `listening on ${address}`)]
+  const verb = config.announce?.length ? 'announcing' : 'listening on'
+  const hosted = node
+    .agents()
+    .flatMap((agent) => (agent.local && !agent.name.startsWith('phoenix.') ? [agent.name] : []))
+  const lines = [`node ${name}, PeerId ${peerId}`, ...multiaddrs.map((address) => `${verb} ${address}`)]
   if (multiaddrs.length === 0) lines.push('not listening: this node only dials')
-  for (const endpoint of endpoints) lines.push(`reached from outside at ${endpoint}`)
-  if (agents.length > 0) lines.push(`agents: ${agents.join(', ')}`)
+  for (const endpoint of endpoints) lines.push(`serving ${endpoint}`)
+  if (hosted.length > 0) lines.push(`agents: ${[...new Set([...agents, ...hosted])].join(', ')}`)
   if (config.dataDir !== undefined) lines.push(`talk to it: phoenix peers --data ${config.dataDir}`)
   output.value(
     { peerId, name, multiaddrs, endpoints, agents, dataDir: config.dataDir, pid: process.pid },

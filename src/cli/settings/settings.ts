@@ -8,19 +8,38 @@ import { leaves, resolveLayers, type Settings } from './layers.ts'
 export interface CommandSettings {
   /** Node options that come from the command's arguments. */
   given?: object
-  /** Leaves out the default data folder. */
+  /** Leaves out the default data folder, and the default file's settings for a single node. */
   ephemeral?: boolean
 }
 
-/** Reads a node's settings. Precedence: flags, environment, file, defaults. `unknown` lists unrecognised variables. */
+/** Settings that two nodes cannot share. The rest of a file, such as the network key and access rules, suits both. */
+const SINGLE_NODE =
+  /^(name|dataDir|agents|listen|announce|mcp|a2a|transports\.(http2|erlang|datagram)|observability\.(listen|token|tokenFile))(\.|$)/
+
+/**
+ * Reads a node's settings. Precedence: flags, environment, file, defaults. `unknown` lists unrecognised variables,
+ * and `skipped` the keys of the file that an ephemeral node leaves out.
+ */
 export async function readSettings(
   flags: NodeFlags & { config?: string },
   env: NodeJS.ProcessEnv,
   { given = {}, ephemeral = false }: CommandSettings = {}
-): Promise<Settings & { unknown: string[] }> {
+): Promise<Settings & { unknown: string[]; skipped: string[] }> {
   const environment = environmentLayer(env)
-  const file = await fileLayer(flags.config ?? (env.PHOENIX_CONFIG || undefined))
+  const path = flags.config ?? (env.PHOENIX_CONFIG || undefined)
+  const { settings, source } = await fileLayer(path)
+  // A listener that the user asks for keeps the file's credentials.
+  const listeners = [...flagLayer(flags).settings.keys(), ...environment.settings.keys()].flatMap(
+    (key) => /^(transports\.\w+|observability(?=\.listen))\./.exec(key)?.[0] ?? []
+  )
+  const isSkipped = (key: string) => SINGLE_NODE.test(key) && !listeners.some((prefix) => key.startsWith(prefix))
+  const skipped = ephemeral && path === undefined ? [...settings.keys()].filter(isSkipped) : []
+  const file = { settings: new Map([...settings].filter(([key]) => !skipped.includes(key))), source }
   const command = { settings: leaves(given), source: () => 'the command line' }
   const layers = [command, flagLayer(flags), environment, file, ...(ephemeral ? [] : [commandDefaults])]
-  return { ...resolveLayers(layers), unknown: environment.unknown }
+  return {
+    ...resolveLayers(layers),
+    unknown: environment.unknown,
+    skipped: [...new Set(skipped.map((key) => SINGLE_NODE.exec(key)![1]!))]
+  }
 }
