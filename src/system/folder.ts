@@ -1,7 +1,7 @@
-/** Creates private folders and syncs folders to disk. */
+/** Creates private folders, fills them with new files and syncs them to disk. */
 
-import { mkdir, open, stat } from 'node:fs/promises'
-import { dirname, resolve } from 'node:path'
+import { mkdir, open, rm, stat, writeFile } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
 
 /**
  * Creates a folder and its missing parents with mode 0700, and returns those created, outermost first. `mkdir` with
@@ -25,6 +25,22 @@ async function make(folder: string): Promise<boolean | 'orphan'> {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'ENOENT' && dirname(folder) !== folder) return 'orphan'
     if (code === 'EEXIST' && (await stat(folder)).isDirectory()) return false
+    throw error
+  }
+}
+
+/** Writes all of the files or none, and never replaces an existing one. Returns their paths. */
+export async function createFiles(folder: string, files: Record<string, string>): Promise<string[]> {
+  await makeFolder(folder)
+  const written: string[] = []
+  try {
+    for (const [name, text] of Object.entries(files)) {
+      await writeFile(join(folder, name), text, { flag: 'wx' })
+      written.push(join(folder, name))
+    }
+    return written
+  } catch (error) {
+    for (const file of written) await rm(file)
     throw error
   }
 }

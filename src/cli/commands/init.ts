@@ -1,9 +1,7 @@
 /** `phoenix init`: writes a starter configuration and agents module. */
 
-import { rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { MeshError } from '../../../protocols/errors.ts'
-import { makeFolder } from '../../system/folder.ts'
+import { createFiles } from '../../system/folder.ts'
 import type { Register } from '../cli.ts'
 import { withJson } from '../options.ts'
 import { Output } from '../output.ts'
@@ -50,18 +48,10 @@ export const init: Register = (program, cli) => {
     })
 }
 
-/** Writes all files or none, and never replaces one. */
 async function writeStarter(folder: string): Promise<string[]> {
-  const written: string[] = []
   try {
-    await makeFolder(folder)
-    for (const [name, text] of Object.entries(FILES)) {
-      await writeFile(join(folder, name), text, { flag: 'wx' })
-      written.push(join(folder, name))
-    }
-    return written
+    return await createFiles(folder, FILES)
   } catch (cause) {
-    for (const file of written) await rm(file)
     const { code, path = folder } = cause as NodeJS.ErrnoException
     const problem = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
     throw new MeshError('ERR_CONFIG', `${path} ${problem}. No file was changed. Name another folder.`, { cause })
