@@ -9,7 +9,7 @@ const LAYERS = Object.values({
   network: ['network', 'links', 'membership', 'overlay', 'directory'],
   routingAndSecurity: ['selection', 'causality', 'messaging', 'routing', 'security', 'datagram'],
   patterns: ['consensus', 'rate-limits', 'delivery', 'pubsub', 'gossip', 'contracts', 'agent', 'pipeline'],
-  gateways: ['gateways'],
+  gateways: ['monitoring', 'gateways'],
   node: ['node', 'cli', 'testing']
 }).flat()
 

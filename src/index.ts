@@ -28,6 +28,21 @@ export {
   vectorClock
 } from '../protocols/envelope/index.ts'
 export { type ErrorCode, MeshError, RemoteError } from '../protocols/errors.ts'
+export type {
+  AgentReport,
+  CircuitReport,
+  ControlReport,
+  DeadLetterReport,
+  GroupReport,
+  HealthReport,
+  LinkReport,
+  LogReport,
+  MetricReport,
+  NodeRates,
+  QueueReport,
+  SpanReport,
+  SubscriptionReport
+} from '../protocols/monitoring/messages.ts'
 export type { Agent } from './agent/agent.ts'
 export type { ContractHandlers, OperationHandler } from './agent/contract-handlers.ts'
 export type { GatherOptions, GatherResult } from './agent/gather.ts'
@@ -111,6 +126,26 @@ export type {
   Target,
   WaitOptions
 } from './messaging/types.ts'
+export type {
+  AgentHostView,
+  AgentView,
+  DeadLetterPage,
+  GroupMemberView,
+  GroupView,
+  LatencySummary,
+  LinkView,
+  MeshDeadLetters,
+  MeshObserver,
+  MeshSnapshot,
+  MeshTraces,
+  NodeState,
+  NodeView,
+  PipelineView,
+  TopicView,
+  Trace,
+  TraceQuery,
+  TraceSummary
+} from './monitoring/types.ts'
 export type { NodeConfig, NodeOptions } from './node/config/config.ts'
 export type { ObservabilityOptions } from './node/config/observability.ts'
 export { createNode } from './node/create.ts'

@@ -1,0 +1,215 @@
+/**
+ * The data of monitoring reports. All values are JSON, and none holds message data. Times are in ms since the Unix
+ * epoch by the reporting node's clock, durations are in ms, and rates are per second over the last report interval.
+ */
+
+import type { PipelineStats } from '../pipeline/messages.ts'
+
+/** The data of `phoenix.health.status.report`. */
+export interface HealthReport {
+  peer: string
+  name: string
+  region?: string | undefined
+  zone?: string | undefined
+  /** The version of the phoenix-mesh package. */
+  version: string
+  status: 'starting' | 'ready' | 'overloaded' | 'draining'
+  uptime: number
+  /** The time until the next report. */
+  interval: number
+  /** The share of time in which the event loop was busy, from 0 to 1. */
+  busy: number
+  loopLag: number
+  /** The resident memory of the process in bytes. It is 0 in a simulated mesh. */
+  memory: number
+  /** Other nodes in the membership view. */
+  members: number
+  /** Local agent instances. */
+  agents: number
+  /** Sent messages that await acknowledgement. */
+  outbox: number
+  scheduled: number
+  deadLetters: number
+  rates: NodeRates
+}
+
+/** What a node does per second. */
+export interface NodeRates {
+  /** Messages, requests and publications that its agents sent. */
+  sent: number
+  /** Handler runs that started. */
+  handled: number
+  /** Handler runs that failed. */
+  failed: number
+  bytesSent: number
+  bytesReceived: number
+}
+
+/** The data of `phoenix.telemetry.metric.update`. Each list starts with the most active entries and may be cut. */
+export interface MetricReport {
+  peer: string
+  agents: AgentReport[]
+  links: LinkReport[]
+  subscriptions: SubscriptionReport[]
+  queues: QueueReport[]
+  pipelines: PipelineStats[]
+  groups: GroupReport[]
+  circuits: CircuitReport[]
+  /** The number of entries that were cut from each list. */
+  omitted: Record<'agents' | 'links' | 'subscriptions' | 'queues' | 'pipelines' | 'groups' | 'circuits', number>
+}
+
+/** All instances of one agent on one node. */
+export interface AgentReport {
+  name: string
+  instances: number
+  running: number
+  queued: number
+  /** Handler runs that started, per second. */
+  rate: number
+  /** Handler runs that failed, per second. */
+  failureRate: number
+  /** Handler runs since the agent was registered. */
+  handled: number
+  failed: number
+  /** A histogram of the latest timed handler runs. Empty buckets are left out. */
+  durations: [upperBound: number, count: number][]
+}
+
+/** A connection to another node. */
+export interface LinkReport {
+  peer: string
+  /** For example `'tcp'`, `'relay'` or `'memory'`. */
+  transport: string
+  /** The lowest recent round-trip time. */
+  rtt?: number | undefined
+  /** Bytes per second. */
+  sent: number
+  received: number
+  /** Bytes that wait to be sent. */
+  queued: number
+}
+
+export interface SubscriptionReport {
+  agent: string
+  pattern: string
+  /** Publications that the subscription has yet to process. */
+  lag: number
+  /** Publications delivered per second. */
+  rate: number
+  /** Publications dropped since the subscription was opened. */
+  dropped: number
+}
+
+/** Publications of one node that wait for a member of a queue group. */
+export interface QueueReport {
+  name: string
+  backlog: number
+}
+
+/** One node's state in a Raft group. */
+export interface GroupReport {
+  name: string
+  role: 'leader' | 'follower' | 'candidate' | 'learner' | 'client'
+  term: number
+  leader?: string | undefined
+  commit: number
+  applied: number
+  voters: string[]
+  learners: string[]
+  /** On the leader, the highest index that each other member has stored. */
+  progress: { peer: string; match: number }[]
+  /** The error code, if the replica is out of service. */
+  error?: string | undefined
+}
+
+/** A circuit breaker of the reporting node that holds back calls to `agent` on `peer`. */
+export interface CircuitReport {
+  agent: string
+  peer: string
+  state: 'open' | 'half-open'
+}
+
+/** The data of `phoenix.telemetry.trace.span`: one operation on one node. */
+export interface SpanReport {
+  /** 32 hex digits. */
+  traceId: string
+  /** 16 hex digits. */
+  spanId: string
+  parentId?: string | undefined
+  /** The node that recorded the span, and its name. */
+  peer: string
+  node: string
+  /** `'send'`, `'request'`, `'stream'`, `'publish'`, `'process'` or `'pipeline'`. */
+  operation: string
+  /** An agent, a topic or a pipeline. */
+  destination: string
+  /** The message type. */
+  type?: string | undefined
+  messageId?: string | undefined
+  /** For `process`, the time at which the handler started. */
+  start: number
+  /** For `process`, the handler time. While the span is `running`, the time so far. */
+  duration: number
+  /** Set while the operation has not ended. */
+  running?: boolean | undefined
+  /** For `process`, how long the message waited in the handler's queue before `start`. */
+  queued?: number | undefined
+  /** For `process`, the number of this delivery. For a sender's span, the number of attempts so far. */
+  attempts?: number | undefined
+  /** The failed attempts of a sender's span. */
+  failures?: { at: number; peer: string; code: string }[] | undefined
+  /** For a sender's span, the receiving node and the transport to it. */
+  target?: string | undefined
+  transport?: string | undefined
+  /** The error code, if the operation failed. */
+  error?: string | undefined
+  /** Set if the trace was not sampled and the span exists only because it failed. Its duration is then 0. */
+  unsampled?: boolean | undefined
+}
+
+/** The data of `phoenix.telemetry.log.entry`: a node event of level `warn` or `error`, without any error message. */
+export interface LogReport {
+  peer: string
+  at: number
+  level: 'warn' | 'error'
+  /** The kind of node event, such as `'handler-failed'` or `'dead-letter'`. */
+  kind: string
+  agent?: string | undefined
+  /** The message type. */
+  type?: string | undefined
+  messageId?: string | undefined
+  /** An error code, or else the class name of the error. */
+  code?: string | undefined
+  /** The event's other names and numbers. */
+  fields: Record<string, string | number | boolean>
+  /** The number of similar events that this entry stands for. */
+  count: number
+}
+
+/** A control-plane event. `type` is its CloudEvents type, and the whole object is the event's data. */
+export type ControlReport = { at: number; peer: string } & (
+  | { type: 'phoenix.cluster.node.join'; name: string; region?: string | undefined; zone?: string | undefined }
+  | { type: 'phoenix.cluster.node.leave'; name: string; reason: 'left' | 'failed' | 'restarted' }
+  /** A placed agent became active on `peer`. */
+  | { type: 'phoenix.agent.placement.response'; agent: string }
+  /** `peer` is the destination. */
+  | { type: 'phoenix.agent.migration.start' | 'phoenix.agent.migration.complete'; agent: string; from: string }
+)
+
+/** A dead letter without its data. */
+export interface DeadLetterReport {
+  /** The node that keeps it. */
+  peer: string
+  id: string
+  agent: string
+  type: string
+  source: string
+  code: string
+  /** The error message, cut to 1,000 characters. */
+  reason: string
+  attempts: number
+  at: number
+  traceId?: string | undefined
+  pipeline?: { id: string; stage: string; sequence: number } | undefined
+}
