@@ -1,7 +1,10 @@
+import { loadPeer, PEERS } from './harness/peer-clients.ts'
 import type { Contender, Solo } from './harness/types.ts'
 
 /** The implementations under test. Each is loaded by name, only in the process that runs it. */
 const PAIRS: Record<string, () => Promise<Contender>> = {
+  ...Object.fromEntries(PEERS.map((name) => [name, () => loadPeer(name)])),
+  application: async () => (await import('./ours/application.ts')).application,
   plain: async () => (await import('./baselines/libp2p-loops.ts')).plain,
   batched: async () => (await import('./baselines/libp2p-loops.ts')).batched,
   'quic-batched': async () => (await import('./baselines/quic-loops.ts')).batched,

@@ -57,6 +57,8 @@ serveCalls<Calls>({
     const peakMiB = others.reduce((sum, pid) => sum + peakMiBOf(pid), process.resourceUsage().maxRSS / 1024)
     await receiver?.close()
     await sender?.close()
+    // This process may serve another measurement, in either role.
+    receiver = sender = undefined
     return peakMiB
   }
 })

@@ -21,6 +21,8 @@ export interface Row {
   cpu: { value: number; baseline: number }
   /** Peak resident memory of both ends in MiB. */
   peakMiB: { value: number; baseline: number }
+  /** 99th percentile of the latency in µs, if both sides measure it. */
+  p99?: { value: number; baseline: number }
   /** Medians of the mesh's additional figures, keyed by name and unit. */
   extra?: Record<string, number>
 }
@@ -46,7 +48,15 @@ export function median(values: readonly number[]): number {
 function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
   const least = Math.min(job.messages, job.inFlight, 256)
   const share = (messages: number) => Math.max(least, Math.ceil(messages / divisor))
-  return { ...job, messages: share(job.messages), warmUp: share(job.warmUp), size: Math.min(job.size, maxSize), used }
+  const { seconds } = job
+  return {
+    ...job,
+    messages: share(job.messages),
+    warmUp: share(job.warmUp),
+    ...(seconds && { seconds: { warmUp: seconds.warmUp / divisor, measured: seconds.measured / divisor } }),
+    size: Math.min(job.size, maxSize),
+    used
+  }
 }
 
 /** Measures cases against their baselines. A job that several cases share is measured once per run. */
@@ -104,6 +114,7 @@ function row(it: Case, against: ComparedWith, ours: Measurement[], theirs: Measu
     ...aim(against, ratio),
     cpu: both(({ cpuSeconds, messages }) => (cpuSeconds / messages) * 100_000),
     peakMiB: both(({ peakMiB }) => peakMiB),
+    ...(ours[0]!.p99 !== undefined && theirs[0]?.p99 !== undefined && { p99: both(({ p99 }) => p99!) }),
     ...(extra === undefined ? {} : { extra })
   }
 }

@@ -6,6 +6,14 @@ import { acquireProcess, releaseProcess } from './process-pool.ts'
 import type { Job, Measurement } from './types.ts'
 
 const CHILD = new URL('./child.ts', import.meta.url)
+/** The longest round of a timed warm-up. */
+const ROUND_SECONDS = 0.2
+
+interface Phase {
+  ran: Ran
+  finished: Finished
+  seconds: number
+}
 
 /** Runs a job between two processes and verifies the received data. `deadline` is the timeout per phase, in ms. */
 export async function measurePair(job: Job, deadline?: number): Promise<Measurement> {
@@ -18,14 +26,14 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
     await Promise.all([receiver.calls.load(job), sender.calls.load(job)])
     const address = await receiver.calls.listen(job)
     await sender.calls.connect(job, address)
-    await phase(job.warmUp, receiver.calls, sender.calls)
-    const { ran, finished } = await phase(job.messages, receiver.calls, sender.calls)
-    const seconds = (at: bigint) => Number(at - ran.from) / 1e9
+    const run = (messages: number) => phase(messages, receiver.calls, sender.calls)
+    const messages = await warmUp(job, run)
+    const { ran, finished, seconds } = await run(messages)
     const peaks = [await sender.calls.close(), await receiver.calls.close()]
     again = job.used === true && lossy === undefined
     return {
-      messages: job.messages,
-      seconds: Math.max(seconds(ran.at), seconds(finished.at)),
+      messages,
+      seconds,
       ...(ran.p50 === undefined || ran.p99 === undefined ? {} : { p50: ran.p50, p99: ran.p99 }),
       cpuSeconds: ran.cpuSeconds + finished.cpuSeconds,
       receiverSeconds: finished.cpuSeconds,
@@ -40,10 +48,22 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
   }
 }
 
-async function phase(messages: number, receiver: Calls, sender: Calls): Promise<{ ran: Ran; finished: Finished }> {
+/** Returns the number of messages to measure. */
+async function warmUp(job: Job, run: (messages: number) => Promise<Phase>): Promise<number> {
+  let messages = job.warmUp
+  let { seconds } = await run(messages)
+  if (job.seconds === undefined) return job.messages
+  for (let spent = seconds; spent < job.seconds.warmUp; spent += seconds) {
+    messages = Math.max(job.warmUp, Math.ceil((messages / seconds) * Math.min(ROUND_SECONDS, spent)))
+    seconds = (await run(messages)).seconds
+  }
+  return Math.max(job.messages, Math.ceil((messages / seconds) * job.seconds.measured))
+}
+
+async function phase(messages: number, receiver: Calls, sender: Calls): Promise<Phase> {
   await receiver.expect(messages)
   const ran = await sender.run(messages)
   const finished = await receiver.finished()
   deepStrictEqual(finished.account, ran.account, 'what was received is not what was sent')
-  return { ran, finished }
+  return { ran, finished, seconds: Math.max(Number(ran.at - ran.from), Number(finished.at - ran.from)) / 1e9 }
 }

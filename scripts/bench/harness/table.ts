@@ -11,6 +11,7 @@ const HEAD = [
   'goal',
   '',
   'CPU µs/op (mesh : baseline)',
+  'p99 µs',
   'peak MiB',
   'runs',
   'details'
@@ -33,6 +34,7 @@ function cells(row: Row): string[] {
     row.aim ?? '',
     row.met === undefined ? '' : row.met ? '✓' : '✗',
     `${figure(row.cpu.value * TO_MICROSECONDS)} : ${figure(row.cpu.baseline * TO_MICROSECONDS)}`,
+    row.p99 === undefined ? '' : `${figure(row.p99.value)} : ${figure(row.p99.baseline)}`,
     `${figure(row.peakMiB.value)} : ${figure(row.peakMiB.baseline)}`,
     String(row.runs),
     Object.entries(row.extra ?? {})
@@ -44,7 +46,7 @@ function cells(row: Row): string[] {
 export function table(rows: readonly Row[]): string {
   const lines = [HEAD, ...rows.map(cells)]
   const widths = HEAD.map((_, column) => Math.max(...lines.map((line) => line[column]!.length)))
-  const left = new Set([0, 1, 5, 6, 10])
+  const left = new Set([0, 1, 5, 6, 11])
   const text = lines.map((line) =>
     line
       .map((cell, i) => (left.has(i) ? cell.padEnd(widths[i]!) : cell.padStart(widths[i]!)))

@@ -63,6 +63,12 @@ export class Tally {
     this.#add(message.id, data)
   }
 
+  /** Counts a message that has no id, by a checksum of its data. */
+  counted(sum: number): void {
+    this.#data = (this.#data + sum) | 0
+    if (++this.count === this.#target) this.#reached()
+  }
+
   #add(id: string, data: Uint8Array): void {
     this.#ids = (this.#ids + textSum(id)) | 0
     this.#data = (this.#data + dataSum(data)) | 0

@@ -43,6 +43,7 @@ export type Pattern =
   | 'consensus-eventual'
   | 'consensus-failover'
   | 'consensus-compaction'
+  | 'startup'
 
 /** The parameters of one measurement. */
 export interface Job {
@@ -53,6 +54,11 @@ export interface Job {
   warmUp: number
   /** Number of measured messages. */
   messages: number
+  /**
+   * Makes a two-process job run for a time. The warm-up repeats in growing rounds, and its last rate sets the number of
+   * measured messages.
+   */
+  seconds?: { warmUp: number; measured: number }
   /** Payload size in bytes. */
   bytes: number
   /** Requests or unacknowledged messages outstanding at once; records of one fdatasync. */

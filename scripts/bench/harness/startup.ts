@@ -1,0 +1,43 @@
+/** Measures the import of a package and the start of a node, in a new process without a compile cache. */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import type { Job, Measurement } from './types.ts'
+
+const run = promisify(execFile)
+const ROOT = new URL('../../../', import.meta.url)
+
+/** Plain JavaScript, because loading the TypeScript stripper would add to both figures. */
+const PROGRAMS: Readonly<Record<string, string>> = {
+  ours: `
+    const { createNode } = await import('phoenix-mesh')
+    await createNode()`,
+  libp2p: `
+    const names = ['libp2p', '@libp2p/tcp', '@chainsafe/libp2p-noise', '@libp2p/yamux', '@libp2p/identify', '@libp2p/gossipsub']
+    const modules = await Promise.all(names.map((name) => import(name)))
+    const { createLibp2p, tcp, noise, yamux, identify, gossipsub } = Object.assign({}, ...modules)
+    await createLibp2p({
+      addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
+      transports: [tcp()],
+      connectionEncrypters: [noise()],
+      streamMuxers: [yamux()],
+      services: { identify: identify(), pubsub: gossipsub() }
+    })`
+}
+
+let built: Promise<unknown> | undefined
+
+export async function measureStartup({ contender }: Job): Promise<Measurement> {
+  await (built ??= run(process.execPath, ['scripts/prepare.js'], { cwd: ROOT }))
+  const program = `
+    const from = performance.now()
+    ${PROGRAMS[contender]}
+    const seconds = (performance.now() - from) / 1e3
+    const { user, system } = process.cpuUsage()
+    const peakMiB = process.memoryUsage.rss() / 2 ** 20
+    console.log(JSON.stringify({ messages: 1, seconds, cpuSeconds: (user + system) / 1e6, peakMiB }))
+    process.exit()`
+  const { NODE_COMPILE_CACHE: _, ...env } = process.env
+  const options = { cwd: ROOT, env, timeout: 60_000 }
+  const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', program], options)
+  return JSON.parse(stdout)
+}
