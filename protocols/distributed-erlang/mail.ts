@@ -94,18 +94,18 @@ function writePayload(out: TermOutput, { type, data }: TypedPayload): void {
 }
 
 /** `{'$gen_cast', Said}` */
-export function writeCast(out: TermOutput, said: TypedPayload): void {
+export function writeCast(out: TermOutput, payload: TypedPayload): void {
   writeTupleHead(out, 2)
   out.atom('$gen_cast')
-  writePayload(out, said)
+  writePayload(out, payload)
 }
 
 /** `{'$gen_call', {Pid, Reference}, Said}` */
-export function writeCall(out: TermOutput, { pid, tag }: Client, said: TypedPayload): void {
+export function writeCall(out: TermOutput, { pid, tag }: Client, payload: TypedPayload): void {
   writeTupleHead(out, 3)
   out.atom('$gen_call')
   writeTerm(out, new Tuple([pid, tag]))
-  writePayload(out, said)
+  writePayload(out, payload)
 }
 
 /** `{Tag, Data}`: what `gen_server:call` returns as `Data`. */

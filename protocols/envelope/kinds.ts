@@ -41,14 +41,14 @@ const TAG_LIKE = new RegExp(`^\\$+(${TAG_NAMES.join('|')})$`)
 /** Returns the kinds found in `value`. If `Kind.refused` is set, `refuse` reports the cause. Never throws. */
 export function survey(value: unknown): number {
   try {
-    return look(value, 0)
+    return classify(value, 0)
   } catch {
     // A getter or proxy threw, or an object has the prototype of a Date without being one.
     return Kind.refused
   }
 }
 
-function look(value: unknown, depth: number): number {
+function classify(value: unknown, depth: number): number {
   switch (typeof value) {
     case 'string':
       return value.isWellFormed() ? 0 : Kind.loneSurrogate
@@ -58,7 +58,7 @@ function look(value: unknown, depth: number): number {
     case 'boolean':
       return 0
     case 'object':
-      return value === null ? 0 : lookInside(value, depth)
+      return value === null ? 0 : classifyObject(value, depth)
     case 'undefined':
       return Kind.undefined
     case 'bigint':
@@ -68,20 +68,21 @@ function look(value: unknown, depth: number): number {
   }
 }
 
-function lookInside(value: object, depth: number): number {
+function classifyObject(value: object, depth: number): number {
   if (depth >= MAX_DEPTH) return Kind.refused
   const prototype = Object.getPrototypeOf(value)
-  if (prototype === Object.prototype || prototype === null) return lookMembers(value as Record<string, unknown>, depth)
-  if (prototype === Array.prototype && Array.isArray(value)) return lookItems(value, depth)
+  if (prototype === Object.prototype || prototype === null)
+    return classifyMembers(value as Record<string, unknown>, depth)
+  if (prototype === Array.prototype && Array.isArray(value)) return classifyItems(value, depth)
   if (isBytes(value)) return Kind.bytes
   if (prototype === Date.prototype) return Number.isNaN((value as Date).getTime()) ? Kind.refused : Kind.date
-  if (prototype === Map.prototype) return Kind.map | lookAll(flatten(value as Map<unknown, unknown>), depth)
-  if (prototype === Set.prototype) return Kind.set | lookAll(value as Set<unknown>, depth)
+  if (prototype === Map.prototype) return Kind.map | classifyAll(flatten(value as Map<unknown, unknown>), depth)
+  if (prototype === Set.prototype) return Kind.set | classifyAll(value as Set<unknown>, depth)
   // The wire form of a typed array takes two more levels.
   return isTypedArray(value) && depth + 2 < MAX_DEPTH ? Kind.typedArray : Kind.refused
 }
 
-function lookMembers(value: Record<string, unknown>, depth: number): number {
+function classifyMembers(value: Record<string, unknown>, depth: number): number {
   let kinds = 0
   // Three times as fast as Object.keys. It also visits inherited enumerable properties, which is harmless.
   for (const key in value) {
@@ -89,27 +90,27 @@ function lookMembers(value: Record<string, unknown>, depth: number): number {
     if (first === 0x24 && TAG_LIKE.test(key)) kinds |= Kind.tagLike
     else if (first === 0x5f && key === '__proto__') kinds |= Kind.protoKey
     if (!key.isWellFormed()) kinds |= Kind.loneSurrogate
-    kinds |= look(value[key], depth + 1)
+    kinds |= classify(value[key], depth + 1)
     if (kinds & Kind.refused) return kinds
   }
   return kinds
 }
 
-function lookItems(value: readonly unknown[], depth: number): number {
+function classifyItems(value: readonly unknown[], depth: number): number {
   let kinds = 0
   for (let i = 0; i < value.length; i++) {
     const item = value[i]
     if (item === undefined && !(i in value)) return Kind.refused
-    kinds |= look(item, depth + 1)
+    kinds |= classify(item, depth + 1)
     if (kinds & Kind.refused) return kinds
   }
   return kinds
 }
 
-function lookAll(values: Iterable<unknown>, depth: number): number {
+function classifyAll(values: Iterable<unknown>, depth: number): number {
   let kinds = 0
   for (const value of values) {
-    kinds |= look(value, depth + 1)
+    kinds |= classify(value, depth + 1)
     if (kinds & Kind.refused) return kinds
   }
   return kinds

@@ -92,8 +92,8 @@ function register(type: string, given: Partial<Characteristics>): void {
 
 function completed(given: Partial<Characteristics>): Characteristics {
   if (typeof given !== 'object' || given === null) return given
-  const said = Object.entries(given).filter(([, value]) => value !== undefined)
-  return { ...UNREGISTERED, ...Object.fromEntries(said) }
+  const defined = Object.entries(given).filter(([, value]) => value !== undefined)
+  return { ...UNREGISTERED, ...Object.fromEntries(defined) }
 }
 
 function check(type: string, characteristics: Characteristics): void {

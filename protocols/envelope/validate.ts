@@ -177,13 +177,13 @@ export function checkAttributes(attributes: Readonly<Record<string, unknown>>): 
   for (const name of ATTRIBUTES) {
     const value = attributes[name]
     if (value === undefined || name === 'data') continue
-    if (Object.hasOwn(SCALARS, name)) obey(SCALARS[name]!, value, name, name)
+    if (Object.hasOwn(SCALARS, name)) applyRule(SCALARS[name]!, value, name, name)
     else if (name === 'extensions') checkExtensions(value)
     else checkStructure(name, value)
   }
 }
 
-function obey(rule: Rule, value: unknown, path: string, attribute: string): void {
+function applyRule(rule: Rule, value: unknown, path: string, attribute: string): void {
   if (!rule.check(value)) throw invalid(attribute, `${path} must be ${rule.must}`)
 }
 
@@ -194,7 +194,7 @@ function checkStructure(name: string, value: unknown): void {
   if (required !== undefined && value[required] === undefined) throw invalid(name, `${name}.${required} is missing`)
   for (const member of Object.keys(value)) {
     if (value[member] === undefined) continue
-    if (Object.hasOwn(rules, member)) obey(rules[member]!, value[member], `${name}.${member}`, name)
+    if (Object.hasOwn(rules, member)) applyRule(rules[member]!, value[member], `${name}.${member}`, name)
     else if (name === 'trace') throw invalid(name, `${name}.${member} is not a trace field`)
   }
 }

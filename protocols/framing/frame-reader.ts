@@ -5,8 +5,8 @@ import { MeshError } from '../errors.ts'
 export type OnFrame = (kind: number, body: Uint8Array) => void
 
 /** Chunks beyond this count are merged, up to the size below. */
-const MAX_CRUMBS = 64
-const CRUMB_BYTES = 65_536
+const MAX_SMALL_CHUNKS = 64
+const MAX_MERGED_BYTES = 65_536
 
 /**
  * Push parser for a stream of frames. It buffers at most one incomplete frame, and only the bytes received so far, so a
@@ -127,9 +127,9 @@ export class FrameReader {
  * carries of a binary counter, which limits copying.
  */
 export function coalesceChunks(parts: Uint8Array[]): void {
-  while (parts.length > MAX_CRUMBS) {
+  while (parts.length > MAX_SMALL_CHUNKS) {
     const [former, last] = [parts.at(-2)!, parts.at(-1)!]
-    if (former.length > last.length || former.length + last.length > CRUMB_BYTES) return
+    if (former.length > last.length || former.length + last.length > MAX_MERGED_BYTES) return
     parts.splice(-2, 2, Buffer.concat([former, last]))
   }
 }

@@ -63,8 +63,8 @@ export function decodeSealedMessage(kind: number, body: Uint8Array): SealedMessa
     }
     case Kind.refusal: {
       const [ask, code, message] = fields.tuple(unpack(body), 3)
-      const said = { code: fields.text(code, MAX_CODE_BYTES), message: fields.text(message, MAX_TEXT_BYTES) }
-      return { kind: 'refusal', ask: fields.count(ask), ...said }
+      const refusal = { code: fields.text(code, MAX_CODE_BYTES), message: fields.text(message, MAX_TEXT_BYTES) }
+      return { kind: 'refusal', ask: fields.count(ask), ...refusal }
     }
     case Kind.leave: {
       const [ask, agent, topic, reader] = fields.tuple(unpack(body), 4)

@@ -83,7 +83,7 @@ async function coordinated(
   const lock = await coordinator.acquire(delivery, { timeout, signal: context.signal })
   try {
     if (await coordinator.delivered(delivery)) context.again()
-    else if (!context.settled) await repeat(handler, host, context, shareOf(coordinator, delivery, lock))
+    else if (!context.settled) await repeat(handler, host, context, sharedBackendOf(coordinator, delivery, lock))
   } finally {
     await lock.release()
   }
@@ -94,7 +94,7 @@ const DEFAULT_ATTEMPT_MS = 5_000
 /** The fraction of an attempt spent waiting for the lock, so the sender gets the error before it times out. */
 const LOCK_WAIT_FRACTION = 0.6
 
-function shareOf(coordinator: Coordinator, delivery: string, lock: DeliveryLock): ReplicatedStateBackend {
+function sharedBackendOf(coordinator: Coordinator, delivery: string, lock: DeliveryLock): ReplicatedStateBackend {
   return new ReplicatedStateBackend(coordinator, delivery, lock)
 }
 

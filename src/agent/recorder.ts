@@ -36,7 +36,7 @@ export class HandlerRecorder {
         : hasAmbientContext()
           ? unrecorded(message)
           : undefined
-      return span === undefined ? handler(message, context) : during(span, () => handler(message, context))
+      return span === undefined ? handler(message, context) : runInSpan(span, () => handler(message, context))
     }
   }
 
@@ -68,7 +68,7 @@ export function attributesOf({ id, type, source }: Message): Operation['attribut
 }
 
 /** Runs a handler and ends the span when its value, promise or stream is complete. */
-function during(span: Span, run: () => unknown): unknown {
+function runInSpan(span: Span, run: () => unknown): unknown {
   const ended = (value: unknown): unknown => {
     const parts = streamOf(value)
     if (parts !== undefined)

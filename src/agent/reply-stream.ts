@@ -6,10 +6,10 @@ import { isGeneratorObject } from 'node:util/types'
 export function streamOf(value: unknown): AsyncIterable<unknown> | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   if (Symbol.asyncIterator in value) return value as AsyncIterable<unknown>
-  if (Symbol.iterator in value && isGeneratorObject(value)) return awaited(value as Iterable<unknown>)
+  if (Symbol.iterator in value && isGeneratorObject(value)) return toAsyncIterable(value as Iterable<unknown>)
   return undefined
 }
 
-async function* awaited(parts: Iterable<unknown>): AsyncGenerator<unknown> {
+async function* toAsyncIterable(parts: Iterable<unknown>): AsyncGenerator<unknown> {
   yield* parts
 }

@@ -10,8 +10,14 @@ import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
 
 const text = v.optional(v.string())
-const asked = v.object({ from: v.string(), action: v.picklist(ACTIONS), to: v.string(), type: text, zone: text })
-const given = v.object({
+const checkParameters = v.object({
+  from: v.string(),
+  action: v.picklist(ACTIONS),
+  to: v.string(),
+  type: text,
+  zone: text
+})
+const delegateParameters = v.object({
   agent: v.string(),
   name: v.string(),
   peer: v.string(),
@@ -19,14 +25,14 @@ const given = v.object({
 })
 
 function rulesOperations(rules: () => readonly Rule[]): Operations {
-  return { rules, checkAuthority: (params) => explainAccess(rules(), parseParameters(asked, params)) }
+  return { rules, checkAuthority: (params) => explainAccess(rules(), parseParameters(checkParameters, params)) }
 }
 
 export function authorityOperations(node: Node): Operations {
   return {
     ...rulesOperations(() => node.authority.rules),
     delegate: (params) => {
-      const { agent, name, peer, options } = parseParameters(given, params)
+      const { agent, name, peer, options } = parseParameters(delegateParameters, params)
       return node.authority.delegate(agent, { name, peer }, options as unknown as DelegateOptions)
     }
   }

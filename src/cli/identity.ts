@@ -20,7 +20,7 @@ export interface KeyInfo {
 
 /** Throws `ERR_IDENTITY` if the folder has no identity. */
 export async function showIdentity(data: string, passphrase?: string): Promise<KeyInfo> {
-  return facts(data, await existing(data, passphrase))
+  return keyInfoOf(data, await existing(data, passphrase))
 }
 
 /** Throws `ERR_IDENTITY` if the folder already has an identity. */
@@ -30,7 +30,7 @@ export async function makeIdentity(data: string, passphrase?: string): Promise<K
     throw new MeshError('ERR_IDENTITY', message, { details: { data } })
   }
   const { security } = resolveConfig({ security: { passphrase } })
-  return facts(data, await loadIdentity(data, security.passphrase))
+  return keyInfoOf(data, await loadIdentity(data, security.passphrase))
 }
 
 /** Returns SPKI PEM, or base64 of libp2p's protobuf encoding. */
@@ -38,7 +38,7 @@ export async function publicKeyOf(format: KeyFormat, data: string, passphrase?: 
   return exported(await existing(data, passphrase), format)
 }
 
-function facts(data: string, identity: Identity): KeyInfo {
+function keyInfoOf(data: string, identity: Identity): KeyInfo {
   const publicKey = exported(identity, 'protobuf')
   return { peerId: identity.peer, type: identity.privateKey.type, publicKey, file: join(data, IDENTITY_FILE) }
 }

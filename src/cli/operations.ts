@@ -27,7 +27,7 @@ const text = v.optional(v.string())
 const ms = v.optional(v.pipe(v.number(), v.minValue(0)))
 const durable = v.optional(v.boolean())
 const target = { agent: v.string(), peer: text, instance: text }
-const explained = v.object({
+const explainParameters = v.object({
   type: text,
   key: text,
   priority: v.optional(v.picklist(['low', 'normal', 'high', 'critical'])),
@@ -39,8 +39,8 @@ const shape = {
   agents: v.object({ name: text }),
   letters: v.object({ agent: text }),
   letter: v.object({ id: v.string() }),
-  explain: v.object({ ...target, data: v.unknown(), options: v.optional(explained, {}) }),
-  explainPublication: v.object({ topic: v.string(), data: v.unknown(), options: v.optional(explained, {}) }),
+  explain: v.object({ ...target, data: v.unknown(), options: v.optional(explainParameters, {}) }),
+  explainPublication: v.object({ topic: v.string(), data: v.unknown(), options: v.optional(explainParameters, {}) }),
   explainSent: v.object({ id: v.string() }),
   send: v.object({ ...target, data: v.unknown(), options: v.optional(v.record(v.string(), v.unknown()), {}) }),
   cancel: v.object({ id: v.string() }),
@@ -120,11 +120,12 @@ export function operationsOf(node: Node): Operations {
       }
     },
     deadLetters: async function* (params) {
-      for await (const letter of node.deadLetters.list(parseParameters(shape.letters, params))) yield printed(letter)
+      for await (const letter of node.deadLetters.list(parseParameters(shape.letters, params)))
+        yield toPrintedLetter(letter)
     },
     deadLetter: async (params) => {
       const { id } = parseParameters(shape.letter, params)
-      for await (const letter of node.deadLetters.list()) if (letter.id === id) return printed(letter)
+      for await (const letter of node.deadLetters.list()) if (letter.id === id) return toPrintedLetter(letter)
       throw new MeshError('ERR_NO_SUCH_LETTER', `there is no dead letter ${id}`, { details: { id } })
     },
     replayDeadLetter: (params) => node.deadLetters.replay(parseParameters(shape.letter, params).id),
@@ -140,13 +141,16 @@ export function operationsOf(node: Node): Operations {
       signal.addEventListener('abort', () => void subscription.close(), { once: true })
       await subscription.ready
       yield { kind: 'ready' }
-      yield* taken(subscription, count ?? Number.POSITIVE_INFINITY)
+      yield* takeMessages(subscription, count ?? Number.POSITIVE_INFINITY)
     }
   }
 }
 
 /** Yields up to `count` messages and acknowledges each, including the last. */
-async function* taken(subscription: Subscription, count: number): AsyncGenerator<{ kind: string; message: unknown }> {
+async function* takeMessages(
+  subscription: Subscription,
+  count: number
+): AsyncGenerator<{ kind: string; message: unknown }> {
   const messages = subscription[Symbol.asyncIterator]()
   for (let left = count; left > 0; left--) {
     const { done, value } = await messages.next()
@@ -168,7 +172,10 @@ function infoOf(node: Node) {
   return { ...identity, state, dataDir, multiaddrs, reachability, pid: process.pid }
 }
 
-function messageOf(data: unknown, options: v.InferOutput<typeof explained>): Partial<Message> & { data: unknown } {
+function messageOf(
+  data: unknown,
+  options: v.InferOutput<typeof explainParameters>
+): Partial<Message> & { data: unknown } {
   const { type, key, priority, consistency, latency, delivery: mode } = options
   const message = { data, routing: { key, priority }, qos: { consistency, latency }, guarantee: mode && { mode } }
   return { ...message, ...(type && { type }) }
@@ -186,6 +193,6 @@ function targetOf({
   return peer === undefined && instance === undefined ? agent : { name: agent, peer, instance }
 }
 
-function printed({ message: _, data, ...letter }: DeadLetter): Record<string, unknown> {
+function toPrintedLetter({ message: _, data, ...letter }: DeadLetter): Record<string, unknown> {
   return { ...letter, data: toJson(data, '$.data').value }
 }

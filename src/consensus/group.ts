@@ -7,7 +7,7 @@ import { withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { GroupClient } from './client/group-client.ts'
-import type { Asked, LocalReplica } from './client/types.ts'
+import type { LocalReplica, ProposalReply } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import { Candidacy, type Candidate } from './election.ts'
 import { acquire, type LockLease, toLockTimeout } from './lock-lease.ts'
@@ -266,6 +266,6 @@ export class OwnMachine extends Group implements MachineGroup {
   }
 }
 
-function proposedOf({ id, index, term, value }: Asked): ProposeResult {
+function proposedOf({ id, index, term, value }: ProposalReply): ProposeResult {
   return { id, index, term, result: value }
 }

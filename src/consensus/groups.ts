@@ -55,7 +55,7 @@ export interface GroupsComponents {
   closings(agent: ElectionAgent, signal: AbortSignal): AsyncIterable<unknown>
 }
 
-interface Opened {
+interface OpenGroup {
   readonly settings: GroupSettings
   readonly group: Promise<KeyValues | OwnMachine>
 }
@@ -70,7 +70,7 @@ export class ConsensusGroups implements OrderingGroups {
   readonly #components: GroupsComponents
   readonly #replicas: ReplicaManager
   readonly #driver: ConsensusDriver
-  readonly #opened = new Map<string, Opened>()
+  readonly #opened = new Map<string, OpenGroup>()
   readonly #open = new Map<string, KeyValues | OwnMachine>()
   readonly #coordinators = new Map<string, Coordinator>()
   readonly #expirers: LeaseExpirer[] = []

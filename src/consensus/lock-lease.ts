@@ -105,7 +105,7 @@ export class LockLease {
   }
 }
 
-interface Acquiring {
+interface AcquireRequest {
   readonly client: GroupClient
   readonly clock: Clock
   readonly name: string
@@ -124,7 +124,7 @@ const LEAVE_TIMEOUT_MS = 5_000
  * Waits in the lock's FIFO queue, renewing its entry every third of the TTL. Leaves the queue and rejects with
  * `ERR_NO_QUORUM` on timeout, `ERR_ABORTED` or `ERR_STOPPED`.
  */
-export async function acquire(acquiring: Acquiring): Promise<LockLease> {
+export async function acquire(acquiring: AcquireRequest): Promise<LockLease> {
   const { client, clock, name, waiter, ttl, signal, timeout } = acquiring
   const end = clock.monotonic() + timeout
   const left = (): number => Math.max(0, end - clock.monotonic())

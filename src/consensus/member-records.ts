@@ -16,7 +16,7 @@ interface MemberRecordsComponents extends Pick<GroupComponents, 'name' | 'client
   readonly mayHave: PlacementFailoverComponents['mayHave']
 }
 
-type Recorded = readonly [peer: string, record: { since: number; info: unknown }]
+type RecordedMember = readonly [peer: string, record: { since: number; info: unknown }]
 
 /** About one gossip round. */
 const RECONCILE_MS = 1_000
@@ -107,14 +107,14 @@ export class MemberRecords {
     if (!this.#leads) return []
     const { replica } = this.#components
     const placements = replica.query('members', { placements: true }) as PlacementTable
-    const hosts = (replica.query('members', { members: true }) as readonly Recorded[]).map(([peer]) => peer)
+    const hosts = (replica.query('members', { members: true }) as readonly RecordedMember[]).map(([peer]) => peer)
     return this.#orphans.dueCommands(placements, new Set(hosts))
   }
 
   /** Returns the commands that bring the records up to date. */
   #missing(): object[] {
     const { membership, replica, clock } = this.#components
-    const recorded = new Map(replica.query('members', { members: true }) as readonly Recorded[])
+    const recorded = new Map(replica.query('members', { members: true }) as readonly RecordedMember[])
     const known = new Map([membership.self, ...Array.from(membership.members(), ({ record }) => record)].map(named))
     const missing: object[] = []
     for (const [peer, record] of known) {

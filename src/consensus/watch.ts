@@ -7,19 +7,19 @@ import { MACHINE } from './core/state/replicated-state.ts'
 import type { WatchedCommand, WatchedValue, WatchSnapshot } from './types.ts'
 
 /** Converts a command and its result to a watch item. Returns undefined if it changed nothing. */
-type Shown<Item> = (index: number, term: number, command: unknown, result: unknown) => Item | undefined
+type ToWatchItem<Item> = (index: number, term: number, command: unknown, result: unknown) => Item | undefined
 
-interface Watching<Item, State> {
+interface WatchSource<Item, State> {
   client: GroupClient
   from: number | undefined
   signal: AbortSignal | undefined
-  shown: Shown<Item>
+  shown: ToWatchItem<Item>
   state: (state: unknown) => State
 }
 
 /** Follows the log from `from`, one batch ahead. Ends when the client closes, the loop exits or the signal aborts. */
 export function watch<Item, State>(
-  watching: Watching<Item, State>
+  watching: WatchSource<Item, State>
 ): AsyncIterableIterator<Item | WatchSnapshot<State>> {
   const { client, signal } = watching
   const left = new AbortController()
@@ -42,7 +42,7 @@ export function watch<Item, State>(
 }
 
 async function* follow<Item, State>(
-  { client, shown, state }: Watching<Item, State>,
+  { client, shown, state }: WatchSource<Item, State>,
   from: number | Promise<number>,
   signal: AbortSignal
 ): AsyncGenerator<Item | WatchSnapshot<State>, undefined> {
@@ -64,7 +64,7 @@ async function* follow<Item, State>(
 
 function* itemsOf<Item, State>(
   [snapshot, ...entries]: FollowValue,
-  shown: Shown<Item>,
+  shown: ToWatchItem<Item>,
   state: (state: unknown) => State
 ): Iterable<Item | WatchSnapshot<State>> {
   if (snapshot !== null) yield { kind: 'snapshot', index: snapshot[0], state: state(snapshot[1]) }

@@ -23,7 +23,7 @@ export interface DatagramCallsComponents {
   timerQueue: TimerQueue<ClientCall | ServedRequest>
 }
 
-class AskedCall extends ClientCall {
+class OutgoingCall extends ClientCall {
   /** Retransmitted until it is acknowledged. */
   packet: PacketContents | undefined
   /** Records which transport carried the request. */
@@ -33,7 +33,7 @@ class AskedCall extends ClientCall {
 export class DatagramCalls implements CallOwner, ReplySender {
   readonly #components: DatagramCallsComponents
   readonly #port: AssociationPort
-  readonly #pending: IdTable<AskedCall>
+  readonly #pending: IdTable<OutgoingCall>
   readonly #served: IdTable<ServedRequest>
 
   constructor(components: DatagramCallsComponents, port: AssociationPort, entropy: number) {
@@ -57,7 +57,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
     const number = this.#port.next()
     const left = timeLeft(deadline, this.#components.clock)
     const packet = this.#port.compose(Content.request, number, left, message)
-    const call = new AskedCall(this, this.#port.link, number, message, deadline, asker)
+    const call = new OutgoingCall(this, this.#port.link, number, message, deadline, asker)
     call.packet = packet
     call.record = record
     this.#pending.add(call)
@@ -72,7 +72,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
     if (record !== undefined) record.way = this.#port.link.transport
   }
 
-  cancel(call: AskedCall, reason: unknown): void {
+  cancel(call: OutgoingCall, reason: unknown): void {
     if (!this.#settle(call)) return
     this.#port.trySend(contentsOf(Content.cancel, encodeNumber(call.number)))
     call.reject(reason)
@@ -95,7 +95,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
   }
 
   /** Also stops retransmission. */
-  #settle(call: AskedCall): boolean {
+  #settle(call: OutgoingCall): boolean {
     if (call.settled) return false
     call.settled = true
     this.#pending.delete(call.number)

@@ -145,9 +145,9 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     const now = this.#components.clock.monotonic()
     this.#now = now
     const cursor = this.#cursor.open(plaintext)
-    const told = cursor.byte() !== 0 && this.#loss.acknowledged(readAcknowledgement(cursor), now)
+    const hasNewAcks = cursor.byte() !== 0 && this.#loss.acknowledged(readAcknowledgement(cursor), now)
     if (this.#failed) this.#handleFailure()
-    else if (this.#validator.proved && (told || !this.#health.failed)) this.#health.proved(now)
+    else if (this.#validator.proved && (hasNewAcks || !this.#health.failed)) this.#health.proved(now)
     const at = cursor.position
     const asks = at < plaintext.length
     if (this.#acks.received(number, asks, now)) this.#heardFrom(from)
@@ -295,9 +295,9 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   /** Starts a packet with any pending acknowledgement, and returns the content offset. */
   #compose(): number {
-    const told = this.#acks.takeAck(this.#now)
-    scratch[0] = told === undefined ? 0 : 1
-    return told === undefined ? 1 : writeAcknowledgement(scratch, 1, told)
+    const hasNewAcks = this.#acks.takeAck(this.#now)
+    scratch[0] = hasNewAcks === undefined ? 0 : 1
+    return hasNewAcks === undefined ? 1 : writeAcknowledgement(scratch, 1, hasNewAcks)
   }
 
   /** Encrypts and sends `scratch`, and returns the packet size. */

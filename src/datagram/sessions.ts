@@ -13,7 +13,7 @@ export interface Session {
   readonly keys: Keys
 }
 
-interface Offered extends KeyPair {
+interface PendingOffer extends KeyPair {
   readonly session: number
 }
 
@@ -26,7 +26,7 @@ export class Sessions {
   readonly #rng: RandomSource
   readonly #sessions = new Map<number, Session>()
   /** Unanswered offers. */
-  readonly #offered = new Map<Association, Offered>()
+  readonly #offered = new Map<Association, PendingOffer>()
   /** Monotonic time and key generation of the last offer that this node answered. */
   readonly #answered = new Map<Association, { readonly at: number; readonly age: number }>()
   readonly #renewals = new Map<Association, Timer>()

@@ -104,8 +104,8 @@ export class ProviderLookup {
       const now = this.#clock.now()
       const record = await readHostRecord(key, blob, now, (...signed) => this.#host.verify(...signed))
       const location = { peer, addresses: record.addresses }
-      const believed = Math.min(this.#options.positiveTtl, record.expires - now)
-      this.#hosts.set(peer, location, this.#clock.monotonic() + believed)
+      const cacheTtl = Math.min(this.#options.positiveTtl, record.expires - now)
+      this.#hosts.set(peer, location, this.#clock.monotonic() + cacheTtl)
       return location
     } catch (error) {
       if (error instanceof MeshError) return undefined

@@ -104,7 +104,7 @@ export function gossipOf({ driver, messageBuilder, clock, peer, running, ...part
   }
 }
 
-interface Spreading {
+interface SpreadSettings {
   ttl: number
   fanout: number
   protection: number
@@ -119,7 +119,7 @@ function checkSpread({
   signal,
   timeout,
   ...unknown
-}: SpreadOptions): Spreading {
+}: SpreadOptions): SpreadSettings {
   if (!isIntegerIn(ttl, 1, MAX_TTL)) throw invalidOption('ttl', `an integer from 1 to ${MAX_TTL} (ms)`)
   if (!isIntegerIn(fanout, 0, MAX_FANOUT)) throw invalidOption('fanout', `an integer from 0 to ${MAX_FANOUT}`)
   refuseUnknown(unknown, 'spread')

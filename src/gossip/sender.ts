@@ -9,7 +9,7 @@ import type { Link, Links } from '../links/types.ts'
 /** Frame kinds that use flow-control credit and stay in order. */
 export const COUNTED = new Set<number>([FRAME.packet, FRAME.mapChanges, FRAME.mapCensus])
 
-export interface Sending {
+export interface OutgoingGossip {
   readonly to: string
   readonly message: GossipMessage
 }
@@ -18,7 +18,7 @@ export interface Sending {
  * Sends in order over one link per peer, using `reply` for the requester. Later messages depend on earlier ones, so
  * after a failure the peer's remaining messages are skipped. The next round starts again.
  */
-export function sendAll(links: Links, sendings: readonly Sending[], reply?: Link): void {
+export function sendAll(links: Links, sendings: readonly OutgoingGossip[], reply?: Link): void {
   const open = new Map<string, Link | undefined>()
   if (reply !== undefined) open.set(reply.peer, reply)
   for (const { to, message } of sendings) {

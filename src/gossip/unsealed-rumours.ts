@@ -27,7 +27,7 @@ export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
       const { message, origin } = result.value
       if (!this.#unsealing.concerns(message)) return result
       const author = { peer: origin, agent: origin }
-      if (!(await this.#unsealing.openSoon(message as WireMessage, this.#reader, author))) return result
+      if (!(await this.#unsealing.openWithinBudget(message as WireMessage, this.#reader, author))) return result
     }
   }
 

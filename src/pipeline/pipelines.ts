@@ -13,7 +13,7 @@ import { pipelineHandlers } from './service.ts'
 import type { WaitOptions } from './wait.ts'
 
 /** Dead letters kept in memory per pipeline. The oldest is evicted; each is also emitted as an event. */
-const MAX_LETTERS = 1_000
+const MAX_DEAD_LETTERS = 1_000
 
 export interface PipelinesOptions {
   port: PipelinePort
@@ -110,7 +110,7 @@ export class Pipelines {
     if (event.kind === 'pipeline-dead-letter') {
       const { kind: _, ...letter } = event
       letters.push(letter)
-      if (letters.length > MAX_LETTERS) letters.shift()
+      if (letters.length > MAX_DEAD_LETTERS) letters.shift()
     }
     this.#options.events(event)
   }

@@ -132,7 +132,7 @@ export class UnsealedSubscription implements Subscription {
   async #open(message: WireMessage, inner: AsyncIterator<Message> & Partial<ReliableIterator>): Promise<boolean> {
     const author = authorOf(message.source)
     const { unsealing } = this.#components
-    let refusal = await unsealing.openSoon(message, this.#reader, author, this.#isReliable)
+    let refusal = await unsealing.openWithinBudget(message, this.#reader, author, this.#isReliable)
     if (refusal?.code === 'ERR_PEER_UNREACHABLE' && this.#isReliable) {
       const postponement = inner.postpone?.()
       if (postponement !== undefined) {

@@ -8,14 +8,14 @@ import type { AgentLocation, Claims } from './route-sync.ts'
 /** An external host has one placeholder instance per agent, and picks the real instance itself. */
 export const FOREIGN_INSTANCE = 'foreign'
 
-interface Known {
+interface ForeignEntry {
   host: ForeignHost
   readonly agents: Set<string>
 }
 
 /** An agent that a host has not announced is reachable only by naming that host. */
 export class ForeignTable implements ForeignHosts {
-  readonly #hosts = new Map<string, Known>()
+  readonly #hosts = new Map<string, ForeignEntry>()
   readonly #router: Router
   readonly #emit: (event: AgentChange) => void
   readonly #claims: Claims

@@ -6,7 +6,14 @@ import type { StreamLink } from '../links/link.ts'
 import { DecisionLog } from './core/decision-log.ts'
 import { scenarioOf, type Traffic } from './core/scenario.ts'
 import type { Candidate, Selection } from './core/selector.ts'
-import { IDLE_MS, kindOf, PeerPaths, type PeerPathsComponents, STREAMED, type Streamed } from './peer-paths.ts'
+import {
+  IDLE_MS,
+  kindOf,
+  PeerPaths,
+  type PeerPathsComponents,
+  STREAM_TRANSPORTS,
+  type StreamTransport
+} from './peer-paths.ts'
 
 export interface PathMonitorOptions extends Omit<PeerPathsComponents, 'lateAt' | 'decisions'> {
   /** The transports enabled on this node. */
@@ -41,7 +48,7 @@ export class PathMonitor {
   }
 
   /** The transport for a lane, or undefined for the host's default. */
-  transport(peer: string, lane: Lane): Streamed | undefined {
+  transport(peer: string, lane: Lane): StreamTransport | undefined {
     if (this.#peers.size === 0) return undefined
     return this.#peers.get(peer)?.transport(kindOf(lane))
   }
@@ -66,7 +73,7 @@ export class PathMonitor {
   lacking(peer: string): Candidate[] {
     const { host, own } = this.#options
     const offered = host.offers(peer)
-    return STREAMED.map((transport) => {
+    return STREAM_TRANSPORTS.map((transport) => {
       const reason = !own.has(transport)
         ? `switched off at this node (transports.${transport})`
         : offered.includes(transport)
@@ -112,8 +119,8 @@ export class PathMonitor {
     return Map.groupBy(links, ({ peer }) => peer)
   }
 
-  #offered(peer: string): Streamed[] {
+  #offered(peer: string): StreamTransport[] {
     const { host, own } = this.#options
-    return host.offers(peer).filter((one): one is Streamed => (one === 'tcp' || one === 'quic') && own.has(one))
+    return host.offers(peer).filter((one): one is StreamTransport => (one === 'tcp' || one === 'quic') && own.has(one))
   }
 }

@@ -13,8 +13,8 @@ import { LARGE, type Path, scenarioOf, type Traffic } from './core/scenario.ts'
 import { type Selection, TransportSelector } from './core/selector.ts'
 
 /** The stream transports. */
-export type Streamed = 'tcp' | 'quic'
-export const STREAMED = ['tcp', 'quic'] as const
+export type StreamTransport = 'tcp' | 'quic'
+export const STREAM_TRANSPORTS = ['tcp', 'quic'] as const
 
 /** Each lane uses a single transport, which preserves its order. */
 export type Kind = 'small' | 'bulk'
@@ -64,7 +64,7 @@ export class PeerPaths {
   readonly #selector = new TransportSelector()
   readonly #probes = new ProbeScheduler()
   /** Undefined means the host's default transport. */
-  readonly #chosen: Partial<Record<Kind, Streamed | undefined>> = {}
+  readonly #chosen: Partial<Record<Kind, StreamTransport | undefined>> = {}
   /** Each bulk link's byte count at the last poll. */
   readonly #loads = new Map<StreamLink, number>()
   #polledAt: number
@@ -82,7 +82,7 @@ export class PeerPaths {
     this.#usedAt = now
   }
 
-  transport(kind: Kind): Streamed | undefined {
+  transport(kind: Kind): StreamTransport | undefined {
     return this.#chosen[kind]
   }
 
@@ -91,7 +91,7 @@ export class PeerPaths {
   }
 
   /** Runs one poll. `links` have recent traffic, and `offered` lists the transports that both sides support. */
-  poll(links: readonly StreamLink[], offered: readonly Streamed[], now: number): void {
+  poll(links: readonly StreamLink[], offered: readonly StreamTransport[], now: number): void {
     if (this.#isUsed(links, now)) this.#examine(links, offered, now)
     this.#polledAt = now
   }
@@ -104,9 +104,9 @@ export class PeerPaths {
     return now - this.#usedAt < IDLE_MS
   }
 
-  #examine(links: readonly StreamLink[], offered: readonly Streamed[], now: number): void {
+  #examine(links: readonly StreamLink[], offered: readonly StreamTransport[], now: number): void {
     const selector = this.#selector
-    for (const transport of STREAMED) {
+    for (const transport of STREAM_TRANSPORTS) {
       if (offered.includes(transport)) selector.offer(transport)
       else selector.withdraw(transport)
     }
@@ -120,11 +120,11 @@ export class PeerPaths {
     // Always probe the transports in use, to notice when they degrade.
     const taken = [usual, this.#chosen.small, this.#chosen.bulk]
     for (const transport of offered) if (worth || taken.includes(transport)) this.#probe(transport, now)
-    if (!this.#bursting) void this.#burst(selector.nextToProbe(BURST_BYTES, now) as Streamed | undefined)
+    if (!this.#bursting) void this.#burst(selector.nextToProbe(BURST_BYTES, now) as StreamTransport | undefined)
     for (const kind of KINDS) this.#choose(kind, now)
   }
 
-  #probe(transport: Streamed, now: number): void {
+  #probe(transport: StreamTransport, now: number): void {
     const { lateAt, clock } = this.#components
     const probes = this.#probes
     const selector = this.#selector
@@ -151,7 +151,7 @@ export class PeerPaths {
    * Measures bandwidth with padding. Real messages would be delayed by a slow transport, and streams cannot switch
    * back.
    */
-  async #burst(transport: Streamed | undefined): Promise<void> {
+  async #burst(transport: StreamTransport | undefined): Promise<void> {
     if (transport === undefined) return
     const { clock } = this.#components
     this.#bursting = true
@@ -171,7 +171,7 @@ export class PeerPaths {
     }
   }
 
-  #link(transport: Streamed, lane: Lane = 'control'): StreamLink {
+  #link(transport: StreamTransport, lane: Lane = 'control'): StreamLink {
     const { host, links } = this.#components
     const isUsual = host.transportTo(this.#peer) === transport
     return links.to(this.#peer, PROTOCOL, lane, isUsual ? undefined : transport)
@@ -192,7 +192,7 @@ export class PeerPaths {
     }
     for (const link of loads.keys()) if (link.closed) loads.delete(link)
     for (const [transport, bytes] of carried) {
-      this.#selector.carried(transport as Streamed, bytes, now - polledAt, now)
+      this.#selector.carried(transport as StreamTransport, bytes, now - polledAt, now)
     }
   }
 
@@ -201,7 +201,7 @@ export class PeerPaths {
     const peer = this.#peer
     const usual = host.transportTo(peer)
     const path = this.#path
-    const chosen = this.#selector.choose(TRAFFIC[kind], path, now) as Streamed | undefined
+    const chosen = this.#selector.choose(TRAFFIC[kind], path, now) as StreamTransport | undefined
     const next = chosen === usual ? undefined : chosen
     const before = this.#chosen[kind]
     if (next === before) return

@@ -3,7 +3,7 @@ import { ASIDE_SUFFIX, isSetAside, setAside } from './damage.ts'
 import { corruptError, storageError } from './errors.ts'
 import { HEADER_BYTES } from './record.ts'
 import { type DamageHandler, recover } from './recovery.ts'
-import type { Found, Gap } from './scan.ts'
+import type { Gap, ScannedRecord } from './scan.ts'
 import { createSegment, openSegments, removeUnfinished, type Segment } from './segment.ts'
 import { type LogOptions, SegmentLog } from './segment-log.ts'
 import type { StorageReport } from './types.ts'
@@ -38,7 +38,7 @@ async function begin(disk: Disk, options: LogOptions, found: readonly Segment[])
   if (newest !== undefined) {
     await rewrite(newest, tail)
     for (const record of tail) visit(record, newest)
-    if (doubtful !== undefined) await keepDoubtful(disk, newest, doubtful, report)
+    if (doubtful !== undefined) await saveUnreadableTail(disk, newest, doubtful, report)
   }
   const number = (found.at(-1)?.number ?? 0) + 1
   const create = (): Promise<Segment> => createSegment(disk, number, synced + tail.length + 1)
@@ -63,7 +63,7 @@ function refuseDamage(disk: Disk): DamageHandler {
 }
 
 /** Writes the records over themselves, which needs no free space and is harmless if it is interrupted. */
-async function rewrite(segment: Segment, records: readonly Found[]): Promise<void> {
+async function rewrite(segment: Segment, records: readonly ScannedRecord[]): Promise<void> {
   const last = records.at(-1)
   if (last === undefined) return
   const from = records[0]!.offset
@@ -71,7 +71,7 @@ async function rewrite(segment: Segment, records: readonly Found[]): Promise<voi
   await segment.file.sync()
 }
 
-async function keepDoubtful(disk: Disk, segment: Segment, gap: Gap, report: StorageReport): Promise<void> {
+async function saveUnreadableTail(disk: Disk, segment: Segment, gap: Gap, report: StorageReport): Promise<void> {
   // The copy is only for inspection: a full disk must not prevent the start.
   await setAside(disk, segment, gap).catch(() => {})
   const message = `Discarded the last write before a crash: ${segment.path} is unreadable from byte ${gap.offset}.`

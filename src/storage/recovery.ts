@@ -1,12 +1,12 @@
 /** Crash recovery for the log: replays synced records and distinguishes a torn tail from damage. */
 
 import { HEADER_BYTES } from './record.ts'
-import { type Found, type Gap, scan } from './scan.ts'
+import { type Gap, type ScannedRecord, scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import { classifyTail } from './torn-write.ts'
 
 /** Receives each record that is known to be synced. */
-export type RecordVisitor = (record: Found, segment: Segment) => void
+export type RecordVisitor = (record: ScannedRecord, segment: Segment) => void
 
 /** Called for each damaged range of synced records. Recovery skips the range unless the handler rejects. */
 export type DamageHandler = (segment: Segment, gap: Gap) => Promise<void>
@@ -15,7 +15,7 @@ export interface Recovered {
   /** Index of the last record that is known to have been synced. */
   readonly synced: number
   /** The contiguous intact records after it. They may have been acknowledged, but may not be durable yet. */
-  readonly tail: readonly Found[]
+  readonly tail: readonly ScannedRecord[]
   /** Discarded bytes behind the tail that are probably, but not certainly, an interrupted write. */
   readonly doubtful: Gap | undefined
 }
@@ -46,7 +46,7 @@ class Recovery {
   /** Index of the last intact record. */
   #last = 0
   /** Intact records after `#synced`, in order. */
-  #held: { readonly record: Found; readonly segment: Segment }[] = []
+  #held: { readonly record: ScannedRecord; readonly segment: Segment }[] = []
   /** Unreadable ranges after `#synced`, each with the record index expected there. */
   #gaps: { readonly gap: Gap; readonly segment: Segment; readonly due: number }[] = []
 
@@ -82,7 +82,7 @@ class Recovery {
 
   async end(): Promise<Recovered> {
     const doubtful = await this.#checkLastWrite()
-    const tail: Found[] = []
+    const tail: ScannedRecord[] = []
     for (const { record } of this.#held) {
       if (record.index !== this.#synced + tail.length + 1) break
       tail.push(record)

@@ -7,7 +7,7 @@ import { announcedLength, HEADER_BYTES, indexAt, isIntact, RECORD_MARK, witnessA
 const CHUNK_BYTES = 1_048_576
 
 /** An intact record. `payload` is a view of the read buffer, which is not reused. */
-export interface Found {
+export interface ScannedRecord {
   readonly index: number
   readonly witness: number
   /** Where the record begins in its file. */
@@ -31,7 +31,7 @@ export async function* scan(
   from: number,
   gap: (gap: Gap) => void,
   to: number = file.size
-): AsyncGenerator<Found[]> {
+): AsyncGenerator<ScannedRecord[]> {
   let last = 0
   /** Start of the current damaged range. */
   let lost: number | undefined
@@ -42,7 +42,7 @@ export async function* scan(
       bytes = asBuffer(await file.read(at, wanted))
       wanted = lengthAt(bytes, 0)
     }
-    const found: Found[] = []
+    const found: ScannedRecord[] = []
     let used = 0
     const atEnd = at + bytes.length >= to
     while (used < bytes.length) {

@@ -184,7 +184,7 @@ export class SimulatedDisk {
   #freeBytes(): number {
     const { capacity } = this.conditions
     if (capacity === Number.POSITIVE_INFINITY) return capacity
-    return [...this.#visible.values()].reduce((room, { size }) => room - size, capacity)
+    return [...this.#visible.values()].reduce((remaining, { size }) => remaining - size, capacity)
   }
 
   /**

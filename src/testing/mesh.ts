@@ -272,12 +272,12 @@ export class Mesh implements AsyncDisposable {
 
   /** Stops all running nodes. */
   async stop(): Promise<void> {
-    const living = [...this.#addresses.keys()].flatMap((i) => this.nodes[i] ?? [])
+    const runningNodes = [...this.#addresses.keys()].flatMap((i) => this.nodes[i] ?? [])
     this.#addresses.clear()
     try {
-      await this.run(Promise.all(living.map((node) => node.stop({ drain: false }))))
+      await this.run(Promise.all(runningNodes.map((node) => node.stop({ drain: false }))))
     } finally {
-      for (const owner of [...living, this]) this.#waits.forget(owner)
+      for (const owner of [...runningNodes, this]) this.#waits.forget(owner)
     }
   }
 

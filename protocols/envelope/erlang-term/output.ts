@@ -28,14 +28,14 @@ export class TermOutput {
   /** Hook for objects with a custom term encoding. Returns whether it wrote the value. */
   readonly marked: MarkedWriter | undefined
   #from = 0
-  readonly #lent: boolean
+  readonly #isBorrowed: boolean
 
-  constructor(lent?: Uint8Array, at = 0, marked?: MarkedWriter) {
-    this.bytes = lent ?? new Uint8Array(SLAB)
+  constructor(isBorrowed?: Uint8Array, at = 0, marked?: MarkedWriter) {
+    this.bytes = isBorrowed ?? new Uint8Array(SLAB)
     this.position = at
     this.marked = marked
     this.#from = at
-    this.#lent = lent !== undefined
+    this.#isBorrowed = isBorrowed !== undefined
   }
 
   /** Starts a term in the writer's own memory. */
@@ -62,7 +62,7 @@ export class TermOutput {
   }
 
   #grow(count: number): void {
-    if (this.#lent) throw FULL
+    if (this.#isBorrowed) throw FULL
     const written = this.bytes.subarray(this.#from, this.position)
     this.bytes = new Uint8Array(Math.max(SLAB, Math.ceil((written.length + count) * 1.5)))
     this.bytes.set(written)

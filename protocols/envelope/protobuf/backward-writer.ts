@@ -185,8 +185,8 @@ export class BackwardWriter {
     const from = this.#at
     const wanted = 2 * (length + bytes)
     const larger = this.#large
-    const roomy = larger !== undefined && larger !== former && larger.length >= wanted
-    this.#large = roomy ? larger : Buffer.allocUnsafeSlow(Math.max(KEPT_BYTES, wanted))
+    const fitsSpare = larger !== undefined && larger !== former && larger.length >= wanted
+    this.#large = fitsSpare ? larger : Buffer.allocUnsafeSlow(Math.max(KEPT_BYTES, wanted))
     this.#use(this.#large, this.#large.length)
     this.#at = this.#end - length
     former.copy(this.#bytes, this.#at, from, from + length)

@@ -44,7 +44,7 @@ export const keys: readonly Mutant[] = [
     promise,
     scenario,
     file: 'src/security/keys/revocations.ts',
-    find: 'this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === NON_MEMBER_PREFIX }, () => {})',
+    find: 'this.#list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})',
     replace: 'void blob'
   }
 ]

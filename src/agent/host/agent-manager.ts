@@ -41,7 +41,7 @@ import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
 import type { AgentEvent } from '../events.ts'
 import type { ExternalSlots } from '../handler-queue.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
-import { checkHandlers, checkName, groupOf, installHandlers, isAsked } from './handlers.ts'
+import { checkHandlers, checkName, groupOf, installHandlers, isEnabled } from './handlers.ts'
 import type { LoadShedder } from './load-shedder.ts'
 import type { Mailboxes } from './mailboxes.ts'
 import type { AgentRegistry, LocalAgent } from './registry.ts'
@@ -110,15 +110,15 @@ export class AgentManager {
     checkWait(options)
     const { registry, clock } = this.#components
     const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
-    const by = isAsked(placed) ? placed : coordinated
-    const shared = isAsked(by) ? this.#components.coordinator(groupOf(by)) : undefined
-    if (isAsked(placed)) this.#checkAlone(name)
+    const by = isEnabled(placed) ? placed : coordinated
+    const shared = isEnabled(by) ? this.#components.coordinator(groupOf(by)) : undefined
+    if (isEnabled(placed)) this.#checkSingleInstance(name)
     const state = new AgentStateStore(
       name,
       shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.stateBackend()
     )
     const inbox = new Inbox(
-      { ...this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)), slots },
+      { ...this.#inboxHost(name, instance, state, shared?.coordinator, isEnabled(placed)), slots },
       mailbox,
       contract
     )
@@ -126,7 +126,7 @@ export class AgentManager {
     const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined }
     installHandlers(agent, receive, handle)
     inbox.checkContract()
-    if (isAsked(placed)) local.placed = this.#placed(local, shared!.parts)
+    if (isEnabled(placed)) local.placed = this.#placed(local, shared!.parts)
     else registry.add(local)
     this.#local.set(agent, local)
     try {
@@ -197,7 +197,7 @@ export class AgentManager {
   }
 
   /** Placement identifies only a node, so two instances on one node would be ambiguous. */
-  #checkAlone(name: string): void {
+  #checkSingleInstance(name: string): void {
     if (!this.mayHave(name, this.#components.self)) return
     throw new MeshError('ERR_ALREADY_REGISTERED', `The placed agent "${name}" is already registered on this node.`)
   }

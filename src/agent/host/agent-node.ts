@@ -80,7 +80,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         const refusal = authority.refusal('publish', by, topic, message.type, options.delegation)
         if (refusal !== undefined) throw refusal
       }
-      if (protection !== 0 && isForeign(source)) throw unproven(source, topic)
+      if (protection !== 0 && isForeign(source)) throw externalClientError(source, topic)
       const sealed =
         protection === 0 && sealer.idle ? undefined : sealer.protect(agentOf(source), topic, message.draft, protection)
       return sealed === undefined
@@ -126,7 +126,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
 }
 
 /** This node cannot prove an external client's identity to others. */
-function unproven(source: string, topic: string): MeshError {
+function externalClientError(source: string, topic: string): MeshError {
   return new MeshError(
     'ERR_UNTRUSTED',
     `Publications to ${topic} must be protected, which is impossible for the external client ${source}.`

@@ -40,7 +40,7 @@ export function checkHandlers(handlers: AgentHandlers): AgentHandlers {
   for (const key of ['coordinated', 'placed'] as const) {
     if (!isGrouped(handlers[key])) throw invalidDefinition(key, 'must be true, false or { group }')
   }
-  if (isAsked(handlers.placed)) checkPlaced(handlers, handlers.placed)
+  if (isEnabled(handlers.placed)) checkPlaced(handlers, handlers.placed)
   return handlers
 }
 
@@ -75,7 +75,7 @@ function isGrouped(value: unknown): value is Grouped | undefined {
   return isRecord((value as { group: unknown }).group)
 }
 
-export function isAsked(value: Grouped | undefined): value is Exclude<Grouped, false> {
+export function isEnabled(value: Grouped | undefined): value is Exclude<Grouped, false> {
   return value !== undefined && value !== false
 }
 
@@ -85,7 +85,7 @@ export function groupOf(value: Exclude<Grouped, false>): unknown {
 }
 
 function checkPlaced({ coordinated }: AgentHandlers, placed: Exclude<Grouped, false>): void {
-  const agreed = coordinated === undefined || (isAsked(coordinated) && nameOf(coordinated) === nameOf(placed))
+  const agreed = coordinated === undefined || (isEnabled(coordinated) && nameOf(coordinated) === nameOf(placed))
   if (!agreed) throw invalidDefinition('coordinated', 'must be omitted or name the same group as placed')
 }
 

@@ -20,7 +20,7 @@ const MOVE_TIMEOUT_MS = 30_000
 const POLL_MS = 5
 
 type Records = readonly (readonly [agent: string, record: PlacementRecord])[]
-type Left = WaitOptions & { timeout: number }
+type RemainingWait = WaitOptions & { timeout: number }
 type Peer = Parameters<Placement['place']>[1]
 
 export interface PlacementsComponents {
@@ -63,14 +63,14 @@ export class Placements implements Placement {
     return placed
   }
 
-  #countdown(wait: Left): () => Left {
+  #countdown(wait: RemainingWait): () => RemainingWait {
     const { clock } = this.#components
     const end = clock.monotonic() + wait.timeout
     return () => ({ ...wait, timeout: Math.max(0, end - clock.monotonic()) })
   }
 
   /** If the peer has registered the agent, waits until it is routable so that the caller's next send finds it. */
-  async #untilRoutable(agent: string, peer: string, left: () => Left): Promise<void> {
+  async #untilRoutable(agent: string, peer: string, left: () => RemainingWait): Promise<void> {
     const { clock, mayHave, isUp } = this.#components
     while (mayHave(agent, peer) && !isUp(agent, peer)) {
       const { timeout, signal } = left()
@@ -83,7 +83,7 @@ export class Placements implements Placement {
     client: GroupClient,
     agent: string,
     { at: from, since, to }: PlacementRecord,
-    left: () => Left
+    left: () => RemainingWait
   ): Promise<Placed> {
     let known: Uint8Array = new Uint8Array(0)
     for (;;) {
@@ -146,7 +146,7 @@ export class Placements implements Placement {
     )
   }
 
-  #resolveOptions(options: PlacementOptions, timeout: number): { client: GroupClient; wait: Left } {
+  #resolveOptions(options: PlacementOptions, timeout: number): { client: GroupClient; wait: RemainingWait } {
     if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object')
     const { group, signal, timeout: given = timeout, ...unknown } = options
     for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: placement has no such option')
@@ -160,12 +160,17 @@ function checkAgent(agent: unknown): void {
     throw invalidOption('agent', 'the name of an agent')
 }
 
-async function recordIn(client: GroupClient, agent: string, wait: Left): Promise<PlacementRecord | undefined> {
+async function recordIn(client: GroupClient, agent: string, wait: RemainingWait): Promise<PlacementRecord | undefined> {
   return (await client.read(MEMBERS, { placement: agent }, 'strong', wait)) as PlacementRecord | undefined
 }
 
 /** The client reports an expired watch as `ERR_NO_QUORUM`. Here it is an ordinary timeout. */
-async function changed(client: GroupClient, agent: string, known: Uint8Array, wait: Left): Promise<Uint8Array> {
+async function changed(
+  client: GroupClient,
+  agent: string,
+  known: Uint8Array,
+  wait: RemainingWait
+): Promise<Uint8Array> {
   try {
     return await client.changed(MEMBERS, { placement: agent }, known, wait)
   } catch (error) {

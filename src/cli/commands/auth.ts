@@ -29,8 +29,8 @@ export const auth: Register = (program, cli) => {
   withRules(group)
     .addHelpText('after', examples)
     .action(async (flags: Flags) => {
-      const rules = (await ask(cli, flags, 'rules', {})) as Rule[]
-      new Output(cli, flags).value(rules, rules.length === 0 ? 'no rules: everything is allowed' : listed(rules))
+      const rules = (await runOperation(cli, flags, 'rules', {})) as Rule[]
+      new Output(cli, flags).value(rules, rules.length === 0 ? 'no rules: everything is allowed' : formatRules(rules))
     })
   const check = group.command('check').description('Explain whether an action would be allowed')
   check.argument('<from>', 'an agent name, PeerId, key id, certificate name or token name')
@@ -43,7 +43,7 @@ export const auth: Register = (program, cli) => {
     .action(async (from: string, action: string, to: string, _: Flags, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
       const { type, zone } = flags
-      const explanation = await ask(cli, flags, 'checkAuthority', { from, action, to, type, zone })
+      const explanation = await runOperation(cli, flags, 'checkAuthority', { from, action, to, type, zone })
       new Output(cli, flags).value(explanation, text(explanation as AuthorityExplanation))
     })
   const delegate = group.command('delegate').description("Delegate a local agent's permission to another agent")
@@ -77,7 +77,12 @@ function withRules(command: Command): Command {
 }
 
 /** With --rules, runs the operation on the file and needs no node. */
-async function ask(cli: Cli, flags: Flags, operation: 'rules' | 'checkAuthority', params: object): Promise<unknown> {
+async function runOperation(
+  cli: Cli,
+  flags: Flags,
+  operation: 'rules' | 'checkAuthority',
+  params: object
+): Promise<unknown> {
   if (flags.rules !== undefined) {
     const { fileOperations } = await import('../authority-operations.ts')
     return (await fileOperations(flags.rules))[operation]!(params, cli.signal)
@@ -88,7 +93,7 @@ async function ask(cli: Cli, flags: Flags, operation: 'rules' | 'checkAuthority'
 
 const COLUMNS = ['effect', 'action', 'from', 'to', 'type', 'zone'] as const
 
-function listed(rules: readonly Rule[]): string {
+function formatRules(rules: readonly Rule[]): string {
   const head = COLUMNS.map((column) => column.toUpperCase())
   const rows = rules.map((rule) => COLUMNS.map((column) => rule[column] ?? ''))
   return table(head, rows)
@@ -96,7 +101,7 @@ function listed(rules: readonly Rule[]): string {
 
 function text({ allowed, reason, change, matching, hosts }: AuthorityExplanation): string {
   const parts = [`${allowed ? 'allowed' : 'refused'}: ${reason}`, change]
-  if (matching.length > 0) parts.push(`\nrules that match:\n${listed(matching)}`)
-  if (hosts.length > 0) parts.push(`\nhosts allowed to use this agent name:\n${listed(hosts)}`)
+  if (matching.length > 0) parts.push(`\nrules that match:\n${formatRules(matching)}`)
+  if (hosts.length > 0) parts.push(`\nhosts allowed to use this agent name:\n${formatRules(hosts)}`)
   return parts.join('\n')
 }

@@ -37,7 +37,7 @@ export const deadLetters: Register = (program, cli) => {
       const output = new Output(cli, flags)
       await using session = await openSession(cli, flags)
       const letter = (await session.call('deadLetter', { id })) as PrintedLetter
-      output.value(letter, described(letter))
+      output.value(letter, formatDeadLetter(letter))
     })
   withSession(group.command('replay').description('Send a dead letter again').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters replay 0190b0a2-…')
@@ -63,7 +63,7 @@ function row({ id, agent, type, code, attempts, at }: PrintedLetter): string[] {
   return [id, agent, type, code, String(attempts), new Date(at).toISOString()]
 }
 
-function described(letter: PrintedLetter): string {
+function formatDeadLetter(letter: PrintedLetter): string {
   const { id, agent, type, source, code, reason, attempts, at, pipeline, data } = letter
   const lines = [
     ['id', id],

@@ -17,7 +17,7 @@ interface Flags extends SessionFlags {
   watch?: boolean
 }
 
-interface Heard {
+interface PrintedRumour {
   message: Message
   hops: number
   origin: string
@@ -55,7 +55,7 @@ export const gossip: Register = (program, cli) => {
     )
     .action(async (pattern: string, flags: Flags) => {
       await using session = await openSession(cli, flags)
-      const rumours = session.stream('gossipListen', { pattern, count: flags.count }) as AsyncIterable<Heard>
+      const rumours = session.stream('gossipListen', { pattern, count: flags.count }) as AsyncIterable<PrintedRumour>
       await print(cli, flags, rumours, ({ message, hops, origin }) => {
         const way = hops === 0 ? 'here' : `${hops} ${hops === 1 ? 'hop' : 'hops'} from ${origin}`
         return `${message.time} ${message.subject} ${formatValue(message.data, 0)} ${way}`

@@ -12,7 +12,7 @@ import type { RecoveryStatus } from '../replica/types.ts'
 import { GroupCalls, type GroupCallsComponents } from './group-calls.ts'
 import { GroupReads } from './group-reads.ts'
 import { ClientProposals, type Proposal } from './proposals.ts'
-import type { Asked, Consistency, LocalReplica, Wait } from './types.ts'
+import type { Consistency, LocalReplica, ProposalReply, Wait } from './types.ts'
 
 export interface GroupClientComponents extends Omit<GroupCallsComponents, 'membersReported' | 'ended' | 'recovery'> {
   readonly replica: LocalReplica
@@ -113,8 +113,8 @@ export class GroupClient {
    * state machine's error, `ERR_ABORTED`, `ERR_QUEUE_FULL`, `ERR_UNREPRESENTABLE` or `ERR_STOPPED`. After
    * `ERR_NO_QUORUM` (timeout) or `ERR_SESSION_EXPIRED`, the outcome is unknown.
    */
-  propose(part: string, body: unknown, wait: Wait): Promise<Asked> {
-    const pending = this.#calls.pending<Asked>(wait, this.#calls.noQuorum)
+  propose(part: string, body: unknown, wait: Wait): Promise<ProposalReply> {
+    const pending = this.#calls.pending<ProposalReply>(wait, this.#calls.noQuorum)
     if (pending.settled) return pending.promise
     const { seen } = this
     // A single voter can start a new epoch before it handles the proposal. A larger group can only report the loss.

@@ -7,7 +7,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Due } from '../../base/core/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
-import { lockAsked, lockChanged } from '../core/state/lock-changes.ts'
+import { lockChanged, lockOfQuery } from '../core/state/lock-changes.ts'
 import { partOfSnapshot } from '../core/state/replicated-state.ts'
 import type { Applied, Followed } from '../replica/types.ts'
 import type { LocalReplica } from './types.ts'
@@ -55,7 +55,7 @@ export class LongPolls {
   await(call: Await, waiter: Waiter): void {
     const open = this.#opening(waiter, call, 0)
     if (this.#changed(open, call)) return
-    open.concern = concernOf(call)
+    open.concern = pollKeyOf(call)
     this.#add(open)
     this.#unfollow ??= this.#replica.follow(this.#replica.applied + 1, (followed) => {
       this.#check('snapshot' in followed ? undefined : changedBy(followed.applied))
@@ -102,7 +102,7 @@ export class LongPolls {
     const { waiter, call, from } = open
     if (call.op !== 'follow') waiter.done(0, call.known)
     // This replica may be removed or partitioned, so send the client elsewhere.
-    else if (this.#replica.status().leader === undefined) waiter.failed(notLed())
+    else if (this.#replica.status().leader === undefined) waiter.failed(noLeaderError())
     else waiter.done(from, NOTHING)
   }
 
@@ -163,13 +163,13 @@ export function tooManyWaiters(): MeshError {
   return new MeshError('ERR_QUEUE_FULL', 'too many large responses are queued')
 }
 
-function notLed(): MeshError {
+function noLeaderError(): MeshError {
   return new MeshError('ERR_NOT_LEADER', 'this replica has no leader')
 }
 
 /** Lock polls watch a single lock, so that the renewals of many waiters do not wake each other. */
-function concernOf({ part, question }: Await): string {
-  return part === 'locks' ? `lock ${lockAsked(unpack(question))}` : part
+function pollKeyOf({ part, question }: Await): string {
+  return part === 'locks' ? `lock ${lockOfQuery(unpack(question))}` : part
 }
 
 function changedBy(applied: readonly Applied[]): Set<string> {

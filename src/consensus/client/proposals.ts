@@ -7,14 +7,14 @@ import { MAX_COMMAND_BYTES } from '../../../protocols/raft/constants.ts'
 import { encodeCommand } from '../core/state/command.ts'
 import type { PendingRequest, PendingRequestOwner } from './pending-request.ts'
 import { SessionNumbers } from './session-numbers.ts'
-import type { Asked } from './types.ts'
+import type { ProposalReply } from './types.ts'
 
 /** A pending command. */
 export interface Proposal {
   readonly part: string
   /** A private copy. */
   readonly body: unknown
-  resolve(asked: Asked): void
+  resolve(asked: ProposalReply): void
   reject(error: unknown): void
   settled: boolean
   ask: PendingRequest | undefined

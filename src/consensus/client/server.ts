@@ -21,7 +21,7 @@ export interface Requester {
   readonly open: Map<number, () => void>
 }
 
-interface Served {
+interface ServedGroup {
   readonly replica: LocalReplica
   readonly polls: LongPolls
   readonly reads: LeaderReads
@@ -33,7 +33,7 @@ export class ConsensusServer {
   readonly #clock: Clock
   readonly #self: string
   readonly #refusal: Refusal
-  readonly #groups = new Map<string, Served>()
+  readonly #groups = new Map<string, ServedGroup>()
 
   constructor(self: string, clock: Clock, refusal: Refusal = () => undefined) {
     this.#refusal = refusal
@@ -77,7 +77,7 @@ export class ConsensusServer {
     this.#dispatch(served, call, asker, refused)
   }
 
-  #dispatch(served: Served, call: Call, asker: Requester, refused: () => MeshError | undefined): void {
+  #dispatch(served: ServedGroup, call: Call, asker: Requester, refused: () => MeshError | undefined): void {
     const { replica, polls } = served
     if (call.op === 'await') polls.await(call, waiterOf(call.id, asker, replica, refused))
     else if (call.op === 'follow') polls.follow(call, waiterOf(call.id, asker, replica, refused))
@@ -89,7 +89,7 @@ export class ConsensusServer {
       )
   }
 
-  #read({ replica, reads }: Served, call: Extract<CallBody, { op: 'read' }>, reader: Reader): void {
+  #read({ replica, reads }: ServedGroup, call: Extract<CallBody, { op: 'read' }>, reader: Reader): void {
     if (call.least === undefined) reads.add(call, reader)
     else if (replica.ended === undefined && call.least <= replica.applied) respond(replica, call, reader)
     else

@@ -3,7 +3,7 @@
 import type { Replica } from '../replica/replica.ts'
 
 /** The result of a proposal. */
-export interface Asked {
+export interface ProposalReply {
   /** `<session>.<number>`. */
   readonly id: string
   readonly index: number

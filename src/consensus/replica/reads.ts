@@ -1,6 +1,6 @@
 import type { ReadState } from '../core/raft/reads.ts'
 
-interface Asked extends PromiseWithResolvers<number> {
+interface ProposalReply extends PromiseWithResolvers<number> {
   readonly context: number
 }
 
@@ -9,9 +9,9 @@ interface Asked extends PromiseWithResolvers<number> {
  * round per round trip.
  */
 export class ReadRequests {
-  #gathering: Asked | undefined
+  #gathering: ProposalReply | undefined
   /** The batch in flight. */
-  #asked: Asked | undefined
+  #asked: ProposalReply | undefined
   #contexts = 0
 
   /** Returns the next batch's shared promise. The caller must then schedule `ask`. */
@@ -42,7 +42,7 @@ export class ReadRequests {
     this.#asked = this.#gathering = undefined
   }
 
-  #take(context: number): Asked | undefined {
+  #take(context: number): ProposalReply | undefined {
     const asked = this.#asked
     if (asked?.context !== context) return undefined
     this.#asked = undefined

@@ -9,7 +9,7 @@ import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import type { SequencedItem } from './core/hold-back.ts'
 
 /** `over` is true if the message will not be retried under this number. */
-type Ended = (inbound: SequencedInbound, over: boolean) => void
+type EndCallback = (inbound: SequencedInbound, over: boolean) => void
 
 /** Error codes that the sender does not retry. */
 const FINAL = new Set([
@@ -26,10 +26,10 @@ export class SequencedInbound implements Inbound, SequencedItem {
   readonly number: number
   readonly settled: number
   readonly #inner: Inbound
-  readonly #ended: Ended
+  readonly #ended: EndCallback
   #over = false
 
-  constructor(inner: Inbound, { sequence, number, settled }: SequencedItem, ended: Ended) {
+  constructor(inner: Inbound, { sequence, number, settled }: SequencedItem, ended: EndCallback) {
     this.#inner = inner
     this.sequence = sequence
     this.number = number

@@ -10,7 +10,7 @@ export function estimateSize(value: unknown, depth = 0): number {
     case 'string':
       return 5 + utf8Length(value)
     case 'object':
-      return value === null ? 1 : weighObject(value, depth)
+      return value === null ? 1 : estimateObjectSize(value, depth)
     case 'undefined':
     case 'boolean':
       return 1
@@ -22,7 +22,7 @@ export function estimateSize(value: unknown, depth = 0): number {
   }
 }
 
-function weighObject(value: object, depth: number): number {
+function estimateObjectSize(value: object, depth: number): number {
   if (depth >= MAX_DEPTH - 5)
     throw new MeshError('ERR_UNREPRESENTABLE', 'The value is nested too deeply to be announced to the mesh.')
   if (ArrayBuffer.isView(value)) return 5 + value.byteLength

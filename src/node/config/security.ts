@@ -46,9 +46,9 @@ export interface SecurityConfig {
 
 const PASSPHRASE = 'must be a string of at least 8 characters'
 
-const ms = (least: number) => {
-  const message = `must be a whole number of milliseconds, at least ${least}`
-  return v.pipe(v.number(message), v.safeInteger(message), v.minValue(least, message))
+const ms = (min: number) => {
+  const message = `must be a whole number of milliseconds, at least ${min}`
+  return v.pipe(v.number(message), v.safeInteger(message), v.minValue(min, message))
 }
 
 const PATTERN = 'must be a pattern such as order.* or order.>'

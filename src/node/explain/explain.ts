@@ -55,7 +55,7 @@ export function explain(
     ordering,
     coordination: coordinationOf(name, characteristics, chosen !== undefined, coordinated),
     ...(outside === undefined
-      ? writingOf(components, message, size, chosen?.peer)
+      ? explainEncoding(components, message, size, chosen?.peer)
       : EXTERNAL_CHOICES[outside.transport]),
     lane,
     transport,
@@ -116,10 +116,13 @@ export function orderingChoice(
     const what = topic === undefined ? `sent to ${name}${under}` : key ? `published${under}` : `published to ${topic}`
     return { chosen: ordering, reason: `${why}: the group ${group} numbers everything ${what}` }
   }
-  return { chosen: 'none', reason: whyNone(implied.ordering, asked, priority, implied.priority, wantsDatagram, type) }
+  return {
+    chosen: 'none',
+    reason: unorderedReason(implied.ordering, asked, priority, implied.priority, wantsDatagram, type)
+  }
 }
 
-function whyNone(
+function unorderedReason(
   implied: Ordering,
   asked: Ordering | undefined,
   priority: Priority | undefined,
@@ -162,7 +165,7 @@ export const BYTES: Choice<string> = { chosen: 'bytes', reason: 'bytes are sent 
 export const NO_DATA: Choice<string> = { chosen: 'none', reason: 'the message has no data' }
 
 /** Explains the format and compression for the receiving `peer`, if there is one. */
-function writingOf(
+function explainEncoding(
   { host, messageBuilder, links }: ExplainComponents,
   message: Partial<Message> & { data: unknown },
   size: number,

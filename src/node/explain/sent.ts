@@ -27,10 +27,10 @@ export function explainSent(components: ExplainComponents, receipt: SettledRecei
   return {
     ...usual,
     sent: { id, status, attempts, at },
-    ordering: outside ? usual.ordering : orderingThen(components, usual.ordering, explicit, attributes),
+    ordering: outside ? usual.ordering : orderingAtSend(components, usual.ordering, explicit, attributes),
     ...(written && {
-      format: formatThen(usual.format, formatOf(code)),
-      compression: compressionThen(usual.compression, facts)
+      format: formatAtSend(usual.format, formatOf(code)),
+      compression: compressionAtSend(usual.compression, facts)
     }),
     route: pastChoice(usual.route, route, 'the route at the time'),
     member: usual.member ?? (peer === '' ? undefined : { peer, instance: '' })
@@ -52,9 +52,9 @@ export function explainPublished(components: ExplainComponents, sent: SentPublic
   return {
     ...usual,
     sent: { id, status: acknowledged ? 'delivered' : 'sent', attempts: 1, at },
-    ordering: orderingThen(components, usual.ordering, explicit, attributes),
-    format: formatThen(usual.format, formatOf(code)),
-    compression: compressionThen(usual.compression, { ...sent, code }),
+    ordering: orderingAtSend(components, usual.ordering, explicit, attributes),
+    format: formatAtSend(usual.format, formatOf(code)),
+    compression: compressionAtSend(usual.compression, { ...sent, code }),
     transport: publicationTransport(components, path, usual.publication!.readers),
     route: { chosen: path, reason: `${then}; now ${usual.route.chosen}: ${usual.route.reason}` }
   }
@@ -93,7 +93,7 @@ function pastChoice(usual: Choice<string>, chosen: string, otherwise: string): C
 }
 
 /** Keeps the type's default explanation unless the message used a different ordering. */
-function orderingThen(
+function orderingAtSend(
   components: ExplainComponents,
   usual: Choice<string>,
   explicit: Partial<Message>,
@@ -103,13 +103,13 @@ function orderingThen(
   return orderingChoice(components, { ...explicit, guarantee }, routing?.target ?? '', type)
 }
 
-function formatThen(usual: Choice<string>, format: string): Choice<string> {
+function formatAtSend(usual: Choice<string>, format: string): Choice<string> {
   if (format === 'bytes') return BYTES
   if (format === 'none') return NO_DATA
   return pastChoice(usual, format, "the peer's formats were not yet known")
 }
 
-function compressionThen(usual: Choice<string>, { code, bytes, size }: SentFacts): Choice<string> {
+function compressionAtSend(usual: Choice<string>, { code, bytes, size }: SentFacts): Choice<string> {
   if (isCompressed(code)) return { chosen: compressionOf(code), reason: `${size} bytes became ${bytes}` }
   return pastChoice(usual, 'none', "the peer's compression support was not yet known, or the data did not shrink")
 }

@@ -56,7 +56,7 @@ export function transportOf(
   if (outside !== undefined) return only(outside.transport, 'the agent is outside the mesh, behind this gateway')
   const { traffic, lane, sent } = carried
   const hasLeft = sent !== undefined && sent.transport !== 'datagram'
-  const stream = hasLeft ? streamThen(components, peer, lane, sent) : streamNow(components, peer, lane)
+  const stream = hasLeft ? streamAtSend(components, peer, lane, sent) : currentStream(components, peer, lane)
   if (traffic.latency !== 'realtime') return stream
   const why = whyNoDatagram(components, peer, carried)
   if (why !== undefined) return withRunnerUp(stream, 'datagram', why)
@@ -68,7 +68,7 @@ export function transportOf(
   }
 }
 
-function streamNow({ host, paths }: TransportComponents, peer: string, lane: Lane): TransportChoice {
+function currentStream({ host, paths }: TransportComponents, peer: string, lane: Lane): TransportChoice {
   const open = host.transportTo(peer)
   const selection = paths.explain(peer, lane)
   if (selection?.transport !== undefined) {
@@ -83,7 +83,7 @@ function streamNow({ host, paths }: TransportComponents, peer: string, lane: Lan
 const RELAYED = 'the peer cannot be dialled directly: a common peer relays, end-to-end encrypted'
 
 /** Uses the transport selection at the time of sending. */
-function streamThen(
+function streamAtSend(
   { paths }: TransportComponents,
   peer: string,
   lane: Lane,

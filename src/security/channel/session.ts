@@ -36,10 +36,15 @@ export function isAuthenticatedAlone(protection: number): boolean {
 }
 
 /** SHA-256 of the length-prefixed parts. `stream` is the protocol id including the lane. */
-export function transcriptOf(stream: string, opener: string, other: string, said: readonly Uint8Array[]): Uint8Array {
+export function transcriptOf(
+  stream: string,
+  opener: string,
+  other: string,
+  handshakeMessages: readonly Uint8Array[]
+): Uint8Array {
   const hash = createHash('sha256')
   const length = Buffer.alloc(4)
-  for (const part of [DOMAIN, stream, opener, other, ...said]) {
+  for (const part of [DOMAIN, stream, opener, other, ...handshakeMessages]) {
     const bytes = typeof part === 'string' ? Buffer.from(part) : part
     length.writeUInt32BE(bytes.length)
     hash.update(length).update(bytes)

@@ -63,7 +63,7 @@ export class RevocationStore {
   async open(): Promise<void> {
     for (const prefix of [PREFIX, NON_MEMBER_PREFIX]) {
       for await (const [, blob] of this.#components.store().entries(prefix)) {
-        this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === NON_MEMBER_PREFIX }, () => {})
+        this.#list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})
       }
     }
     this.expire()
@@ -72,7 +72,7 @@ export class RevocationStore {
   /** Signs and stores a revocation, and resolves with its encoding. */
   async issue(revocation: Revocation): Promise<Uint8Array> {
     const blob = signRevocation(revocation, this.#components.host.sign)
-    await this.#add({ ...revocation, blob, isStranger: false })
+    await this.#add({ ...revocation, blob, isNonMember: false })
     return blob
   }
 
@@ -86,12 +86,12 @@ export class RevocationStore {
     return blobs.filter((blob) => {
       const { said, signer, input, signature } = readRevocation(blob)
       if (said.until <= now || this.#list.knows(said)) return false
-      const isStranger = said.issuer === said.peer && !isMember(said.issuer)
-      if ((isStranger && !this.#list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
+      const isNonMember = said.issuer === said.peer && !isMember(said.issuer)
+      if ((isNonMember && !this.#list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
       if (!isSignedBy(signer, input, signature))
         throw new MeshError('ERR_UNTRUSTED', 'The revocation has an invalid signature')
       if (!mayRevoke(said.issuer, said.peer)) return false
-      const isNew = this.#add({ ...said, blob, isStranger })
+      const isNew = this.#add({ ...said, blob, isNonMember })
       isNew?.catch(() => {})
       return isNew !== undefined
     })
@@ -115,6 +115,6 @@ export class RevocationStore {
   }
 }
 
-function keyOf({ issuer, peer, key, isStranger }: SignedRevocation): string {
-  return `${isStranger ? NON_MEMBER_PREFIX : PREFIX}${issuer}/${peer}/${key ?? ''}`
+function keyOf({ issuer, peer, key, isNonMember }: SignedRevocation): string {
+  return `${isNonMember ? NON_MEMBER_PREFIX : PREFIX}${issuer}/${peer}/${key ?? ''}`
 }

@@ -74,7 +74,12 @@ export class Unsealer {
    * Like `open`, but waits only seconds, so that an unresponsive host does not block other publishers. `isKept` marks a
    * message that would be retried: it is opened with cached keys even if the host's wait budget is spent.
    */
-  openSoon(message: WireMessage, reader: string, author: Author, isKept = false): Promise<MeshError | undefined> {
+  openWithinBudget(
+    message: WireMessage,
+    reader: string,
+    author: Author,
+    isKept = false
+  ): Promise<MeshError | undefined> {
     const { peer } = author
     const late = (): MeshError =>
       new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not supply its keys in time`, { details: { peer } })

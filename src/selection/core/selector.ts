@@ -173,7 +173,7 @@ export class TransportSelector {
       .filter((candidate) => candidate !== transport)
       .map((candidate) => this.#against(candidate, scenario, now))
     const cost = transport && this.#cost(transport, scenario, now)?.mean
-    const measured = cost === undefined ? '' : ` (${shown(cost, scenario)})`
+    const measured = cost === undefined ? '' : ` (${formatCost(cost, scenario)})`
     const [preferred] = scenario.transports
     const why = transport === undefined || transport === preferred ? scenario.why : `better than ${preferred} now`
     return { scenario: scenario.name, transport, reason: `${scenario.when}: ${why}${measured}`, runnersUp }
@@ -251,10 +251,10 @@ export class TransportSelector {
     if (offer.failures > 0 && offer.answers === 0)
       return { transport, cost, reason: 'failed, and has not answered since' }
     if (!offer.pathStats.proven || cost === undefined) return { transport, cost, reason: 'not measured yet' }
-    return { transport, cost, reason: `${shown(cost, scenario)}: not enough gain to switch` }
+    return { transport, cost, reason: `${formatCost(cost, scenario)}: not enough gain to switch` }
   }
 }
 
-function shown(cost: number, { name }: Scenario): string {
+function formatCost(cost: number, { name }: Scenario): string {
   return name === 'bulk' ? `${(1_000 / cost).toFixed(1)} MiB/s` : `${cost.toFixed(2)} ms round trip`
 }

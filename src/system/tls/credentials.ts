@@ -45,17 +45,20 @@ export async function secureOptions(credentials: Credentials, at: string): Promi
 
 /** Validates early, because OpenSSL reports many errors only in a handshake and without naming the file. */
 function check({ cert, key, ca, crl, ...options }: SecureOptions, at: string): void {
-  const own = valid(`${at}.cert`, 'is not a certificate', cert, (text) => new X509Certificate(text))
-  const secret = valid(`${at}.key`, 'is not a private key, or needs a passphrase', key, createPrivateKey)
-  if (own && !secret) throw wrong(`${at}.key`, 'must be given with cert')
-  if (own && secret && !own.checkPrivateKey(secret)) throw wrong(`${at}.key`, 'is not the key of the certificate')
-  valid(`${at}.ca`, 'is not a certificate', ca, (text) => new X509Certificate(text))
-  if (crl?.length === 0) throw wrong(`${at}.crl`, 'contains no certificate revocation list')
-  valid(`${at}.crl`, 'is not a valid certificate revocation list', crl, (lists) => createSecureContext({ crl: lists }))
-  valid(`${at}.cert`, 'cannot be used', { ...options, cert, key, ca }, createSecureContext)
+  const own = checkPem(`${at}.cert`, 'is not a certificate', cert, (text) => new X509Certificate(text))
+  const secret = checkPem(`${at}.key`, 'is not a private key, or needs a passphrase', key, createPrivateKey)
+  if (own && !secret) throw credentialError(`${at}.key`, 'must be given with cert')
+  if (own && secret && !own.checkPrivateKey(secret))
+    throw credentialError(`${at}.key`, 'is not the key of the certificate')
+  checkPem(`${at}.ca`, 'is not a certificate', ca, (text) => new X509Certificate(text))
+  if (crl?.length === 0) throw credentialError(`${at}.crl`, 'contains no certificate revocation list')
+  checkPem(`${at}.crl`, 'is not a valid certificate revocation list', crl, (lists) =>
+    createSecureContext({ crl: lists })
+  )
+  checkPem(`${at}.cert`, 'cannot be used', { ...options, cert, key, ca }, createSecureContext)
 }
 
-function valid<From, To>(
+function checkPem<From, To>(
   key: string,
   what: string,
   given: From | undefined,
@@ -64,10 +67,10 @@ function valid<From, To>(
   try {
     return given === undefined ? undefined : parse(given)
   } catch (cause) {
-    throw wrong(key, `${what}: ${(cause as Error).message}`, cause)
+    throw credentialError(key, `${what}: ${(cause as Error).message}`, cause)
   }
 }
 
-function wrong(key: string, what: string, cause?: unknown): MeshError {
+function credentialError(key: string, what: string, cause?: unknown): MeshError {
   return new MeshError('ERR_CONFIG', `${key} ${what}`, { cause, details: { key } })
 }

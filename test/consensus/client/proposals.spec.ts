@@ -3,7 +3,7 @@ import type { Done } from '../../../protocols/consensus/messages.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { PendingRequest } from '../../../src/consensus/client/pending-request.ts'
 import { ClientProposals, type Proposal } from '../../../src/consensus/client/proposals.ts'
-import type { Asked } from '../../../src/consensus/client/types.ts'
+import type { ProposalReply } from '../../../src/consensus/client/types.ts'
 import { keyValue } from '../../../src/consensus/core/state/key-value.ts'
 import { ReplicatedState } from '../../../src/consensus/core/state/replicated-state.ts'
 import { MAX_SESSIONS } from '../../../src/consensus/core/state/sessions.ts'
@@ -45,8 +45,8 @@ class Leader {
     }
   }
 
-  put(key: string, value: unknown): Promise<Asked> {
-    const { promise, resolve, reject } = Promise.withResolvers<Asked>()
+  put(key: string, value: unknown): Promise<ProposalReply> {
+    const { promise, resolve, reject } = Promise.withResolvers<ProposalReply>()
     const proposal: Proposal = {
       part: 'machine',
       body: { put: key, value },

@@ -13,7 +13,8 @@ describe('Unsealer', () => {
     const policy = { demands: () => 0 } as never
     const unsealing = new Unsealer({ clock: time.clock(), opener, policy, refused: () => {} })
     const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
-    const open = (peer: string) => time.run(unsealing.openSoon(message, 'clerk', { peer, agent: 'shop' }), 100_000)
+    const open = (peer: string) =>
+      time.run(unsealing.openWithinBudget(message, 'clerk', { peer, agent: 'shop' }), 100_000)
     for (let i = 0; i < 100; i++) {
       assert.equal((await open('silent'))?.code, 'ERR_PEER_UNREACHABLE')
       assert.equal(await open('honest'), undefined)
@@ -29,7 +30,7 @@ describe('Unsealer', () => {
     const unsealing = new Unsealer({ clock: time.clock(), opener, policy, refused: () => {} })
     const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const author = { peer: 'host', agent: 'shop' }
-    const open = () => time.run(unsealing.openSoon(message, 'clerk', author, true), 100_000)
+    const open = () => time.run(unsealing.openWithinBudget(message, 'clerk', author, true), 100_000)
     for (let i = 0; i < 3; i++) assert.equal((await open())?.code, 'ERR_PEER_UNREACHABLE')
     silent = false
     assert.equal(await open(), undefined)

@@ -7,7 +7,7 @@ import type { ApplyContext, StateMachine } from './types.ts'
 import { fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /** A value of shared agent state. */
-interface Shared {
+interface SharedEntry {
   readonly value: Uint8Array
   /** The index of the entry that wrote it. */
   readonly version: number
@@ -40,7 +40,7 @@ export function lockOf(delivery: string): string {
 export class DeliveryLog implements StateMachine {
   readonly #locks: Locks
   readonly #delivered = new DeliveredIds()
-  #shared = new Map<string, Shared>()
+  #shared = new Map<string, SharedEntry>()
 
   /** `locks` must belong to the same replicated state. */
   constructor(locks: Locks) {

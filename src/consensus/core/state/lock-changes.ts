@@ -5,7 +5,7 @@ import type { Outcome } from './types.ts'
 import { type Fields, fieldsOf } from './validation.ts'
 
 /** The lock that a query names. Throws `ERR_MALFORMED`. */
-export function lockAsked(question: unknown): unknown {
+export function lockOfQuery(question: unknown): unknown {
   const { granted, holder } = fieldsOf(question)
   return granted ?? holder
 }

@@ -103,7 +103,7 @@ export class ReplicatedState {
     if (session === undefined) return EXPIRED
     session.forgetBelow(command.oldest)
     if (command.number < session.oldest) return SETTLED
-    if (command.number - session.oldest >= SESSION_WINDOW) return BEYOND
+    if (command.number - session.oldest >= SESSION_WINDOW) return BEYOND_WINDOW
     const kept = session.outcome(command.number)
     return kept === undefined ? this.#first(session, command, at) : restoreOutcome(kept)
   }
@@ -154,4 +154,4 @@ function refusal(code: 'ERR_SESSION_EXPIRED' | 'ERR_SETTLED' | 'ERR_LIMIT', mess
 const EXPIRED = refusal('ERR_SESSION_EXPIRED', 'The client session is unknown or has expired.')
 const SETTLED = refusal('ERR_SETTLED', 'The client session has already settled this command.')
 /** Not stored, so the number can be retried once the window advances. */
-const BEYOND = refusal('ERR_LIMIT', `A client session can have at most ${SESSION_WINDOW} commands in flight.`)
+const BEYOND_WINDOW = refusal('ERR_LIMIT', `A client session can have at most ${SESSION_WINDOW} commands in flight.`)

@@ -56,12 +56,12 @@ export function statesOf(bytes: Uint8Array): PartState[] {
 function stateOf(frames: FrameReader, name: string, count: number): unknown {
   if (count === NO_LIST) return frames.of(name)
   const items: unknown[] = []
-  while (items.length < count) for (const item of someOf(frames.of(name))) items.push(item)
+  while (items.length < count) for (const item of nonEmptyItems(frames.of(name))) items.push(item)
   if (items.length > count) throw malformed(`part ${name} has more items than its header declares`)
   return items
 }
 
-function someOf(items: unknown): readonly unknown[] {
+function nonEmptyItems(items: unknown): readonly unknown[] {
   const some = listOf(items, 'the items of a part')
   if (some.length === 0) throw malformed('a frame without items')
   return some

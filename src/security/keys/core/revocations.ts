@@ -14,7 +14,7 @@ const MAX_FROM_NON_MEMBERS = 4_096
 export interface SignedRevocation extends Revocation {
   readonly blob: Uint8Array
   /** A self-revocation by a host that was not a member when it arrived. */
-  readonly isStranger: boolean
+  readonly isNonMember: boolean
 }
 
 /** Entries stay until they expire, so hosts converge in any order. Per issuer and key, the latest expiry wins. */
@@ -59,12 +59,12 @@ export class RevocationList {
 
   /** Returns false if the entry is known or exceeds the non-member limit. `dropped` receives evicted entries. */
   add(revocation: SignedRevocation, dropped: (revocation: SignedRevocation) => void): boolean {
-    const { isStranger } = revocation
-    if (this.knows(revocation) || (isStranger && !this.acceptsNonMembers)) return false
+    const { isNonMember } = revocation
+    if (this.knows(revocation) || (isNonMember && !this.acceptsNonMembers)) return false
     const entries = this.#issuers.get(revocation.issuer) ?? new Map<string, SignedRevocation>()
     const before = entries.get(subjectOf(revocation.peer, revocation.key))
     if (before !== undefined) this.remove(before)
-    if (before?.isStranger === !isStranger) dropped(before)
+    if (before?.isNonMember === !isNonMember) dropped(before)
     if (entries.size >= MAX_PER_ISSUER) this.#dropSoonest(entries, dropped)
     else if (this.#size >= MAX_ENTRIES) this.#dropSoonest(this.#longest(), dropped)
     this.#issuers.set(revocation.issuer, entries)
@@ -72,8 +72,8 @@ export class RevocationList {
     entries.set(subject, revocation)
     this.#subjects.set(subject, (this.#subjects.get(subject) ?? 0) + 1)
     this.#size++
-    if (isStranger) this.#nonMembers++
-    this.#fingerprint = withMember(this.#fingerprint, printOf(revocation))
+    if (isNonMember) this.#nonMembers++
+    this.#fingerprint = withMember(this.#fingerprint, revocationFingerprint(revocation))
     return true
   }
 
@@ -87,8 +87,8 @@ export class RevocationList {
     if (left === 0) this.#subjects.delete(subject)
     else this.#subjects.set(subject, left)
     this.#size--
-    if (revocation.isStranger) this.#nonMembers--
-    this.#fingerprint = withoutMember(this.#fingerprint, printOf(revocation))
+    if (revocation.isNonMember) this.#nonMembers--
+    this.#fingerprint = withoutMember(this.#fingerprint, revocationFingerprint(revocation))
   }
 
   /** Removes and returns expired entries. */
@@ -100,7 +100,7 @@ export class RevocationList {
 
   /** The entries of the issuer that has the most. Ties go to the newest issuer. */
   #longest(): Map<string, SignedRevocation> {
-    return [...this.#issuers.values()].reduce((most, entries) => (entries.size >= most.size ? entries : most))
+    return [...this.#issuers.values()].reduce((largest, entries) => (entries.size >= largest.size ? entries : largest))
   }
 
   #dropSoonest(entries: Map<string, SignedRevocation>, dropped: (revocation: SignedRevocation) => void): void {
@@ -118,6 +118,6 @@ function outlasts(a: Revocation, b: Revocation): boolean {
   return a.until === b.until ? a.at > b.at : a.until > b.until
 }
 
-function printOf({ issuer, peer, key, at, until }: Revocation): number {
+function revocationFingerprint({ issuer, peer, key, at, until }: Revocation): number {
   return fingerprint(`${issuer} ${subjectOf(peer, key)} ${at} ${until}`)
 }

@@ -4,7 +4,7 @@ import { RevocationList, type SignedRevocation } from '../../../../src/security/
 
 const blob = new Uint8Array()
 const revocation = (issuer: string, key: string | undefined, until = 1_000, at = 1): SignedRevocation => {
-  return { issuer, peer: issuer, key, at, until, blob, isStranger: false }
+  return { issuer, peer: issuer, key, at, until, blob, isNonMember: false }
 }
 
 const never = () => assert.fail('nothing has to make room')
@@ -54,8 +54,8 @@ describe('RevocationList', () => {
   it("does not evict entries for non-members' self-revocations", () => {
     const list = new RevocationList()
     const dropped: string[] = []
-    const add = (issuer: string, isStranger: boolean, key?: string) =>
-      list.add({ ...revocation(issuer, key), isStranger }, (one) => dropped.push(one.issuer))
+    const add = (issuer: string, isNonMember: boolean, key?: string) =>
+      list.add({ ...revocation(issuer, key), isNonMember }, (one) => dropped.push(one.issuer))
     for (const key of ['k', 'l']) add('honest', false, key)
     for (let i = 0; i < 20_000; i++) add(`stranger ${i}`, true)
     for (let i = 0; i < 100; i++) assert.ok(add(`member ${i}`, false))
