@@ -163,7 +163,7 @@ export class Reader {
     return true
   }
 
-  /** NaN beyond the end. */
+  /** Returns NaN past the end of the input. */
   #number(size: number): number {
     let value = 0
     for (let i = 0; i < size; i++) value = value * 256 + (this.byte() ?? Number.NaN)

@@ -29,9 +29,9 @@ export interface Client {
 export type Mail =
   /** `Process ! Data` */
   | { readonly kind: 'message'; readonly data: unknown }
-  /** `gen_server:cast(Process, Said)` */
+  /** `gen_server:cast(Process, Payload)` */
   | ({ readonly kind: 'cast' } & TypedPayload)
-  /** `gen_server:call(Process, Said)` */
+  /** `gen_server:call(Process, Payload)` */
   | ({ readonly kind: 'call'; readonly client: Client } & TypedPayload)
   /** The reply to the call tagged with this reference. */
   | { readonly kind: 'reply'; readonly reference: Reference; readonly data: unknown }
@@ -93,14 +93,14 @@ function writePayload(out: TermOutput, { type, data }: TypedPayload): void {
   writeData(out, data, 0)
 }
 
-/** `{'$gen_cast', Said}` */
+/** `{'$gen_cast', Payload}` */
 export function writeCast(out: TermOutput, payload: TypedPayload): void {
   writeTupleHead(out, 2)
   out.atom('$gen_cast')
   writePayload(out, payload)
 }
 
-/** `{'$gen_call', {Pid, Reference}, Said}` */
+/** `{'$gen_call', {Pid, Reference}, Payload}` */
 export function writeCall(out: TermOutput, { pid, tag }: Client, payload: TypedPayload): void {
   writeTupleHead(out, 3)
   out.atom('$gen_call')

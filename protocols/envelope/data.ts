@@ -73,7 +73,7 @@ export function decodeData(bytes: Uint8Array, format: DataFormat): unknown {
         ? bytes
         : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
     case 'none':
-      if (bytes.length > 0) throw new MeshError('ERR_MALFORMED', `${bytes.length} bytes where there should be none`)
+      if (bytes.length > 0) throw new MeshError('ERR_MALFORMED', `expected no data, but found ${bytes.length} bytes`)
       return undefined
   }
 }

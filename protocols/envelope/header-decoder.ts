@@ -89,7 +89,8 @@ export class HeaderDecoder {
       this.#counter = bounded(this.#counter + cursor.signed(), 2 ** 32)
     } else {
       const length = cursor.varint()
-      if (length === 0 || length > MAX_ID_BYTES) throw new MeshError('ERR_MALFORMED', `an id of ${length} bytes`)
+      if (length === 0 || length > MAX_ID_BYTES)
+        throw new MeshError('ERR_MALFORMED', `invalid message id length: ${length} bytes`)
       const text = cursor.take(length)
       // Replacement characters would map different ids to the same string.
       if (!isUtf8(text)) throw new MeshError('ERR_MALFORMED', 'the message id is not valid UTF-8')
@@ -108,7 +109,8 @@ export class HeaderDecoder {
     let extra: Extra | undefined
     if ((flags & Flag.extra) !== 0) {
       const length = cursor.varint()
-      if (length > MAX_EXTRA_BYTES) throw new MeshError('ERR_MALFORMED', `a header block of ${length} bytes`)
+      if (length > MAX_EXTRA_BYTES)
+        throw new MeshError('ERR_MALFORMED', `the header block is too large (${length} bytes)`)
       extra = checkExtra(unpackMap(cursor.take(length)))
     }
     this.stamped = (flags & Flag.stamp) !== 0
@@ -117,7 +119,7 @@ export class HeaderDecoder {
     if (code === 0 && cursor.position < body.length) {
       code = cursor.byte()
       if (code <= LAST_FLAGGED || !isCode(code))
-        throw new MeshError('ERR_MALFORMED', `data in the unknown form ${code}`)
+        throw new MeshError('ERR_MALFORMED', `unknown data format code ${code}`)
       if (isCompressed(code)) inflatedLength(body.subarray(cursor.position), this.#mostInflated)
     }
     return new WireMessage(attributes, id, this.#ms, this.#counter, time, extra, body, traceAt, cursor.position, code)
@@ -126,7 +128,7 @@ export class HeaderDecoder {
   #define(slot: number): AttributeSet {
     const length = this.#cursor.varint()
     if (slot > MAX_SLOTS || length > MAX_SET_BYTES)
-      throw new MeshError('ERR_MALFORMED', 'an attribute set out of bounds')
+      throw new MeshError('ERR_MALFORMED', 'an attribute set is out of bounds')
     const attributes = this.#parse(this.#cursor.take(length))
     if (this.#peer !== undefined && isForged(attributes.source, this.#peer))
       throw new MeshError(

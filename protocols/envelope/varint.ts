@@ -44,14 +44,14 @@ export class Cursor {
 
   byte(): number {
     const byte = this.bytes[this.position++]
-    if (byte === undefined) throw new MeshError('ERR_MALFORMED', 'a frame ends too early')
+    if (byte === undefined) throw new MeshError('ERR_MALFORMED', 'the frame is truncated')
     return byte
   }
 
   /** A view of the next `length` bytes. */
   take(length: number): Uint8Array {
     const end = this.position + length
-    if (end > this.bytes.length) throw new MeshError('ERR_MALFORMED', 'a frame ends too early')
+    if (end > this.bytes.length) throw new MeshError('ERR_MALFORMED', 'the frame is truncated')
     const view = this.bytes.subarray(this.position, end)
     this.position = end
     return view

@@ -73,7 +73,7 @@ export class FrameReader {
       if (byte === undefined) return 0
       value |= (byte & 0x7f) << shift
       if (byte < 0x80) {
-        if (value === 0) throw new MeshError('ERR_MALFORMED', 'an empty frame')
+        if (value === 0) throw new MeshError('ERR_MALFORMED', 'the frame is empty')
         if (value > this.#maxFrame) {
           throw new MeshError(
             'ERR_MESSAGE_TOO_LARGE',

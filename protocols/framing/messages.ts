@@ -35,13 +35,14 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 export function decodeHello(body: Uint8Array): Hello {
-  if (body.length > MAX_FRAMING_BODY) throw new MeshError('ERR_MALFORMED', `a hello of ${body.length} bytes`)
+  if (body.length > MAX_FRAMING_BODY)
+    throw new MeshError('ERR_MALFORMED', `the hello frame is too large (${body.length} bytes)`)
   const hello = unpack(body) as Partial<Hello>
   for (const key of ['version', 'frames', 'bytes', 'maxFrame'] as const) {
     if (!Number.isSafeInteger(hello?.[key]) || hello[key]! < 0)
-      throw new MeshError('ERR_MALFORMED', `a hello without ${key}`)
+      throw new MeshError('ERR_MALFORMED', `the hello frame has no valid ${key}`)
   }
-  if (!Array.isArray(hello.formats)) throw new MeshError('ERR_MALFORMED', 'a hello without formats')
+  if (!Array.isArray(hello.formats)) throw new MeshError('ERR_MALFORMED', 'the hello frame has no list of formats')
   if (hello.compressions !== undefined && !Array.isArray(hello.compressions)) {
     throw new MeshError('ERR_MALFORMED', 'the compressions of a hello must be a list')
   }

@@ -63,7 +63,7 @@ export interface Dot {
   readonly number: number
 }
 
-/** A value with the write that put it there. */
+/** A value and the identity of the write that stored it. */
 export interface Cell extends Dot {
   readonly key: string
   /** The writer's wall-clock ms. Resolves concurrent writes. */

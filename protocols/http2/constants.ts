@@ -25,7 +25,7 @@ export const Media = {
   events: 'text/event-stream',
   /** One JSON value per line. */
   lines: 'application/x-ndjson',
-  /** Values of every kind that a message can carry: see `parts.ts`. */
+  /** A stream of arbitrary message values. See `parts.ts`. */
   parts: 'application/vnd.phoenix.parts'
 } as const
 
@@ -42,7 +42,7 @@ export const MAX_OFFSETS = 64
 /** Sent with every outgoing request. */
 export const USER_AGENT = 'Phoenix-Agent/1.0'
 
-/** Headers beside those of CloudEvents and W3C Trace Context. */
+/** Headers in addition to those of CloudEvents and W3C Trace Context. */
 export const Header = {
   /** For logs and proxies only. The event's attributes are authoritative. */
   id: 'x-phoenix-message-id',

@@ -9,7 +9,7 @@ export interface Join {
 export interface ForwardJoin {
   kind: 'forward-join'
   peer: string
-  /** Steps that are left. */
+  /** The remaining steps of the random walk. */
   ttl: number
 }
 
@@ -43,7 +43,7 @@ export interface Shuffle {
   kind: 'shuffle'
   /** The peers visited, origin first. */
   path: readonly string[]
-  /** Steps that are left. */
+  /** The remaining steps of the random walk. */
   ttl: number
   peers: readonly string[]
 }

@@ -28,7 +28,7 @@ export const MAX_DELTA_ENTRIES = 8_192
 
 /** A PeerId string has 52 characters for Ed25519 and 46 for RSA. */
 export const MAX_PEER_BYTES = 128
-/** Bytes of an entry's key: an agent's name (255) and instance under a prefix. */
+/** Maximum bytes of an entry's key: an agent's name (255) and instance under a prefix. */
 export const MAX_KEY_BYTES = 512
 /** Maximum encoded size of an entry's value. Entries are for metadata only. */
 export const MAX_VALUE_BYTES = 16 * 1024

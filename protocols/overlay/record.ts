@@ -13,7 +13,7 @@ import { fields } from './fields.ts'
 import type { OverlayRecord, SignedRecord } from './messages.ts'
 import { pack, unpack } from './pack.ts'
 
-/** A record, the bytes of it that were signed, and the signature. */
+/** A record with its signed bytes and its signature. */
 export interface SealedRecord {
   record: OverlayRecord
   bytes: Uint8Array
@@ -43,7 +43,7 @@ export function decodeRecord(encoded: Uint8Array): OverlayRecord {
   }
 }
 
-/** What the owner's key signs: the domain, then the record's bytes. */
+/** The signature input: the domain, followed by the record's bytes. */
 export function signingInput(recordBytes: Uint8Array): Uint8Array {
   const input = new Uint8Array(DOMAIN.length + recordBytes.length)
   input.set(DOMAIN)

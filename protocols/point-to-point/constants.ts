@@ -33,7 +33,7 @@ export const Kind = {
   cancel: 0x1c
 } as const
 
-/** Ranges in one acknowledgement: a receiver with more sends a second frame. */
+/** Maximum ranges in one acknowledgement. A receiver sends further ranges in another frame. */
 export const MAX_RANGES = 4096
 /** Maximum characters in each string of an encoded error. */
 export const MAX_ERROR_TEXT = 2048

@@ -29,7 +29,7 @@ export const GOSSIP_LIMITS = {
 
 /** Bounds the depth of the pattern trie. */
 export const MAX_TOPIC_TOKENS = 16
-/** Characters (UTF-16 units) of a topic or pattern. A topic travels beside each message. */
+/** Characters (UTF-16 units) of a topic or pattern. Each message carries its topic. */
 export const MAX_TOPIC_LENGTH = 256
 /** In UTF-8 a UTF-16 unit takes at most three bytes. */
 export const MAX_TOPIC_BYTES = 3 * MAX_TOPIC_LENGTH

@@ -99,7 +99,7 @@ export interface StreamAck {
   taken: number
 }
 
-/** Where a reader of a log begins. */
+/** The position at which a log reader starts. */
 export type StartPosition =
   /** After `value` in `epoch`, or at the start if the epoch differs. */
   | 'position'

@@ -35,5 +35,5 @@ export const Kind = {
   snapshotReply: 0x18
 } as const
 
-/** The kinds that cost credit. */
+/** The frame kinds that consume flow-control credit. */
 export const COUNTED_KINDS: ReadonlySet<number> = new Set([Kind.append, Kind.snapshot])

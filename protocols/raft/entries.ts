@@ -63,7 +63,7 @@ export function writeEntries(writer: ByteWriter, entries: readonly Entry[], prev
 
 /** Command data are views of the input. Terms must not decrease or exceed `term`. */
 export function readEntries(reader: Reader, prevIndex: number, prevTerm: number, term = MAX_NUMBER): Entry[] {
-  // Each takes two bytes at least.
+  // Each entry takes at least two bytes.
   const count = reader.number(Math.floor(reader.left / 2))
   const entries: Entry[] = []
   let before = prevTerm

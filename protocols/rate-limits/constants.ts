@@ -32,6 +32,6 @@ export const Kind = {
   pledge: 0x11,
   /** Asks the owner for tokens. */
   ask: 0x12,
-  /** The answer: tokens, to be spent within a term. */
+  /** Grants tokens, which must be spent before their lease ends. */
   grant: 0x13
 } as const

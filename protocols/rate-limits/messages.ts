@@ -19,7 +19,7 @@ export interface Pledge {
   fresh: boolean
 }
 
-/** Asks for tokens. A later ask for the same key replaces an earlier one that is not answered. */
+/** Asks for tokens. A new request replaces an unanswered one for the same key. */
 export interface Ask {
   kind: 'ask'
   id: string

@@ -58,5 +58,5 @@ function race<T>(
 }
 
 export function aborted(signal: Cancellable): MeshError {
-  return new MeshError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason })
+  return new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.', { cause: signal.reason })
 }

@@ -9,8 +9,8 @@ import { operationsOf } from './operations.ts'
  * node is running there.
  *
  * @example
- * const door = await openDoor('./data')
- * door.answer(await createNode({ dataDir: './data' }))
+ * const socket = await openControlSocket('./data')
+ * socket.answer(await createNode({ dataDir: './data' }))
  */
 export async function openControlSocket(dataDir: string): Promise<ControlServer & { answer(node: Node): void }> {
   const operations = Promise.withResolvers<Operations>()

@@ -1,7 +1,7 @@
 /** Validates the arguments of `node.consensus()` and of group methods. */
 
 import { MAX_GROUP_BYTES, MAX_MEMBERS } from '../../protocols/raft/constants.ts'
-import { invalidOption } from '../base/core/option-errors.ts'
+import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { checkWait, isCount } from '../messaging/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import { isPeer } from '../network/dialer.ts'
@@ -124,6 +124,6 @@ export function checkObject(options: unknown): void {
 
 function refuseOthers(unknown: object, call: string): void {
   for (const [key, value] of Object.entries(unknown)) {
-    if (value !== undefined) throw invalidOption(key, `omitted: ${call} has no such option`)
+    if (value !== undefined) throw unknownOption(call, key)
   }
 }

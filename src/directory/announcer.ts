@@ -84,7 +84,7 @@ export class DirectoryAnnouncer {
     if (name !== undefined) void this.#announce(name)
     this.#timer?.cancel()
     const due = this.#schedule.nextDue()
-    // Start one announcement per call. The next is due after the gap, or when this one ends.
+    // Starts one announcement per call. The next is due after the gap, or when this one ends.
     if (due !== undefined) this.#timer = this.#clock.after(Math.max(0, due - now), () => this.#pump())
   }
 

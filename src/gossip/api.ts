@@ -3,7 +3,7 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { encodeStandalone } from '../../protocols/envelope/standalone.ts'
 import { MAX_FANOUT, MAX_MAP_NAME_BYTES, MAX_TTL } from '../../protocols/gossip/constants.ts'
-import { invalidOption } from '../base/core/option-errors.ts'
+import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { protectionOf } from '../base/core/protection.ts'
 import { queueLimitsOf } from '../base/core/queue-options.ts'
 import { validatePattern, validateTopic } from '../base/core/topic.ts'
@@ -131,7 +131,7 @@ function checkSpread({
 
 function refuseUnknown(unknown: object, call: string): void {
   for (const [key, value] of Object.entries(unknown)) {
-    if (value !== undefined) throw invalidOption(key, `omitted: ${call} has no such option`)
+    if (value !== undefined) throw unknownOption(call, key)
   }
 }
 

@@ -29,7 +29,7 @@ const CLOCK_SKEW_MS = 60_000
  * sends traffic only after some node has used gossip.
  *
  * @example
- * const gossip = new Gossip({ host, links, broadcast, membership, clock, dice, codec, store, emit })
+ * const gossip = new GossipDriver(components)
  * const rumours = gossip.listen('config.*', limits)
  * await gossip.spread('config.changed', bytes, 30_000, 3)
  */

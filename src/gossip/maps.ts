@@ -41,7 +41,7 @@ export class Maps {
   readonly #c: MapsComponents
   readonly #open = new Map<string, SharedMap>()
   readonly #stopped = new AbortController()
-  /** Maps to flush at the end of the turn. */
+  /** Maps to flush at the end of the event-loop iteration. */
   readonly #changed = new Set<SharedMap>()
   #flushing: Promise<void> = Promise.resolve()
   #round: Timer | undefined

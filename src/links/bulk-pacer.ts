@@ -18,7 +18,7 @@ export class BulkPacer {
   #sent = 0
   #timer: Timer | undefined
 
-  /** `resume` is called when a pause is over. */
+  /** `resume` is called when a pause ends. */
   constructor(clock: Clock, resume: () => void) {
     this.#clock = clock
     this.#resume = resume

@@ -29,7 +29,7 @@ export class SendCredit {
     this.#bytes += bytes
   }
 
-  /** Limits never fall. */
+  /** Limits never decrease. */
   raise({ frames, bytes }: Credit): void {
     if (frames > this.#limitFrames) this.#limitFrames = frames
     if (bytes > this.#limitBytes) this.#limitBytes = bytes

@@ -12,7 +12,7 @@ export class InboundLinks {
     this.#slowReaders = new SlowReaderGuard(limits)
   }
 
-  /** Whether the peer may open another. */
+  /** Whether the peer may open another stream. */
   hasCapacity(peer: string): boolean {
     return (this.#links.get(peer)?.size ?? 0) < this.#maxPerPeer
   }

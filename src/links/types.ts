@@ -33,7 +33,7 @@ export interface Link {
   sendInOrder(kind: number, body: Uint8Array): void
   /** Resolves when `writable` is true again; rejects with `ERR_LINK_CLOSED`. */
   drained(): Promise<void>
-  /** Sends what is batched now, without waiting for the end of the turn. */
+  /** Flushes the current batch without waiting for the end of the event-loop iteration. */
   flush(): void
   /** Returns the credit for one processed counted frame with a body of `bytes` bytes. */
   consumed(bytes: number): void

@@ -1,5 +1,6 @@
 /** Explains why a node has not joined the mesh, from the results of its dials. */
 
+import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Member } from './core/types.ts'
 
 const MAX_OUTCOMES = 1_024
@@ -12,12 +13,10 @@ export class JoinDiagnostics {
   targets: ReadonlyMap<string, string> | undefined
   /** Why the bootstrap addresses could not be read. */
   sourceError: string | undefined
-  readonly #outcomes = new Map<string, { reached: string } | { reason: string }>()
+  readonly #outcomes = new BoundedMap<string, { reached: string } | { reason: string }>(MAX_OUTCOMES)
 
   record(target: string, outcome: { reached: string } | { reason: string }): void {
-    this.#outcomes.delete(target)
-    this.#outcomes.set(target, outcome)
-    if (this.#outcomes.size > MAX_OUTCOMES) this.#outcomes.delete(this.#outcomes.keys().next().value!)
+    this.#outcomes.touch(target, outcome)
   }
 
   /** Returns one sentence for each bootstrap target and each member that could not be dialled. */

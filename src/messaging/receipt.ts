@@ -19,7 +19,7 @@ export interface ReceiptLog {
   stored: number
 }
 
-/** What was sent, for `node.explain`. */
+/** The recorded details of a send, for `node.explain`. */
 export interface SentFacts {
   readonly attributes: AttributeSet
   readonly extra: Extra | undefined
@@ -111,7 +111,7 @@ export class SettledReceipt implements Receipt {
   }
 }
 
-/** The receipt of a message that is on disk or scheduled: `settled` is what comes of it. */
+/** The receipt of a message that is on disk or scheduled: `settled` gives its final outcome. */
 export class StoredReceipt extends SettledReceipt {
   readonly #end: Promise<Receipt>
 

@@ -26,7 +26,9 @@ import type { WaitOptions } from '../messaging/types.ts'
 export interface MeshObserver extends AsyncDisposable {
   /** The current state. The same object is returned until something changes, so do not modify it. */
   snapshot(): MeshSnapshot
-  /** Calls `listener` after the snapshot or the traces change, at most every 250 ms. Returns a function that ends this. */
+  /**
+   * Calls `listener` after the snapshot or the traces change, at most every 250 ms. Returns a function that ends this.
+   */
   onChange(listener: () => void): () => void
   readonly traces: MeshTraces
   readonly deadLetters: MeshDeadLetters
@@ -156,7 +158,9 @@ export interface GroupMemberView {
 export interface MeshTraces {
   /** Lists the traces that this observer has received, newest first. The default `limit` is 100. */
   list(query?: TraceQuery): TraceSummary[]
-  /** Collects a trace from the buffers of all nodes. Resolves with undefined if none has it. Rejects with `ERR_CONFIG`. */
+  /**
+   * Collects a trace from the buffers of all nodes. Resolves with undefined if none has it. Rejects with `ERR_CONFIG`.
+   */
   get(traceId: string, options?: WaitOptions): Promise<Trace | undefined>
 }
 

@@ -34,7 +34,7 @@ const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
 ]
 
 export interface DamageReport extends Damage {
-  /** What may be lost. */
+  /** A description of the data that may be lost. */
   readonly loss: readonly string[]
   /** Where a repair kept the damaged file. */
   readonly original?: string

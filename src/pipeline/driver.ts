@@ -120,7 +120,7 @@ export class PipelineDriver {
     return new Promise((resolve) => this.#onIdle.push(resolve))
   }
 
-  /** Cancels what is in flight; its owners get `error`. */
+  /** Cancels the items in flight. Their owners receive `error`. */
   abort(error: MeshError): void {
     const unfinished = this.#machine.unfinished()
     this.#handle({ kind: 'abort' })

@@ -7,7 +7,7 @@ import type { ItemOwner, PipelineDriver } from './driver.ts'
 import { itemOf } from './submission.ts'
 import type { WaitOptions } from './wait.ts'
 
-/** What `process` and `pipe` read from. */
+/** The input of `process` and `pipe`. */
 export type PipelineSource<T = unknown> = AsyncIterable<T> | Iterable<T>
 
 /** Throws `ERR_CONFIG` unless the source is iterable. */
@@ -65,7 +65,7 @@ class Run implements ItemOwner {
   #stopped: MeshError | undefined
   /** The abort or timeout error. It takes precedence over buffered results. */
   #givenUp: MeshError | undefined
-  /** It has no more items and needs no `return`. */
+  /** The source has no more items and needs no `return`. */
   #sourceEnded = false
   /** Nothing more will enter: the source ended, or `failure` came first. */
   #allEntered = false

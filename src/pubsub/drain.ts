@@ -61,7 +61,7 @@ export class Drain {
   async #drain(): Promise<void> {
     const { clock, queueMembers, queues, logs, stopped } = this.#c
     this.#flushed ??= logs.log.began
-    // Signed publications leave at the end of the turn.
+    // Signed publications are sent at the end of the event-loop iteration.
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     while (!stopped.aborted) {
       // A loop that is still working may publish its result, which needs another flush.

@@ -21,7 +21,7 @@ import type {
  * registers a link handler and sets `broadcast.onMessage`.
  *
  * @example
- * const pubsub = createPubSub({ membership, links, broadcast, host, clock, dice, codec, emit: (event) => log(event) })
+ * const pubsub = createPubSub(components)
  * const subscription = pubsub.subscribe('orders.>')
  * await subscription.ready
  */

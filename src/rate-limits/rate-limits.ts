@@ -1,5 +1,5 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_TOKENS } from '../../protocols/rate-limits/constants.ts'
-import { invalidOption } from '../base/core/option-errors.ts'
+import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { checkWait } from '../messaging/options.ts'
 import type { RateLimitDriver } from './rate-limit-driver.ts'
 import type { RateLimits } from './types.ts'
@@ -19,7 +19,7 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
         throw invalidOption('refillRate', `a positive number of tokens per second, up to ${MAX_TOKENS}`)
       }
       if (typeof distributed !== 'boolean') throw invalidOption('distributed', 'true or false')
-      for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: a rate limit has no such option')
+      for (const key of Object.keys(unknown)) throw unknownOption('A rate limit', key)
       return rates.create({ id, capacity, refillRate, burst, distributed })
     },
     acquire: async (id, tokens = 1, options = {}) => {
@@ -32,7 +32,7 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
       if (key !== undefined && !isText(key, MAX_KEY_BYTES))
         throw invalidOption('key', `a string of at most ${MAX_KEY_BYTES} bytes`)
       if (wait !== undefined && typeof wait !== 'boolean') throw invalidOption('wait', 'true or false')
-      for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: acquire has no such option')
+      for (const key of Object.keys(unknown)) throw unknownOption('acquire()', key)
       return rates.acquire(id, tokens, options)
     },
     get: (id) => rates.get(id),

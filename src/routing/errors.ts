@@ -4,7 +4,11 @@ import { MeshError } from '../../protocols/errors.ts'
 
 /** `unauthorizedHosts` counts the nodes that announce the agent but are not authorized to host it. */
 export function noAgentError(name: string, unauthorizedHosts = 0): MeshError {
-  const why =
-    unauthorizedHosts === 0 ? '' : `; ${unauthorizedHosts} node(s) announce it, but no host rule binds the name to them`
-  return new MeshError('ERR_NO_RESPONDERS', `no agent named ${name} is known${why}`, { details: { agent: name } })
+  const remedy =
+    unauthorizedHosts === 0
+      ? 'Check the name, and that its node has joined the mesh.'
+      : `${unauthorizedHosts} node(s) announce it, but no host rule binds the name to them.`
+  return new MeshError('ERR_NO_RESPONDERS', `No agent named "${name}" is known. ${remedy}`, {
+    details: { agent: name }
+  })
 }

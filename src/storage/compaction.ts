@@ -19,10 +19,10 @@ const MAX_SEARCHED_KEYS = 8_192
 const FEW_SHARE = 16
 /** Small segments that restarts may leave behind before they trigger compaction. */
 const SPARE_SEGMENTS = 16
-/** A growing backlog begins a new segment after this share of its size, but not before so many bytes. */
+/** A growing backlog starts a new segment after this share of its size, or `BACKLOG_SEGMENT_BYTES` if larger. */
 const BACKLOG_SHARE = 1 / 8
 const BACKLOG_SEGMENT_BYTES = 1_048_576
-/** On a full disk: the least outdated bytes that are worth compacting, and their least share of the live bytes. */
+/** On a full disk: the minimum garbage worth compacting, in bytes and as a share of the live bytes. */
 const MIN_GARBAGE_BYTES = 16_384
 const MIN_GARBAGE_SHARE = 1 / 8
 /** The share of the reserve that one segment's copy may take. The rest is for deliveries meanwhile. */

@@ -63,7 +63,7 @@ export interface StoreOptions {
 }
 
 /**
- * Opens the store of a folder, or makes one. Rejects with `ERR_STORAGE` naming `dataDir` where the folder cannot be
+ * Opens the store of a folder, or creates one. Rejects with `ERR_STORAGE` naming `dataDir` where the folder cannot be
  * read or written, or holds a newer version's store, and with `ERR_CORRUPT` where it is damaged.
  *
  * @example

@@ -17,7 +17,7 @@ export interface Store {
    * of its group with it.
    */
   readonly full?: boolean
-  /** Reclaims space. Rejects with `ERR_STORAGE` unless so many more bytes fit. */
+  /** Reclaims space. Rejects with `ERR_STORAGE` unless the requested bytes then fit. */
   reclaimSpace?(bytes: number): Promise<void>
   /**
    * Also sees uncommitted writes. The value is shared and must not be modified. Rejects with `ERR_STORAGE`, or with

@@ -1,6 +1,6 @@
 /**
- * Erlang terms as values of JavaScript. Each term has exactly one form, and what `decodeTerm` gives `encodeTerm` takes
- * back to the same bytes:
+ * JavaScript representations of Erlang terms. Each term has exactly one form, so `encodeTerm` turns the result of
+ * `decodeTerm` back into the same bytes:
  *
  * | term | value |
  * |---|---|
@@ -14,7 +14,7 @@
  * | pid, port, reference | `Pid`, `Port`, `Reference` |
  * | `fun M:F/A`, any other fun | `Export`, `Fun` |
  *
- * Besides, `encodeTerm` takes text for a binary.
+ * `encodeTerm` also accepts a string, which it writes as a binary.
  */
 export type Term =
   | number

@@ -2,7 +2,7 @@
 
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { invalidOption } from '../../base/core/option-errors.ts'
+import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
@@ -149,7 +149,7 @@ export class Placements implements Placement {
   #resolveOptions(options: PlacementOptions, timeout: number): { client: GroupClient; wait: RemainingWait } {
     if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object')
     const { group, signal, timeout: given = timeout, ...unknown } = options
-    for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: placement has no such option')
+    for (const key of Object.keys(unknown)) throw unknownOption('Placement', key)
     checkWait({ signal, timeout: given })
     return { client: this.#components.named(group).client, wait: { signal, timeout: given } }
   }

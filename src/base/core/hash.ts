@@ -28,7 +28,7 @@ export function affinity(key: number, member: number): number {
   return mix(key ^ Math.imul(member, 0x9e3779b1))
 }
 
-/** The finalizer of MurmurHash3: every input bit reaches every output bit. */
+/** The finalizer of MurmurHash3: every input bit affects every output bit. */
 function mix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)

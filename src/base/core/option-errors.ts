@@ -11,3 +11,8 @@ export function invalidOption(key: string, expected: string): MeshError {
 export function optionError(key: string, problem: string): MeshError {
   return new MeshError('ERR_CONFIG', `${key}: ${problem}`, { details: { key } })
 }
+
+/** "`call` has no option "`key`"". */
+export function unknownOption(call: string, key: string): MeshError {
+  return new MeshError('ERR_CONFIG', `${call} has no option "${key}".`, { details: { key } })
+}

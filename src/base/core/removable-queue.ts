@@ -14,7 +14,7 @@ export class RemovableQueue<T extends QueueMember> {
   #head = 0
   #gone = 0
 
-  /** Members that are not gone. */
+  /** The number of members that have not been removed. */
   get length(): number {
     return this.#items.length - this.#head - this.#gone
   }

@@ -2,7 +2,7 @@ import { SESSION_WINDOW as WINDOW } from '../core/state/session.ts'
 
 /** Sliding window of command numbers for a client session. */
 export class SessionNumbers {
-  /** The index of the entry that opened the session. */
+  /** The index of the log entry that opened the session. */
   readonly session: number
   #next = 1
   #oldest = 1

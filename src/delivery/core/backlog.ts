@@ -2,7 +2,7 @@
 
 /** A job that waits at its sender for a worker. */
 export interface BacklogEntry {
-  /** Rises in the order of sending. */
+  /** Increases in send order. */
   readonly ticket: number
   /** The job was cancelled or has expired. */
   readonly gone: boolean

@@ -60,7 +60,7 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
     this.#random = random
   }
 
-  /** When a `tick` is due next (monotonic ms); Infinity when nothing waits. */
+  /** When a `tick` is due next (monotonic ms); Infinity if no entry is waiting. */
   get wakeAt(): number {
     return this.#due.next
   }

@@ -93,7 +93,7 @@ export class SequenceHistory {
     this.#verifiableFrom = next
   }
 
-  /** False once so many epochs were refused in a row that another would not help. */
+  /** False after too many consecutive epochs were refused, because another reset would not help. */
   get mayReset(): boolean {
     return this.#resets < MAX_RESETS
   }

@@ -22,7 +22,7 @@ const MAX_YOUNG_RANGES = 256
  * Invariant: a change to the old part is written atomically with the young part.
  */
 export class DeliveryRecord {
-  /** The key of the young part. */
+  /** The store key of the recent, frequently rewritten part. */
   readonly key: string
   readonly #store: Store
   readonly #maxYoung: number

@@ -328,7 +328,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     this.#sender.forget(trackedSend)
   }
 
-  /** Tells the router how an attempt went. */
+  /** Reports the outcome of an attempt to the router. */
   ended(trackedSend: TrackedSend, code: string | undefined, error: unknown, outcome: CallOutcome | undefined): void {
     this.#sender.ended(trackedSend, code, error, outcome)
   }

@@ -28,7 +28,7 @@ export interface DeadLetterHeader {
 
 const VERSION = 1
 
-/** version(1) head-length head (MessagePack), then the message with its header spelled out, unless `body` is set. */
+/** version(1) head-length head (MessagePack), then the message with a standalone header, unless `body` is set. */
 export function encodeDeadLetter(head: DeadLetterHeader, draft: Draft): Uint8Array {
   const packed = pack(head)
   const out = Buffer.allocUnsafe(1 + MAX_VARINT + packed.length)

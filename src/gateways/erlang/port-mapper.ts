@@ -49,7 +49,7 @@ export class PortMapper {
     }
   }
 
-  /** Undefined where the host has no such node. Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. */
+  /** Returns undefined if the host has no such node. Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. */
   async port(host: string, name: string, gate?: Gatekeeper): Promise<number | undefined> {
     return decodePort(await this.#answer(host, encodePortPlease(name), gate))
   }

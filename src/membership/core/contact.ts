@@ -9,7 +9,7 @@ const RTT_SAMPLES = 8
 /** A connected peer, which may not be a member yet. */
 export class Contact {
   readonly peer: string
-  /** Steady ms of the last frame received. */
+  /** Monotonic ms of the last frame received. */
   heardAt: number
   /** The outstanding ping. */
   ping: { seq: number; at: number } | undefined

@@ -1,6 +1,6 @@
 /** Decides which members and bootstrap addresses to dial, and when. */
 
-import { BoundedSet } from '../../base/core/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { watch } from './liveness.ts'
 import type { MemberEntry } from './member-entry.ts'
@@ -40,7 +40,7 @@ export class DialScheduler {
   readonly #view: MembershipView
   readonly #attempts = new Map<string, Attempt>()
   /** The PeerId found at each bootstrap address. */
-  readonly #reached = new Map<string, string>()
+  readonly #reached = new BoundedMap<string, string>(MAX_REMEMBERED)
   /** Previously connected peers, most recent last. */
   readonly #remembered = new BoundedSet<string>(MAX_REMEMBERED)
   #inFlight = 0
@@ -122,7 +122,6 @@ export class DialScheduler {
     if (reached === undefined && this.#view.sparse && member !== undefined) watch(this.#view, member)
     if (reached !== undefined && reached !== target) {
       this.#reached.set(target, reached)
-      if (this.#reached.size > MAX_REMEMBERED) this.#reached.delete(this.#reached.keys().next().value!)
     }
     if (this.#view.ready && !this.#view.leaving) this.#dialWanted()
   }

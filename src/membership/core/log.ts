@@ -114,7 +114,7 @@ export class EntryLog {
   }
 }
 
-/** Bytes an entry adds to a delta, estimated from above. */
+/** An upper bound on the bytes that an entry adds to a delta. */
 export function sizeOf(entry: Entry): number {
   return 16 + utf8Length(entry.key) + estimateSize(entry.value)
 }

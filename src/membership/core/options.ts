@@ -7,7 +7,7 @@ export interface MembershipOptions {
    * time. A member that was never connected first gets a grace period six times as long. Default 5,000.
    */
   failureTimeout: number
-  /** Members asked to probe a silent one for us. Default 3 (SWIM paper, p. 7; memberlist's `IndirectChecks`). */
+  /** Members asked to probe a silent member. Default 3 (SWIM paper, p. 7; memberlist's `IndirectChecks`). */
   indirectProbes: number
   /** The number of members to which an update is forwarded. Default 3. */
   fanout: number

@@ -16,7 +16,7 @@ interface Reader {
   pipePeerReadStream(peer: PeerId, rpcs: AsyncIterable<Uint8ArrayList | Uint8Array>): Promise<void>
 }
 
-/** What the guard needs of the gate. */
+/** The part of the connection gate that the guard uses. */
 export interface GossipGate {
   /** The address whose limits apply to a peer. */
   addressOf(peer: string): string | undefined

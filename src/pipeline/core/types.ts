@@ -56,7 +56,7 @@ export type PipelineInput =
   | { kind: 'release' }
   /** Cancels an item. */
   | { kind: 'withdraw'; sequence: number }
-  /** Items that enter from now on take these stages. */
+  /** The stages for items that enter from now on. */
   | { kind: 'reconfigure'; stages: readonly StagePlan[] }
   /** Withdraws everything. */
   | { kind: 'abort' }

@@ -41,7 +41,7 @@ export class LeaseQueue<T> {
     return this.#marks.pressed
   }
 
-  /** The items that are not handed out. */
+  /** The items that are not leased. */
   unleased(): T[] {
     return [...this.#returned, ...this.#waiting.slice(this.#head)].map(({ item }) => item)
   }

@@ -3,7 +3,7 @@ import { type Avoided, admits, type Member, type Target, type TargetGroup } from
 
 /** Constraints on the router's choice of an instance. This module applies them to a group. */
 export interface RouteConstraints {
-  /** Messages with one key go to one member. */
+  /** Messages with the same key go to the same member. */
   key?: string | undefined
   peer?: string | undefined
   instance?: string | undefined

@@ -62,7 +62,7 @@ export class GroupSecrets {
   readonly #components: GroupSecretsComponents
   readonly #groups: GroupKeys<KeyCertificate>
   readonly #derived = new BoundedMap<string, Uint8Array>(MAX_CACHED)
-  /** By the reader's certificate. */
+  /** Keyed by the reader's certificate. */
   readonly #agreements = new PromiseCache<Agreement>(MAX_CACHED)
   /** By HPKE encapsulation. */
   readonly #secrets = new PromiseCache<Uint8Array>(MAX_CACHED)

@@ -42,7 +42,7 @@ export function chooseCompression(question: CompressionInput): Choice<Compressio
   const best = BEST.find((one) => offered.includes(one))
   if (size < COMPRESS_FROM_BYTES[distance])
     return none(
-      `${size} bytes: below ${COMPRESS_FROM_BYTES[distance]} compression takes longer than it saves, ${DISTANCE_TEXT[distance]}`
+      `${size} bytes ${DISTANCE_TEXT[distance]}: below ${COMPRESS_FROM_BYTES[distance]} bytes, compression costs more time than it saves`
     )
   if (size > MAX_COMPRESSIBLE)
     return none(`${size} bytes: compressing would block the event loop; send a stream to compress it in parts`)

@@ -56,7 +56,7 @@ export function chooseFormat({ rules, debug, evolving, self, peer }: FormatInput
   } else {
     const same = peer.runtime !== undefined && peer.runtime === self.runtime
     const rule = same ? rules.sameRuntime : rules.otherLanguage
-    const what = same ? `the peer runs on ${peer.runtime} as well` : 'the peer uses another runtime'
+    const what = same ? `the peer uses the same runtime (${peer.runtime})` : 'the peer uses another runtime'
     if (usable(rule)) return { chosen: rule, reason: what }
     const chosen = self.formats.find(usable)
     if (chosen !== undefined)

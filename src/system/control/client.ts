@@ -53,7 +53,8 @@ export class ControlClient implements AsyncDisposable {
     const id = ++this.#id
     const call: Call = { items: [], end: this.#socket.destroyed ? { error: closed() } : undefined, wake: () => {} }
     this.#calls.set(id, call)
-    const abort = () => this.#end(call, { error: new MeshError('ERR_ABORTED', 'the caller aborted') })
+    const abort = () =>
+      this.#end(call, { error: new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.') })
     signal?.addEventListener('abort', abort)
     if (signal?.aborted) abort()
     else this.#send({ id, call: name, params })

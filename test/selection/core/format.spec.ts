@@ -15,7 +15,7 @@ const chosen = (change: Partial<FormatInput>) => chooseFormat({ ...question, ...
 describe('selection: format', () => {
   it('follows the first matching rule', () => {
     const cases: [Partial<FormatInput>, Format, RegExp][] = [
-      [{}, 'messagepack', /runs on javascript as well/],
+      [{}, 'messagepack', /uses the same runtime \(javascript\)/],
       [{ peer: { formats: all, runtime: 'beam' } }, 'erlang-term', /another runtime/],
       [{ peer: { formats: all, runtime: undefined } }, 'erlang-term', /another runtime/],
       [{ evolving: true }, 'protobuf', /schema/],

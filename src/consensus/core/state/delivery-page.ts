@@ -1,4 +1,4 @@
-/** The delivered IDs of one node in one time window, stored as counter ranges. */
+/** Deduplication record for coordinated delivery: one sender's message IDs in one time window, as counter ranges. */
 
 import { RangeSet } from '../../../base/core/range-set.ts'
 import { integerOf, listOf, malformed, textOf } from './validation.ts'
@@ -73,7 +73,7 @@ export class DeliveryPage {
     const [name, base, latest, floor, bounds] = listOf(data, 'a page')
     const page = new DeliveryPage(textOf(name, 'a page'), integerOf(base, 'the base'))
     page.#latest = integerOf(latest, "the page's latest timestamp")
-    page.#floor = integerOf(floor, 'the floor of a page', LOWEST)
+    page.#floor = integerOf(floor, "the page's lowest retained offset", LOWEST)
     page.#ranges = rangesOf(bounds)
     return page
   }

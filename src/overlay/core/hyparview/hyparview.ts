@@ -139,7 +139,8 @@ export class HyParView implements Topology {
 
   /**
    * Accepts a join, and forwards it once per shuffle interval. Each split link gives the new peer two neighbours, so
-   * half a view's worth of nodes, including this one, is enough. The paper forwards to all neighbours, mostly in vain.
+   * half a view's worth of nodes, including this one, is enough. The paper forwards to all neighbours, mostly
+   * uselessly.
    */
   #welcome(peer: string): void {
     this.#requests.accept(peer)

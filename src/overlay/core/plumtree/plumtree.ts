@@ -53,7 +53,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   readonly #missing = new MissingPayloads()
   readonly #seen: GenerationalCache<true>
   readonly #kept: GenerationalCache<{ payload: P; hops: number }>
-  /** To be announced with the next batch. */
+  /** Payload IDs to announce in the next batch. */
   #announcements: Announcement[] = []
   /** When the batch is due, in monotonic ms. */
   #announceAt = Number.POSITIVE_INFINITY

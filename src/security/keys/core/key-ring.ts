@@ -6,7 +6,7 @@ export interface Validity {
   readonly from: number
   /** The owner starts signing with it. */
   readonly use: number
-  /** Its successor takes over. */
+  /** The time at which the next key replaces this one. */
   readonly renewal: number
   /** The key expires. */
   readonly until: number
