@@ -1,30 +1,37 @@
 /**
- * Measures the mesh against baselines: plain libp2p, hand-written loops, brokers and the latest release.
+ * Measures the mesh against other messaging systems, plain libp2p, hand-written loops and the latest release.
  *
- *   npm run bench                              every case, five runs each
+ *   npm run bench -- --peers                   against NATS, gRPC, ZeroMQ and stock libp2p, three runs each
+ *   npm run bench -- --agents                  chat, embeddings, token streams and more against the same peers
+ *   npm run bench -- --peers --only publish    one row of such a table
+ *   npm run bench                              every other case, five runs each
  *   npm run bench -- --only one-way,requests   the cases whose names start with one of these
  *   npm run bench -- --only release            the working tree against the latest release
- *   npm run bench -- --peers                   against NATS, gRPC, ZeroMQ and stock libp2p, three runs each
- *   npm run bench -- --peers --only publish    one row of that table
  *   npm run bench -- --runs 3                  another number of runs
- *   npm run bench -- --quick                   the cases in docs/speed.md, most of them once
- *   npm run bench -- --write-docs              measures the cases in docs/speed.md and rewrites its tables
+ *   npm run bench -- --quick                   the cases in docs/speed.md: peers three times, most others once
+ *   npm run bench -- --write-docs              measures those cases, and rewrites the page, its chart and the README
+ *   npm run bench -- --write-docs --resume     keeps the results of the last such run, and measures the missing cases
+ *   npm run bench -- --render                  rewrites the documents from those results without measuring
+ *   npm run bench -- --minutes 13              starts no case after this time
  *   npm run bench -- --json                    one JSON object per line
  *   npm run bench -- --short                   a smoke test of each kind of case; its figures mean nothing
  *
  * The exit code is 1 if a case failed to run. A missed goal is marked in the output only.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
 import { enableCompileCache } from 'node:module'
 import { argumentsOf } from '../arguments.ts'
+import { agentCases } from './cases/agents.ts'
 import { cases, kinds } from './cases/index.ts'
 import { peerCases } from './cases/peers.ts'
 import type { Case } from './cases/types.ts'
-import { Comparison, type Pace, type Row } from './harness/compare.ts'
+import { Comparison, type Pace } from './harness/compare.ts'
 import { folderText } from './harness/folder.ts'
 import { installPeerClients } from './harness/peer-clients.ts'
 import { table } from './harness/table.ts'
-import { PAGE, renderPage, tabledCases } from './report/page.ts'
+import { writeDocuments } from './report/documents.ts'
+import { tabledCases } from './report/page.ts'
+import { newResults, RESULTS_FILE, type Results, savedResults, saveResults } from './report/results.ts'
+import { caseOf } from './report/standings.ts'
 import { QUICK } from './report/tables.ts'
 
 const { values: options } = argumentsOf(import.meta.url, {
@@ -32,66 +39,95 @@ const { values: options } = argumentsOf(import.meta.url, {
     json: { type: 'boolean', default: false },
     short: { type: 'boolean', default: false },
     peers: { type: 'boolean', default: false },
+    agents: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     'write-docs': { type: 'boolean', default: false },
+    resume: { type: 'boolean', default: false },
+    render: { type: 'boolean', default: false },
     only: { type: 'string' },
-    runs: { type: 'string' }
+    runs: { type: 'string' },
+    minutes: { type: 'string' }
   }
 })
+const writesDocs = options['write-docs']
+const groups = [...(options.peers ? peerCases : []), ...(options.agents ? agentCases : [])]
 if (options.runs !== undefined && !/^[1-9]\d*$/.test(options.runs)) usage('--runs must be a positive whole number.')
-if (options['write-docs'] && (options.short || options.peers || options.only !== undefined)) {
-  usage('--write-docs takes all tables from one run, so it cannot be combined with --only, --peers or --short.')
+if (options.minutes !== undefined && !(Number(options.minutes) > 0)) usage('--minutes must be a positive number.')
+if (options.resume && !writesDocs) usage('--resume needs --write-docs.')
+if (writesDocs && (options.short || groups.length > 0 || options.only !== undefined)) {
+  usage('--write-docs measures all tables, so it cannot be combined with --only, --peers, --agents or --short.')
 }
 
 // Every measurement starts new processes. A shared compile cache shortens their startup, which is not measured.
 const { directory } = enableCompileCache()
 if (directory !== undefined) process.env['NODE_COMPILE_CACHE'] ??= directory
 
-const rows: Row[] = []
-const missing = new Map<string, string>()
+const results =
+  options.resume || options.render ? lastResults() : newResults(`npm run bench -- ${process.argv.slice(2).join(' ')}`)
 const comparison = new Comparison(progress)
-for (const it of selectedCases()) await run(it)
-progress('')
-if (!options.json) console.log(`${table(rows)}\nDisk: ${folderText()}`)
-if (options['write-docs']) {
-  const command = `npm run bench -- ${process.argv.slice(2).join(' ')}`
-  writeFileSync(PAGE, renderPage(readFileSync(PAGE, 'utf8'), { command, seconds: process.uptime(), rows, missing }))
+if (!options.render) await measure()
+if (!options.json) console.log(`${table(results.rows)}\nDisk: ${folderText()}`)
+if (writesDocs || options.render) {
+  for (const error of writeDocuments(results)) {
+    console.error(error, `\nThe results are in ${RESULTS_FILE}. Run "npm run bench -- --render" to try again.`)
+    process.exitCode = 1
+  }
+}
+
+async function measure(): Promise<void> {
+  const done = new Set(results.rows.map((row) => caseOf(row.case)))
+  for (const it of selectedCases().filter(({ name }) => !done.has(name))) {
+    const from = process.uptime()
+    await run(it)
+    results.seconds += process.uptime() - from
+    if (writesDocs) saveResults(results)
+  }
+  progress('')
+}
+
+function lastResults(): Results {
+  return savedResults() ?? usage(`${RESULTS_FILE} does not exist. Run "npm run bench -- --write-docs" first.`)
 }
 
 function selectedCases(): readonly Case[] {
-  const available = options.peers ? peerCases : options.quick || options['write-docs'] ? tabledCases(cases) : cases
+  const documented = tabledCases([...peerCases, ...agentCases, ...cases])
+  const available = groups.length > 0 ? groups : options.quick || writesDocs ? documented : cases
   const prefixes = options.only?.split(',')
-  if (prefixes === undefined) return options.short && !options.peers ? kinds : available
-  const selected = available.filter(({ name }) =>
-    prefixes.some((prefix) => name.startsWith(prefix) || name.startsWith(`peer-${prefix}`))
+  if (prefixes === undefined) return options.short && groups.length === 0 ? kinds : available
+  const starts = prefixes.flatMap((prefix) =>
+    groups.length > 0 ? [prefix, `peer-${prefix}`, `agent-${prefix}`] : [prefix]
   )
+  const selected = available.filter(({ name }) => starts.some((start) => name.startsWith(start)))
   if (selected.length > 0) return selected
   return usage(`No case starts with ${options.only}. The cases are: ${available.map(({ name }) => name).join(', ')}`)
 }
 
-function paceOf({ name }: Case): Pace {
+function paceOf({ name, sideBySide }: Case): Pace {
   if (options.short) return { runs: 1, divisor: 100, maxSize: 4, baselines: 1, used: true }
-  const full: Pace = { runs: options.peers ? 3 : 5, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
-  const pace = options.quick ? { ...full, runs: 1, ...QUICK[name] } : full
+  const full: Pace = { runs: sideBySide ? 3 : 5, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
+  const pace = options.quick && !sideBySide ? { ...full, runs: 1, ...QUICK[name] } : full
   return { ...pace, runs: Number(options.runs ?? pace.runs) }
 }
 
 /** A case that fails does not cost the results of the others. */
 async function run(it: Case): Promise<void> {
-  if (it.lacks !== undefined) {
-    console.error(`Skipped ${it.name}: this machine has no ${it.lacks}.`)
-    missing.set(it.name, `skipped: needs ${it.lacks}`)
+  const isLate = process.uptime() > Number(options.minutes ?? Infinity) * 60
+  if (it.lacks !== undefined || isLate) {
+    const reason = it.lacks === undefined ? 'out of time' : `needs ${it.lacks}`
+    console.error(`Skipped ${it.name}: ${reason}.`)
+    results.missing[it.name] = `skipped: ${reason}`
     return
   }
   try {
-    if (peerCases.includes(it)) installPeerClients()
+    if (it.sideBySide) installPeerClients()
     for (const row of await comparison.compare(it, paceOf(it))) {
-      rows.push(row)
+      results.rows.push(row)
       if (options.json) console.log(JSON.stringify(row))
     }
+    delete results.missing[it.name]
   } catch (error) {
     console.error(`${it.name} failed:`, error)
-    missing.set(it.name, 'failed')
+    results.missing[it.name] = 'failed'
     process.exitCode = 1
   }
 }

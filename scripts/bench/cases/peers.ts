@@ -5,16 +5,19 @@ import { measureStartup } from '../harness/startup.ts'
 import type { Job, Pattern } from '../harness/types.ts'
 import { type Case, job, p50, rate } from './types.ts'
 
+/** A phase takes seconds, so a lost message should fail it soon. */
+const DEADLINE_MS = 30_000
 const IN_FLIGHT = 256
 const BULK_BYTES = 64 * 1024
 
 /** Contenders differ tenfold in speed, so each gets the same time instead of the same number of messages. */
-function timed(contender: string, pattern: Pattern, more: Partial<Job> = {}): Job {
-  return job({ contender, pattern, messages: 1_000, warmUp: 1_000, seconds: { warmUp: 1, measured: 1.5 }, ...more })
+export function timed(contender: string, pattern: Pattern, more: Partial<Job> = {}): Job {
+  return job({ contender, pattern, messages: 1_000, warmUp: 1_000, seconds: { warmUp: 1, measured: 1 }, ...more })
 }
 
-const sideBySide = {
-  measure: measurePair,
+export const sideBySide = {
+  sideBySide: true as const,
+  measure: (it: Job) => measurePair(it, DEADLINE_MS),
   value: rate,
   lacks: missingPrograms('nats-server') ?? missingPrograms('openssl')
 }
@@ -34,7 +37,7 @@ function loneRequest(name: string, warmUp: number, atMost: number): Case {
 const bulk = (contender: string) => timed(contender, 'one-way', { bytes: BULK_BYTES, warmUp: 200 })
 const pipelined = (contender: string, pattern: Pattern) => timed(contender, pattern, { inFlight: IN_FLIGHT })
 const start = (contender: string) => job({ contender, pattern: 'startup', messages: 1 })
-const startup = { measure: measureStartup, ours: start('ours') }
+const startup = { sideBySide: true as const, measure: measureStartup, ours: start('ours') }
 
 export const peerCases: readonly Case[] = [
   {

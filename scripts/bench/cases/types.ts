@@ -29,6 +29,8 @@ export interface Case {
   name: string
   /** A missing prerequisite. If set, the case is reported as skipped. */
   lacks?: string | undefined
+  /** Compares with other systems, whose clients are installed on demand. */
+  sideBySide?: true
   unit: string
   measure(job: Job): Promise<Measurement>
   value(measurement: Measurement): number

@@ -1,7 +1,7 @@
 /** The calls between the benchmark's parent process and its children. */
 
 import type { Account } from './tally.ts'
-import type { Job } from './types.ts'
+import type { Job, Measurement } from './types.ts'
 
 /** One endpoint's result of a run. */
 interface Ended {
@@ -9,6 +9,8 @@ interface Ended {
   at: bigint
   account: Account
   cpuSeconds: number
+  /** Empty if this endpoint timed no messages. */
+  latency: Pick<Measurement, 'p50' | 'p99'>
 }
 
 export interface Finished extends Ended {
@@ -17,8 +19,6 @@ export interface Finished extends Ended {
 
 export interface Ran extends Ended {
   from: bigint
-  p50?: number
-  p99?: number
 }
 
 /** The calls that the parent makes to a forked endpoint. */

@@ -2,7 +2,6 @@
 import { flushCompileCache } from 'node:module'
 import { contender } from '../contenders.ts'
 import type { Calls } from './calls.ts'
-import { Latency } from './latency.ts'
 import { peakMiBOf } from './other-process.ts'
 import { serveCalls } from './serve-calls.ts'
 import { Stopwatch } from './stopwatch.ts'
@@ -40,16 +39,22 @@ serveCalls<Calls>({
   async finished() {
     const extra = await receiver?.sent?.()
     const at = await reached
-    return { at, account: tally.account(), cpuSeconds: watch.cpuSeconds, extra }
+    return { at, account: tally.account(), cpuSeconds: watch.cpuSeconds, latency: tally.latency.percentiles(), extra }
   },
 
   async run(messages) {
     tally.clear()
+    const { record } = tally.latency
     watch = new Stopwatch()
-    const latency = new Latency()
-    await sender!.run(messages, latency.record)
+    await sender!.run(messages, record)
     const at = process.hrtime.bigint()
-    return { from: watch.from, at, account: tally.account(), cpuSeconds: watch.cpuSeconds, ...latency.percentiles() }
+    return {
+      from: watch.from,
+      at,
+      account: tally.account(),
+      cpuSeconds: watch.cpuSeconds,
+      latency: tally.latency.percentiles()
+    }
   },
 
   async close() {

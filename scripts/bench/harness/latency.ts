@@ -12,6 +12,10 @@ export class Latency {
     this.#histogram.recordValue(Math.max(1, Math.round(us)))
   }
 
+  clear(): void {
+    this.#histogram.reset()
+  }
+
   /** Returns an empty object if there are no samples. */
   percentiles(): { p50?: number; p99?: number } {
     if (this.#histogram.totalCount === 0) return {}

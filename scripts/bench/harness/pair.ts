@@ -26,7 +26,7 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
     await Promise.all([receiver.calls.load(job), sender.calls.load(job)])
     const address = await receiver.calls.listen(job)
     await sender.calls.connect(job, address)
-    const run = (messages: number) => phase(messages, receiver.calls, sender.calls)
+    const run = (messages: number) => phase(messages, job.copies ?? 1, receiver.calls, sender.calls)
     const messages = await warmUp(job, run)
     const { ran, finished, seconds } = await run(messages)
     const peaks = [await sender.calls.close(), await receiver.calls.close()]
@@ -34,7 +34,8 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
     return {
       messages,
       seconds,
-      ...(ran.p50 === undefined || ran.p99 === undefined ? {} : { p50: ran.p50, p99: ran.p99 }),
+      ...finished.latency,
+      ...ran.latency,
       cpuSeconds: ran.cpuSeconds + finished.cpuSeconds,
       receiverSeconds: finished.cpuSeconds,
       peakMiB: peaks[0]! + peaks[1]!,
@@ -60,8 +61,8 @@ async function warmUp(job: Job, run: (messages: number) => Promise<Phase>): Prom
   return Math.max(job.messages, Math.ceil((messages / seconds) * job.seconds.measured))
 }
 
-async function phase(messages: number, receiver: Calls, sender: Calls): Promise<Phase> {
-  await receiver.expect(messages)
+async function phase(messages: number, copies: number, receiver: Calls, sender: Calls): Promise<Phase> {
+  await receiver.expect(messages * copies)
   const ran = await sender.run(messages)
   const finished = await receiver.finished()
   deepStrictEqual(finished.account, ran.account, 'what was received is not what was sent')

@@ -10,7 +10,7 @@ const FOLDER = new URL('../peers/', import.meta.url)
 /** A copy of the lock file that was installed last. */
 const INSTALLED = new URL('node_modules/.installed', FOLDER)
 
-export const PEERS = ['nats', 'nats-jetstream', 'grpc', 'zeromq']
+export const PEERS = ['nats', 'nats-jetstream', 'nats-kv', 'grpc', 'zeromq']
 
 /** Does nothing if the locked versions are installed. */
 export function installPeerClients(): void {

@@ -17,7 +17,7 @@ const HEAD = [
   'details'
 ]
 /** From seconds per 100,000 operations to µs per operation. */
-const TO_MICROSECONDS = 10
+export const TO_MICROSECONDS = 10
 
 export function figure(value: number): string {
   const digits = Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : 2

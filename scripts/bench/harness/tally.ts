@@ -4,6 +4,7 @@
  */
 
 import { crc32 } from 'node:zlib'
+import { Latency } from './latency.ts'
 
 /** Above this size, Node's native `crc32` is faster than a loop. */
 const LOOP_BYTES = 1024
@@ -41,11 +42,16 @@ function dataSum(data: Uint8Array): number {
 
 export class Tally {
   count = 0
+  #latency: Latency | undefined
   #ids = 0
   #data = 0
   #last = ''
   #target = Number.POSITIVE_INFINITY
   #reached: () => void = () => {}
+
+  get latency(): Latency {
+    return (this.#latency ??= new Latency())
+  }
 
   sent(id: string, data: Uint8Array): void {
     this.#add(id, data)
@@ -76,6 +82,7 @@ export class Tally {
   }
 
   clear(): void {
+    this.#latency?.clear()
     this.count = this.#ids = this.#data = 0
     this.#target = Number.POSITIVE_INFINITY
   }

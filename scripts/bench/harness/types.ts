@@ -44,6 +44,7 @@ export type Pattern =
   | 'consensus-failover'
   | 'consensus-compaction'
   | 'startup'
+  | 'tokens'
 
 /** The parameters of one measurement. */
 export interface Job {
@@ -61,6 +62,10 @@ export interface Job {
   seconds?: { warmUp: number; measured: number }
   /** Payload size in bytes. */
   bytes: number
+  /** The data in side-by-side cases. Default: `bytes` random bytes. */
+  payload?: 'stamped' | 'chat' | 'embedding' | 'number-array'
+  /** How often the receiving process gets each message: once for each subscriber or stage. Default 1. */
+  copies?: number
   /** Requests or unacknowledged messages outstanding at once; records of one fdatasync. */
   inFlight: number
   /** Number of nodes, agents, subscriptions or consensus groups, depending on the pattern. */

@@ -1,12 +1,18 @@
 /** Peer: gRPC over TLS. Messages are raw bytes, so gRPC pays nothing for Protobuf. */
+import { once } from 'node:events'
 import * as grpc from '@grpc/grpc-js'
 import { folder } from '../harness/folder.ts'
 import type { Contender } from '../harness/types.ts'
-import { counter, echoes } from '../workloads/load.ts'
+import { counter, echoes, staged } from '../workloads/load.ts'
 import { type Payload, payloadOf } from '../workloads/payloads.ts'
+import { generate, tokenStreams } from '../workloads/tokens.ts'
 import { certificateIn } from './certificate.ts'
 
 const ECHO = '/bench.Bench/Echo'
+const TOKENS = '/bench.Bench/Tokens'
+
+const fromText = (text: string): Buffer => Buffer.from(text)
+const toText = (bytes: Buffer): string => bytes.toString()
 
 function serializer({ encode }: Payload): (value: unknown) => Buffer {
   return (value) => {
@@ -28,6 +34,13 @@ export const contender: Contender = {
       call.on('data', (value) => call.write(count(value)))
     }
     server.register(ECHO, echo, serializer(payload), payload.decode, 'bidi')
+    const tokens = async (call: grpc.ServerWritableStream<string, string>): Promise<void> => {
+      for await (const token of generate(Number(call.request), tally)) {
+        if (!call.write(token)) await once(call, 'drain')
+      }
+      call.end()
+    }
+    server.register(TOKENS, tokens, fromText, toText, 'serverStream')
     const pair = { cert_chain: Buffer.from(cert), private_key: Buffer.from(key) }
     const port = await new Promise<number>((resolve, reject) => {
       const credentials = grpc.ServerCredentials.createSsl(null, [pair])
@@ -44,6 +57,13 @@ export const contender: Contender = {
       'grpc.enable_channelz': 0,
       'grpc.enable_retries': 0
     })
+    const close = async (): Promise<void> => client.close()
+    if (job.pattern === 'tokens') {
+      const run = tokenStreams(job, tally, async (count, onToken) => {
+        await once(client.makeServerStreamRequest(TOKENS, fromText, toText, String(count)).on('data', onToken), 'end')
+      })
+      return { run, close }
+    }
     const payload = payloadOf(job)
     const stream = client.makeBidiStreamRequest(ECHO, serializer(payload), payload.decode)
     const waiting: ((reply: unknown) => void)[] = []
@@ -55,6 +75,6 @@ export const contender: Contender = {
         waiting.push(resolve)
         stream.write(value)
       })
-    return { run: echoes(job, tally, call), close: async () => client.close() }
+    return { run: echoes(job, tally, staged(job, call)), close }
   }
 }

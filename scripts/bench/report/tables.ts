@@ -4,7 +4,52 @@ import type { Pace } from '../harness/compare.ts'
 /** `id` is `case/baseline`. `extras` names the additional figures of the case that the row shows. */
 export type TableRow = readonly [id: string, measured: string, baseline: string, extras?: readonly string[]]
 
-/** Keyed by the name in the page's `<!-- table NAME -->` marker. */
+const NATS = 'NATS over TLS'
+const GRPC = 'gRPC stream'
+const ZEROMQ = 'ZeroMQ CURVE'
+const LIBP2P = 'libp2p with gossipsub'
+
+const against = (name: string, measured: string, peers: Record<string, string>): TableRow[] =>
+  Object.entries(peers).map(([contender, peer]) => [`${name}/${contender}`, measured, peer])
+
+/** The tables of side-by-side cases. A case lists its two fastest peers at most, to keep the run short. */
+export const SIDE_BY_SIDE: Readonly<Record<string, readonly TableRow[]>> = {
+  peers: [
+    ['peer-publish/nats', 'Awaited `publish()` to one subscriber', NATS],
+    ['peer-lone-warm/grpc', 'One request at a time, after 6 s of warm-up', GRPC],
+    ['peer-lone-cold/grpc', 'One request at a time, after 1 s of warm-up', GRPC],
+    ['peer-bulk/zeromq', '64 KiB messages', ZEROMQ],
+    ['peer-startup-time/libp2p', 'Time to import and start a node', LIBP2P],
+    ['peer-startup-memory/libp2p', 'Memory of a started node', LIBP2P],
+    ['peer-acknowledged/tls', 'Acknowledged messages, 256 in flight', 'Batched bare TLS'],
+    ['peer-durable/nats-jetstream', 'Durable messages, 256 in flight', 'JetStream, no TLS or sync'],
+    ...against('peer-requests', 'Requests, 256 in flight', { nats: NATS, grpc: GRPC }),
+    ['peer-one-way/nats', 'One-way messages', NATS]
+  ],
+  agents: [
+    ...against('agent-chat', '4 KB of chat JSON, 64 in flight', { zeromq: ZEROMQ, nats: NATS }),
+    ...against('agent-embedding', '1,536 floats in a `Float32Array`, 64 in flight', { zeromq: ZEROMQ, nats: NATS }),
+    ['agent-number-array/zeromq', '1,536 floats in a plain array, 64 in flight', ZEROMQ],
+    ...against('agent-tokens', '1,000 concurrent token streams', { nats: NATS, grpc: GRPC }),
+    ...against('agent-fan-out', 'Publications to 8 subscribers', { zeromq: ZEROMQ, nats: NATS }),
+    ...against('agent-pipeline', 'A pipeline of three stages, 256 in flight', { zeromq: ZEROMQ, nats: NATS }),
+    ['agent-map-6k/nats-kv', 'A burst of 6,000 keys into a shared map', 'NATS key-value store'],
+    ['agent-map-60k/nats-kv', 'A burst of 60,000 keys into a shared map', 'NATS key-value store']
+  ]
+}
+
+/** The cases that the README shows. */
+export const HEADLINES: readonly string[] = [
+  'peer-publish',
+  'peer-lone-warm',
+  'peer-bulk',
+  'peer-durable',
+  'peer-requests',
+  'peer-one-way',
+  'agent-tokens'
+]
+
+/** The other tables. Both kinds are keyed by the name in the page's `<!-- table NAME -->` marker. */
 export const TABLES: Readonly<Record<string, readonly TableRow[]>> = {
   messages: [
     ['one-way/plain', 'At-most-once messages', 'Plain libp2p'],

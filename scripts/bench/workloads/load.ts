@@ -15,13 +15,17 @@ export async function repeat(count: number, inFlight: number, step: () => unknow
   await Promise.all(Array.from({ length: Math.min(count, inFlight) }, loop))
 }
 
+function countCopies({ copies = 1 }: Job, tally: Tally, sum: number): void {
+  for (let i = 0; i < copies; i++) tally.counted(sum)
+}
+
 /** Sends messages without replies. `send` may return a promise to hold its loop back. */
 export function oneWay(job: Job, tally: Tally, send: (value: unknown) => unknown): Sender['run'] {
   const payload = payloadOf(job)
   return (messages) =>
     repeat(messages, job.inFlight, () => {
       const value = payload.make()
-      tally.counted(payload.sum(value))
+      countCopies(job, tally, payload.sum(value))
       return send(value)
     })
 }
@@ -37,14 +41,28 @@ export function echoes(job: Job, tally: Tally, call: (value: unknown) => Promise
       const reply = await call(value)
       latency((performance.now() - at) * 1_000)
       if (payload.sum(reply) !== sum) throw new Error('A reply differs from its request.')
-      tally.counted(sum)
+      countCopies(job, tally, sum)
     })
 }
+
+/** A peer's form of a pipeline: the caller passes each reply to the next stage. Other jobs have one stage. */
+export function staged({ copies = 1 }: Job, call: (value: unknown) => Promise<unknown>): typeof call {
+  if (copies === 1) return call
+  return async (item) => {
+    let value = item
+    for (let stage = 0; stage < copies; stage++) value = await call(value)
+    return value
+  }
+}
+
+export const hasReplies = ({ pattern }: Job): boolean => pattern === 'requests' || pattern === 'pipeline'
 
 /** Returns the receiving side of either generator: a function that counts a value and returns it. */
 export function counter(job: Job, tally: Tally): <T>(value: T) => T {
   const payload = payloadOf(job)
   return (value) => {
+    const age = payload.age?.(value)
+    if (age !== undefined) tally.latency.record(age)
     tally.counted(payload.sum(value))
     return value
   }

@@ -1,0 +1,35 @@
+/** The results of a run for the documentation. They are saved after each case, so a later failure loses nothing. */
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { availableParallelism, cpus, machine, totalmem, type } from 'node:os'
+import { dirname } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { Row } from '../harness/compare.ts'
+
+export const RESULTS_FILE = fileURLToPath(new URL('../../../.data/bench-results.json', import.meta.url))
+
+export interface Results {
+  readonly command: string
+  readonly hardware: string
+  readonly software: string
+  seconds: number
+  readonly rows: Row[]
+  /** Why a case has no rows, by case name. */
+  readonly missing: Record<string, string>
+}
+
+export function newResults(command: string): Results {
+  const memory = `${Math.round(totalmem() / 2 ** 30)} GiB of memory`
+  const hardware = `${cpus()[0]?.model ?? 'Unknown processor'}, ${availableParallelism()} cores, ${memory}`
+  const software = `${type()} ${machine()}, Node.js ${process.versions.node}`
+  return { command, hardware, software, seconds: 0, rows: [], missing: {} }
+}
+
+export function saveResults(results: Results): void {
+  mkdirSync(dirname(RESULTS_FILE), { recursive: true })
+  writeFileSync(`${RESULTS_FILE}.new`, JSON.stringify(results, null, 1))
+  renameSync(`${RESULTS_FILE}.new`, RESULTS_FILE)
+}
+
+export function savedResults(): Results | undefined {
+  return existsSync(RESULTS_FILE) ? JSON.parse(readFileSync(RESULTS_FILE, 'utf8')) : undefined
+}
