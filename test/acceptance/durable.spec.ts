@@ -270,9 +270,12 @@ describe('durable messages over loopback, with data folders', () => {
   it('remain in-memory dead letters if a replay finds no receiver', async () => {
     await using node = await createNode()
     const sender = await node.agent('sender')
-    const worker = await node.agent('worker', { receive: () => new Promise(() => {}) })
-    void sender.send('worker', 1, { key: 'k' }).catch(() => {})
+    const busy = Promise.withResolvers<void>()
+    const worker = await node.agent('worker', { receive: () => busy.promise })
+    const first = sender.send('worker', 1, { key: 'k' })
     await assert.rejects(sender.send('worker', 2, { key: 'k', ttl: 50 }), { code: 'ERR_TTL' })
+    busy.resolve()
+    await first
     await worker.close()
     const [letter] = await letters(node)
     assert.deepEqual([letter?.data, letter?.attempts], [2, 0])

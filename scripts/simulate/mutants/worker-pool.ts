@@ -22,8 +22,8 @@ export const workerPool: readonly Mutant[] = [
     ...POOL,
     name: 'a cancelled run frees its slot before the handler returns',
     file: 'src/agent/receivers.ts',
-    find: 'return this.running < this.concurrency &&',
-    replace: 'return this.running - this.abandoned < this.concurrency &&'
+    find: 'return this.unusedSlots > 0 &&',
+    replace: 'return this.unusedSlots + this.abandoned > 0 &&'
   },
   {
     ...POOL,
