@@ -1,3 +1,4 @@
+import { Slab } from '../envelope/slab.ts'
 import { MAX_VARINT, writeSigned, writeVarint } from '../envelope/varint.ts'
 import { HEAD_SHIFT, Head } from './block.ts'
 import { type DestinationKind, LOG_SIZE } from './constants.ts'
@@ -153,10 +154,32 @@ export class BlockEncoder {
   }
 }
 
-/** Encodes a standalone stamp for a publication, prefixed with its destination kind. */
+const standalone = new Slab(16_384)
+
+/**
+ * Encodes a standalone stamp for a publication, prefixed with its destination kind. It has the form of the first stamp
+ * of a stream.
+ */
 export function encodeStamp(kind: DestinationKind, stamp: OutgoingStamp): Uint8Array {
-  const encoder = new BlockEncoder()
-  const out = Buffer.allocUnsafe(1 + encoder.measure(stamp))
-  out[0] = kind
-  return out.subarray(0, encoder.write(out, 1, stamp))
+  const { epoch, number, previous, dependencies, own, again } = stamp
+  let bound = 1 + 4 * MAX_VARINT
+  let changes = again.length
+  for (const dependency of again) bound += boundOf(dependency)
+  for (const dependency of dependencies) {
+    if (dependency === own) continue
+    bound += boundOf(dependency)
+    changes++
+  }
+  let at = standalone.reserve(bound)
+  const out = standalone.buffer
+  out[at++] = kind
+  const numbers = number !== 1 || previous !== 0
+  at = writeVarint(out, at, changes * HEAD_SHIFT + Head.epoch + (numbers ? Head.numbers : 0))
+  at = writeVarint(out, at, epoch)
+  if (numbers) at = writeVarint(out, writeSigned(out, at, number - 1), previous === 0 ? 0 : number - previous)
+  for (const dependency of dependencies) {
+    if (dependency !== own) at = writeDependency(out, writeVarint(out, at, 2 * dependency.slot + 3), dependency)
+  }
+  for (const dependency of again) at = writeDependency(out, writeVarint(out, at, 0), dependency)
+  return standalone.commit(at)
 }

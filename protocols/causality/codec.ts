@@ -1,9 +1,9 @@
 /** Encodes and decodes the control frames of the causality protocol. */
 
-import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
+import { Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { DeliveryPath, MAX_CHANGES, MAX_NUMBERS } from './constants.ts'
-import { readDependency, readName, writeDependency, writeName } from './dependency.ts'
+import { readDependency, readName, writeDependency } from './dependency.ts'
 import type { Dependency, Fill, Missing, Statement } from './messages.ts'
 
 export function encodeStatements(statements: readonly Statement[]): Uint8Array {
@@ -11,7 +11,7 @@ export function encodeStatements(statements: readonly Statement[]): Uint8Array {
   const out = Buffer.allocUnsafe(bound)
   let at = 0
   for (const { producer, epoch, number } of statements) {
-    at = writeName(out, at, producer)
+    at = writeText(out, at, producer)
     at = writeVarint(out, writeVarint(out, at, epoch), number)
   }
   return out.subarray(0, at)

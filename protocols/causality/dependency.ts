@@ -1,6 +1,7 @@
 /** Encodes and decodes a single causal dependency. */
 
-import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
+import { cachedString } from '../envelope/string-cache.ts'
+import { type Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { DestinationKind, MAX_NAME_BYTES } from './constants.ts'
 import type { Dependency, HeardDependency } from './messages.ts'
@@ -32,8 +33,8 @@ export function boundOf({ destination, producer }: Dependency): number {
 /** Writes kind, destination, producer, epoch and number. */
 export function writeDependency(out: Buffer, start: number, dependency: Dependency): number {
   let at = writeVarint(out, start, dependency.kind)
-  at = writeName(out, at, dependency.destination)
-  at = writeName(out, at, dependency.producer)
+  at = writeText(out, at, dependency.destination)
+  at = writeText(out, at, dependency.producer)
   at = writeVarint(out, at, dependency.epoch)
   return writeVarint(out, at, dependency.number)
 }
@@ -46,15 +47,11 @@ export function readDependency(cursor: Cursor): ReceivedDependency {
   return new ReceivedDependency(kind as DestinationKind, destination, producer, cursor.varint(), cursor.varint())
 }
 
-export function writeName(out: Buffer, start: number, name: string): number {
-  const length = Buffer.byteLength(name)
-  const at = writeVarint(out, start, length)
-  return at + out.write(name, at, length, 'utf8')
-}
-
 export function readName(cursor: Cursor): string {
   const length = cursor.varint()
   if (length === 0 || length > MAX_NAME_BYTES)
     throw new MeshError('ERR_MALFORMED', `dependency name has an invalid length: ${length} bytes`)
-  return Buffer.from(cursor.take(length)).toString('utf8')
+  const from = cursor.skip(length)
+  const { bytes, position } = cursor
+  return cachedString(bytes, from, position) ?? Buffer.from(bytes.subarray(from, position)).toString('utf8')
 }

@@ -95,7 +95,9 @@ export class ByteReader {
   }
 
   text(most: number, least = 0): string {
-    const bytes = this.bytes(most, least)
+    const length = this.number(most, least)
+    if (length === 0) return ''
+    const bytes = this.raw(length)
     try {
       return decoder.decode(bytes)
     } catch {

@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { BlockDecoder } from '../causality/block-decoder.ts'
 import { MeshError } from '../errors.ts'
+import { AttributeCache } from './attribute-cache.ts'
 import {
   type AttributeSet,
   checkReceived,
@@ -14,6 +15,7 @@ import {
 } from './attributes.ts'
 import { inflatedLength } from './compression.ts'
 import { MAX_COMPRESSIBLE } from './constants.ts'
+import type { Reading } from './header-encoder.ts'
 import * as layout from './header-layout.ts'
 import type { Extra } from './outgoing.ts'
 import { isCode, isCompressed } from './read-data.ts'
@@ -32,9 +34,10 @@ const END_OF_TIME = 253_402_300_800_000
 export class HeaderDecoder {
   readonly #slots: (AttributeSet | undefined)[] = []
   readonly #cursor = new Cursor()
-  readonly #known: Map<string, AttributeSet> | undefined
-  readonly #knownLimit: number
-  readonly #datagrams: boolean
+  /** Standalone headers only. They define their set every time and leave no slots behind. */
+  readonly #cache: AttributeCache | undefined
+  /** Whether ids and stamps are absolute rather than relative to the previous header. */
+  readonly #independent: boolean
   readonly #peer: string | undefined
   readonly #mostInflated: number
   #stamps: BlockDecoder | undefined
@@ -44,23 +47,14 @@ export class HeaderDecoder {
   stamped = false
 
   /**
-   * @param known cache of attribute sets by their encoding, for input that repeats definitions
    * @param mostInflated maximum decompressed size of the data, in bytes
-   * @param datagrams whether headers are independent of each other, except for slots
    * @param peer the expected sender; a source that names another host throws `ERR_UNTRUSTED`
    */
-  constructor(
-    known?: Map<string, AttributeSet>,
-    knownLimit = 0,
-    mostInflated: number = MAX_COMPRESSIBLE,
-    datagrams = false,
-    peer?: string
-  ) {
+  constructor(reading: Reading = 'stream', mostInflated: number = MAX_COMPRESSIBLE, peer?: string) {
     this.#peer = peer
     this.#mostInflated = Math.min(mostInflated, MAX_COMPRESSIBLE)
-    this.#known = known
-    this.#knownLimit = knownLimit
-    this.#datagrams = datagrams
+    this.#independent = reading !== 'stream'
+    this.#cache = reading === 'standalone' ? new AttributeCache() : undefined
   }
 
   /** The causal stamp of the last message. Valid only if `stamped` is true. */
@@ -72,7 +66,7 @@ export class HeaderDecoder {
   read(body: Uint8Array, from = 0): WireMessage {
     const cursor = this.#cursor.open(body)
     cursor.position = from
-    if (this.#datagrams) {
+    if (this.#independent) {
       this.#ms = this.#counter = 0
       this.#stamps = undefined
     }
@@ -122,14 +116,17 @@ export class HeaderDecoder {
         throw new MeshError('ERR_MALFORMED', `unknown data format code ${code}`)
       if (isCompressed(code)) inflatedLength(body.subarray(cursor.position), this.#mostInflated)
     }
-    return new WireMessage(attributes, id, this.#ms, this.#counter, time, extra, body, traceAt, cursor.position, code)
+    const dataAt = cursor.position
+    cursor.close()
+    return new WireMessage(attributes, id, this.#ms, this.#counter, time, extra, body, traceAt, dataAt, code)
   }
 
   #define(slot: number): AttributeSet {
     const length = this.#cursor.varint()
     if (slot > MAX_SLOTS || length > MAX_SET_BYTES)
       throw new MeshError('ERR_MALFORMED', 'an attribute set is out of bounds')
-    const attributes = this.#parse(this.#cursor.take(length))
+    const definition = this.#cursor.take(length)
+    const attributes = this.#cache?.decode(definition) ?? decodeAttributes(definition)
     if (this.#peer !== undefined && isForged(attributes.source, this.#peer))
       throw new MeshError(
         'ERR_UNTRUSTED',
@@ -137,20 +134,7 @@ export class HeaderDecoder {
       )
     if (slot < MAX_SLOTS) {
       if (length > MAX_INTERNED_BYTES) throw new MeshError('ERR_MALFORMED', 'an interned attribute set is too large')
-      this.#slots[slot] = attributes
-    }
-    return attributes
-  }
-
-  #parse(definition: Uint8Array): AttributeSet {
-    const known = this.#known
-    if (known === undefined) return decodeAttributes(definition)
-    const key = Buffer.from(definition.buffer, definition.byteOffset, definition.length).toString('latin1')
-    let attributes = known.get(key)
-    if (attributes === undefined) {
-      attributes = decodeAttributes(definition)
-      if (known.size >= this.#knownLimit) known.delete(known.keys().next().value!)
-      known.set(key, attributes)
+      if (this.#cache === undefined) this.#slots[slot] = attributes
     }
     return attributes
   }

@@ -1,9 +1,9 @@
 /** Encodes and decodes messages that do not depend on a link's header state. */
 
-import type { AttributeSet } from './attributes.ts'
 import { HeaderDecoder } from './header-decoder.ts'
 import { HeaderEncoder } from './header-encoder.ts'
 import type { Outgoing } from './outgoing.ts'
+import { Slab } from './slab.ts'
 import type { WireMessage } from './wire-message.ts'
 
 /**
@@ -22,41 +22,29 @@ export function encodeBehind(head: Uint8Array, length: number, message: Outgoing
     out.set(head.subarray(0, length))
     return out.subarray(0, encoder.write(out, length, message))
   }
-  if (used + bound > SLAB) {
-    slab = Buffer.allocUnsafeSlow(SLAB)
-    used = 0
-  }
-  const from = used
-  for (let i = 0; i < length; i++) slab[from + i] = head[i]!
-  const end = encoder.write(slab, from + length, message)
-  used = (end + 7) & ~7
-  return new Uint8Array(slab.buffer, from, end - from)
+  const from = slab.reserve(bound)
+  const { buffer } = slab
+  for (let i = 0; i < length; i++) buffer[from + i] = head[i]!
+  return slab.commit(encoder.write(buffer, from + length, message))
 }
 
-/** Small messages share a slab. A separate buffer and two views for each was measured to double the cost. */
-const SLAB = 32_768
-const LARGEST = SLAB >> 2
+const CHUNK_BYTES = 32_768
+const LARGEST = CHUNK_BYTES >> 2
 
-let slab = Buffer.allocUnsafeSlow(SLAB)
-let used = 0
-
+const slab = new Slab(CHUNK_BYTES)
 const EMPTY = new Uint8Array(0)
 const encoder = new HeaderEncoder('standalone')
 
-/** Size of the attribute set cache, estimated to be well above the number that a node sees. */
-const KEPT = 1024
-
 export class StandaloneDecoder {
-  readonly #sets = new Map<string, AttributeSet>()
-  readonly #mostInflated: number | undefined
+  readonly #decoder: HeaderDecoder
 
   /** @param mostInflated maximum decompressed size of the data, if lower than the protocol's limit */
   constructor(mostInflated?: number) {
-    this.#mostInflated = mostInflated
+    this.#decoder = new HeaderDecoder('standalone', mostInflated)
   }
 
   /** Throws `ERR_MALFORMED`. */
   decode(bytes: Uint8Array): WireMessage {
-    return new HeaderDecoder(this.#sets, KEPT, this.#mostInflated).read(bytes)
+    return this.#decoder.read(bytes)
   }
 }

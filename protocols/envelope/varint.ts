@@ -2,18 +2,25 @@
 
 import { MeshError } from '../errors.ts'
 
+const EMPTY = new Uint8Array(0)
+
 /**
  * Reader for LEB128 varints: seven bits per byte, least significant first. It keeps the position between reads, so the
  * hot path allocates no result objects.
  */
 export class Cursor {
-  bytes: Uint8Array = new Uint8Array(0)
+  bytes: Uint8Array = EMPTY
   position = 0
 
   open(bytes: Uint8Array): this {
     this.bytes = bytes
     this.position = 0
     return this
+  }
+
+  /** Releases the bytes, so that a long-lived cursor does not keep them alive. */
+  close(): void {
+    this.bytes = EMPTY
   }
 
   /** Reads an integer up to 2^53 - 1. Throws `ERR_MALFORMED` if it is larger or truncated. */
@@ -48,13 +55,17 @@ export class Cursor {
     return byte
   }
 
+  /** Moves past the next `length` bytes and returns their offset. */
+  skip(length: number): number {
+    const from = this.position
+    if (from + length > this.bytes.length) throw new MeshError('ERR_MALFORMED', 'the frame is truncated')
+    this.position = from + length
+    return from
+  }
+
   /** A view of the next `length` bytes. */
   take(length: number): Uint8Array {
-    const end = this.position + length
-    if (end > this.bytes.length) throw new MeshError('ERR_MALFORMED', 'the frame is truncated')
-    const view = this.bytes.subarray(this.position, end)
-    this.position = end
-    return view
+    return this.bytes.subarray(this.skip(length), this.position)
   }
 
   rest(): Uint8Array {

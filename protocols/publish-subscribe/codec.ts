@@ -50,6 +50,14 @@ export class BatchWriter {
   finish(): Uint8Array {
     return this.#writer.finish()
   }
+
+  /** Ends the batch and starts the next one in the same buffer. The result is valid until the next `add`. */
+  take(): Uint8Array {
+    const batch = this.#writer.view()
+    this.#writer.length = this.count = 0
+    this.#topic = ''
+    return batch
+  }
 }
 
 /** Receives views of each message in a batch. `stamp` is empty for a message without causal order. */
@@ -57,7 +65,8 @@ export type Visit = (topic: string, bytes: Uint8Array, stamp: Uint8Array) => voi
 
 /** `ERR_MALFORMED`, possibly after some visits. */
 export function readBatch(batch: Uint8Array, visit: Visit): void {
-  const reader = new ByteReader(batch)
+  // Views of a plain array are cheaper to create than views of a Buffer.
+  const reader = new ByteReader(new Uint8Array(batch.buffer, batch.byteOffset, batch.length))
   let topic = ''
   while (!reader.done) {
     const named = reader.text(MAX_TOPIC_BYTES)

@@ -278,16 +278,28 @@ export class Agent {
     options?: PublishOptions & MessageOptions
   ): Promise<PublishResult>
   publish(topic: string, data: unknown, options?: PublishOptions & MessageOptions): Promise<PublishResult>
-  async publish(
+  publish(
     topic: string | TopicContract,
     data: unknown,
-    options: PublishOptions & MessageOptions = {}
+    options: PublishOptions & MessageOptions = NO_OPTIONS
   ): Promise<PublishResult> {
-    this.#assertOpen()
-    checkProtection(options)
-    checkMessage(options)
-    if (typeof topic === 'string' || !isTopicContract(topic))
-      return this.#node.publish(this.#sends.source, topic, data, options)
+    try {
+      this.#assertOpen()
+      checkProtection(options)
+      checkMessage(options)
+      return typeof topic === 'string' || !isTopicContract(topic)
+        ? this.#node.publish(this.#sends.source, topic, data, options)
+        : this.#publishValidated(topic, data, options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async #publishValidated(
+    topic: TopicContract,
+    data: unknown,
+    options: PublishOptions & MessageOptions
+  ): Promise<PublishResult> {
     const result = topic.schema['~standard'].validate(data)
     const { issues } = isThenable(result) ? await result : result
     if (issues) throw validationError(topic.name, issues)

@@ -54,7 +54,7 @@ export class Association implements PathOwner, AssociationPort {
   constructor(components: AssociationComponents, link: StreamLink) {
     this.#components = components
     this.link = link
-    this.#decoder = new HeaderDecoder(undefined, 0, undefined, true, link.peer)
+    this.#decoder = new HeaderDecoder('datagrams', undefined, link.peer)
     this.path = new DatagramPath(components, this)
     const entropy = components.random() * 2 ** 32
     this.calls = new DatagramCalls(components, this, entropy)

@@ -71,7 +71,7 @@ export class StreamLink implements Link {
     this.#owner = owner
     this.security = security
     this.encoder = security?.encoder ?? new HeaderEncoder()
-    this.decoder = security?.decoder ?? new HeaderDecoder(undefined, 0, owner.limits.maxFrame, false, peer)
+    this.decoder = security?.decoder ?? new HeaderDecoder('stream', owner.limits.maxFrame, peer)
     this.handler = handler
     this.peer = peer
     this.protocol = handler.protocol

@@ -4,11 +4,6 @@ import type { Targets } from './core/route.ts'
 import type { PublisherLinks } from './publisher-links.ts'
 import type { PubSubStats } from './stats.ts'
 
-interface DirectBatch {
-  targets: Targets
-  writer: BatchWriter
-}
-
 /**
  * Batches at-most-once publications for links. To preserve order, only consecutive messages to the same peers share a
  * batch.
@@ -16,7 +11,9 @@ interface DirectBatch {
 export class DirectPublisher {
   readonly #outbound: PublisherLinks
   readonly #stats: PubSubStats
-  #batch: DirectBatch | undefined
+  #writer = new BatchWriter()
+  /** The receivers of the batch in `#writer`. Undefined while it is empty. */
+  #targets: Targets | undefined
 
   constructor(outbound: PublisherLinks, stats: PubSubStats) {
     this.#outbound = outbound
@@ -31,25 +28,26 @@ export class DirectPublisher {
     stamp: Uint8Array | undefined,
     token: number | undefined
   ): void {
-    const batch = this.#batch
     const apart =
-      token !== undefined || batch?.targets !== targets || batch.writer.length + bytes.length > MAX_BATCH_BYTES
+      token !== undefined || this.#targets !== targets || this.#writer.length + bytes.length > MAX_BATCH_BYTES
     if (apart) this.flush()
-    this.#batch ??= { targets, writer: new BatchWriter() }
-    const { writer } = this.#batch
+    this.#targets = targets
+    const writer = this.#writer
     writer.add(topic, bytes, stamp)
     if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
   }
 
   flush(token?: number): void {
-    const batch = this.#batch
-    if (batch === undefined) return
-    this.#batch = undefined
-    const body = batch.writer.finish()
+    const targets = this.#targets
+    if (targets === undefined) return
+    this.#targets = undefined
+    // Links copy the body, so the buffer is reused, unless a large message has grown it.
+    const body = this.#writer.take()
+    if (body.length > 2 * MAX_BATCH_BYTES) this.#writer = new BatchWriter()
     const sent =
       token === undefined
-        ? this.#outbound.send(batch.targets.peers, FRAME.messages, body)
-        : this.#outbound.send(batch.targets.peers, FRAME.asked, encodeAsked(token, body))
+        ? this.#outbound.send(targets.peers, FRAME.messages, body)
+        : this.#outbound.send(targets.peers, FRAME.asked, encodeAsked(token, body))
     this.#stats.batches.direct += sent
     this.#stats.bytes.direct += sent * body.length
   }

@@ -2,11 +2,14 @@
 
 import { PatternTrie } from '../base/core/pattern-trie.ts'
 import { TopicCache } from './core/cache.ts'
+import { RunCopier } from './run-copier.ts'
 
 interface Offered {
   readonly pattern: string
   /** Whether it is applying backpressure. */
   readonly pressing: boolean
+  /** Whether it has a filter. */
+  readonly selective: boolean
   offer(publisher: string, topic: string, bytes: Uint8Array): void
 }
 
@@ -18,6 +21,7 @@ interface Group<S> {
 export class LocalSubscriptions<S extends Offered> {
   readonly #patterns = new PatternTrie<Group<S>>()
   readonly #matches: TopicCache<readonly S[]>
+  readonly #copier = new RunCopier()
   #generation = 0
   #size = 0
 
@@ -40,6 +44,7 @@ export class LocalSubscriptions<S extends Offered> {
   remove(subscription: S): void {
     // Stale matches would keep the closed subscription and its agent alive.
     this.#matches.clear()
+    this.#copier.reset()
     this.#generation++
     const group = this.#patterns.get(subscription.pattern)
     if (group?.subscriptions.delete(subscription)) this.#size--
@@ -58,9 +63,15 @@ export class LocalSubscriptions<S extends Offered> {
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number {
     const matching = this.matching(topic)
     if (matching.length === 0) return 0
-    const own = view ? bytes.slice() : bytes
+    const own = view ? this.#copy(bytes, matching) : bytes
     for (const subscription of matching) subscription.offer(publisher, topic, own)
     return matching.length
+  }
+
+  /** A filter may keep one message of a run, which would keep its whole chunk alive. */
+  #copy(bytes: Uint8Array, matching: readonly S[]): Uint8Array {
+    for (const { selective } of matching) if (selective) return new Uint8Array(bytes)
+    return this.#copier.copy(bytes, matching)
   }
 
   all(): S[] {

@@ -23,8 +23,8 @@ const DELIVERIES = new Set(['at-most-once', 'at-least-once'])
 /** Throws `ERR_CONFIG` for the first unknown option. */
 function checkKeys(options: object, keys: ReadonlySet<string>, prefix = ''): void {
   if (Object(options) !== options) throw optionError('options', 'must be an object')
-  for (const [key, value] of Object.entries(options)) {
-    if (value !== undefined && !keys.has(key)) throw optionError(prefix + key, 'unknown option')
+  for (const key of Object.keys(options)) {
+    if (!keys.has(key) && Reflect.get(options, key) !== undefined) throw optionError(prefix + key, 'unknown option')
   }
 }
 

@@ -145,13 +145,18 @@ export class Publisher {
     return explanation
   }
 
-  /** Resolves once the message is dispatched, after any backpressure. */
-  async publish(message: Message, options: PublishOptions): Promise<PublishResult> {
+  /** Dispatches the message. Returns a promise only if backpressure delays it. */
+  publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
     const publication = this.encode(message)
-    const { path, local, remote, groups } = await this.submit(publication, undefined, options)
+    const handed = this.submit(publication, undefined, options)
+    if (handed instanceof Promise) return handed.then((later) => this.#result(message, publication, later))
+    return this.#result(message, publication, handed)
+  }
+
+  #result({ id }: Message, { topic }: Publication, { path, local, remote, groups }: Handed): PublishResult {
     return {
-      id: message.id,
-      topic: publication.topic,
+      id,
+      topic,
       path,
       subscribers: local + remote + groups,
       peers: local > 0 ? [{ peer: this.#c.self, subscribers: local }] : [],

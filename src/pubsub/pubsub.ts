@@ -55,13 +55,14 @@ class MeshPubSub implements PubSub {
     // A totally ordered publication is already durable in its group's log.
     const isLogged = options.durable === true && !isOrdered(message)
     if (isLogged) logs.checkDurable()
-    const evidence = await this.#publish(message, options)
+    const result = this.#publish(message, options)
+    const evidence = result instanceof Promise ? await result : result
     if (isLogged) await logs.log.synced()
     this.#components.published?.(message, evidence)
     return evidence
   }
 
-  #publish(message: Message, options: PublishOptions): Promise<PublishResult> {
+  #publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
     const { ackTracker: evidence, ordered, publisher } = this.#assembly
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
     if (wanted > 0) return evidence.publish(message, wanted, options)

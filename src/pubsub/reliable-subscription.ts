@@ -47,6 +47,7 @@ interface Loop {
 export class ReliableSubscription implements Subscription, PressureSource, OrderedSubscription {
   readonly pattern: string
   readonly owner: string
+  readonly selective: boolean
   /** Wall-clock time in ms. */
   readonly created: number
   /** The queue's capacity. */
@@ -82,6 +83,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   ) {
     this.pattern = pattern
     this.owner = owner
+    this.selective = options.filter !== undefined
     this.created = Math.floor(components.clock.now())
     this.capacity = limits.maxQueue
     this.#components = components
@@ -126,7 +128,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       this.#drop(publisher, this.#shedding.drop(publisher))
       return false
     }
-    this.#queue.push({ ...publication, place, feed }, bytes.length)
+    this.#queue.push({ publisher, topic, bytes, place, feed }, bytes.length)
     this.#serve()
     if (place === undefined && this.#queue.pressed) this.#components.pressure.press(publisher, this)
     return true

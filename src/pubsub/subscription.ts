@@ -45,6 +45,7 @@ const MAX_PARKED = 65_536
 export class LocalSubscription implements Subscription, PressureSource, OrderedSubscription {
   readonly pattern: string
   readonly owner: string
+  readonly selective: boolean
   readonly overflow: NonNullable<SubscribeOptions['overflow']>
   readonly #rules: OverflowRules
   readonly #id = ++serial
@@ -76,6 +77,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   ) {
     this.pattern = pattern
     this.owner = owner
+    this.selective = options.filter !== undefined
     this.overflow = options.overflow ?? 'drop-oldest'
     this.#components = components
     this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
@@ -125,7 +127,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     const publication = { publisher, topic, bytes }
     const message = this.#messageFilter.admit(publication)
     if (message === false) return
-    const item = { ...publication, message }
+    const item = { publisher, topic, bytes, message }
     if (this.#waiting.first !== undefined && !this.#spill?.active) {
       const next = this.#read(item)
       if (next !== undefined) this.#waiting.answer(next)

@@ -54,7 +54,7 @@ export const causalOrder: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/causality/core/transitive-dependencies.ts',
-    find: 'changes: [...changes.slice(0, count), itself],\n    count: count + 1,\n    told: count + 1',
+    find: 'changes: all,\n    count: count + 1,\n    told: count + 1',
     replace: 'changes: changes.slice(0, count), count, told: count'
   },
   {

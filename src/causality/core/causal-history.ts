@@ -77,12 +77,15 @@ export class CausalHistory {
 
   /** Finds or creates the inherited entry for a dependency, without adding it to `entries`. */
   find({ producer, epoch }: Dependency, target: Destination): Entry {
+    const { found } = target
+    if (found !== undefined && found.place >= 0 && found.epoch === epoch && found.producer === producer) return found
     const key = keyOf(target.kind, target.name, producer, epoch)
     let entry = this.#known.get(key)
     if (entry === undefined) {
       entry = new Entry(target, producer, epoch)
       this.#known.set(key, entry)
     }
+    target.found = entry
     return entry
   }
 

@@ -45,6 +45,8 @@ export class CausalSender {
   readonly #stamp = new Stamp()
   readonly #hosts = new Map<string, Destination>()
   readonly #topics = new Map<string, Destination>()
+  /** Spares a burst of publications the cost of building the key in `#topics`. */
+  #recentTopic: Destination | undefined
   /** The sequence number of our last message to any destination. */
   #last = 0
   readonly #broadcastLog = new BroadcastLog()
@@ -68,6 +70,8 @@ export class CausalSender {
   }
 
   destination(kind: DestinationKind, name: string): Destination {
+    const recent = this.#recentTopic
+    if (recent?.kind === kind && recent.name === name) return recent
     const known = kind === DestinationKind.host ? this.#hosts : this.#topics
     const key = kind === DestinationKind.host ? name : `${kind}${name}`
     let destination = known.get(key)
@@ -76,6 +80,7 @@ export class CausalSender {
       destination.first = this.#last
       known.set(key, destination)
     }
+    if (kind !== DestinationKind.host) this.#recentTopic = destination
     return destination
   }
 
@@ -246,6 +251,7 @@ export class CausalSender {
   /** Forgets topics without history entries, once there are many. */
   prune(): void {
     if (this.#topics.size < MANY_TOPICS) return
+    this.#recentTopic = undefined
     for (const [key, { own, inherited }] of this.#topics) {
       if (own.place < 0 && inherited === 0) this.#topics.delete(key)
     }

@@ -92,6 +92,8 @@ export class Destination {
   askedAt = Number.NEGATIVE_INFINITY
   /** The number of inherited history entries for this destination. */
   inherited = 0
+  /** The inherited entry that was looked up last. A burst of publications names the same one in every stamp. */
+  found: Entry | undefined
   /** Monotonic ms until which this host is known not to implement causal order, so that it needs no confirmation. */
   unorderedUntil = Number.NEGATIVE_INFINITY
   /**

@@ -4,7 +4,7 @@
  */
 
 import { DeliveryPath, DestinationKind, deliveryPathOf, isTwofold } from '../../../protocols/causality/constants.ts'
-import type { Dependency, IncomingStamp, Keeper } from '../../../protocols/causality/messages.ts'
+import type { Dependency, HeardDependency, IncomingStamp, Keeper } from '../../../protocols/causality/messages.ts'
 import type { CausalSource, Need } from './causal-source.ts'
 
 /** How a dependency relates to this host. Computed once per stream slot. */
@@ -28,6 +28,9 @@ export function publicationStamp(
     entry: undefined,
     source: undefined
   }
+  const all: HeardDependency[] = new Array(count + 1)
+  for (let i = 0; i < count; i++) all[i] = changes[i]!
+  all[count] = itself
   return {
     epoch,
     number,
@@ -36,7 +39,7 @@ export function publicationStamp(
     repeats: false,
     elsewhere: false,
     keeper: undefined,
-    changes: [...changes.slice(0, count), itself],
+    changes: all,
     count: count + 1,
     told: count + 1
   }

@@ -49,7 +49,7 @@ export class VerifyingDecoder extends HeaderDecoder {
     record: () => VerifiedRecord | undefined,
     check: (attributes: AttributeSet, isSentOn: boolean) => void
   ) {
-    super(undefined, 0, maxInflatedBytes)
+    super('stream', maxInflatedBytes)
     this.#record = record
     this.#check = check
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { BlockDecoder } from '../../../protocols/causality/block-decoder.ts'
-import { BlockEncoder } from '../../../protocols/causality/block-encoder.ts'
+import { BlockEncoder, encodeStamp } from '../../../protocols/causality/block-encoder.ts'
 import * as codec from '../../../protocols/causality/codec.ts'
 import { type DeliveryPath, type DestinationKind, MAX_SLOTS } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
@@ -22,6 +22,21 @@ const bare = ({ kind, destination, producer, epoch, number }: Dependency): Depen
 })
 
 describe('causality codec', () => {
+  it('encodes a standalone stamp like the first stamp of a stream', () => {
+    const dependencies = fc.array(dependency, { maxLength: 70 })
+    const parts = fc.record({ kind, epoch: whole, number: fc.oneof(fc.constant(1), whole), back: fc.nat(3) })
+    fc.assert(
+      fc.property(parts, dependencies, dependencies, fc.nat(20), ({ kind, epoch, number, back }, named, again, at) => {
+        const held = named.map((each, slot) => ({ ...each, slot, changed: -1 }))
+        const previous = back === 0 ? 0 : Math.max(0, number - back)
+        const stamp = { epoch, number, previous, dependencies: held, log: undefined, own: held[at], again }
+        const encoder = new BlockEncoder()
+        const out = Buffer.alloc(encoder.measure(stamp))
+        assert.deepEqual([...encodeStamp(kind, stamp)], [kind, ...out.subarray(0, encoder.write(out, 0, stamp))])
+      })
+    )
+  })
+
   it('round-trips stamps and sends each dependency only when it changes', () => {
     const step = fc.record({
       number: whole,

@@ -27,7 +27,7 @@ function arrive(code: number, data: Uint8Array, most?: number) {
   const message = { attributes: { source: '/a', type: 't' }, id: '1', ms: 0, counter: 0, ...none, code, data }
   const out = Buffer.alloc(encoder.measure(message))
   const end = encoder.write(out, 0, message)
-  return new HeaderDecoder(undefined, 0, most).read(new Uint8Array(out.subarray(0, end)))
+  return new HeaderDecoder('stream', most).read(new Uint8Array(out.subarray(0, end)))
 }
 
 describe('envelope: compressed data', () => {

@@ -140,7 +140,7 @@ describe('envelope: the binary header', () => {
       fc.property(fc.array(fate, { minLength: 1, maxLength: 300 }), (given) => {
         const sets = new Map<number, AttributeSet>()
         const encoder = new HeaderEncoder('datagrams')
-        const decoder = new HeaderDecoder(undefined, 0, undefined, true)
+        const decoder = new HeaderDecoder('datagrams')
         const coming: { at: number; bytes: Buffer; sent: Outgoing; defines: boolean }[] = []
         for (const [now, { one, after, copies }] of given.entries()) {
           const sent = outgoing(sets, one)
