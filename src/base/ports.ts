@@ -291,6 +291,8 @@ export interface Disk {
   folders?(): Promise<string[]>
   /** Names of the files in it, in no order. */
   list(): Promise<string[]>
+  /** When a file was created, in whole ms. A copy has a new value. Undefined if the file system does not record it. */
+  createdAt?(name: string): Promise<number | undefined>
   /** Opens a file for reading and writing, creating it if necessary. */
   open(name: string): Promise<DiskFile>
   remove(name: string): Promise<void>

@@ -1,7 +1,7 @@
 /** Implements the `Disk` port on the real file system. */
 
 import { close, constants, type Dirent, fdatasync, fstatSync, ftruncate, open, read, write } from 'node:fs'
-import { readdir, rename, unlink } from 'node:fs/promises'
+import { readdir, rename, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile } from '../base/ports.ts'
 import { makeFolder, syncFolder } from '../system/folder.ts'
@@ -39,6 +39,14 @@ export class FileDisk implements Disk {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
       throw error
     }
+  }
+
+  async createdAt(name: string): Promise<number | undefined> {
+    const paths = [join(this.path, name), this.path, dirname(this.path)]
+    const found = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)))
+    // Without `statx`, Node.js reports the change time as the creation time of everything, and `chown` alters that.
+    if (found.every((one) => one?.birthtimeMs === one?.ctimeMs)) return undefined
+    return Math.floor(found[0]?.birthtimeMs ?? 0) || undefined
   }
 
   async open(name: string): Promise<DiskFile> {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { writeFile } from 'node:fs/promises'
+import { chmod, cp, readdir, rename, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { releaseRoot } from '../../scripts/release.ts'
@@ -132,6 +132,49 @@ describe('consensus recovery with real sockets and folders', function () {
     await until('it votes again', () => restored.status().recovery === undefined)
     await stop(1)
     assert.equal(await restored.read('key', WAIT), 'new')
+  })
+
+  describe('after a plain copy of the folder', () => {
+    const copy = (from: number, to: number) =>
+      cp(folder(from), folder(to), { recursive: true, preserveTimestamps: true })
+
+    beforeEach(async function () {
+      if ((await stat(root.path)).birthtimeMs === 0) this.skip()
+    })
+
+    it('keeps the voter from electing a leader that lacks an acknowledged write', async () => {
+      for (const i of [0, 1, 2]) await start(i)
+      await groups[0]!.propose('key', 'old', WAIT)
+      await Promise.all(groups.slice(0, 3).map((group) => group.read('key', WAIT)))
+      await stop(2, 0)
+      await copy(0, 3)
+      await (await start(0)).propose('key', 'new', WAIT)
+      await stop(0, 1)
+      assert.equal((await start(3)).status().recovery, 'restored')
+      await stop(3)
+      const restored = await start(3)
+      assert.equal(restored.status().recovery, 'restored', 'a restart does not clear it')
+      await start(2)
+      await start(1)
+      await until('it votes again', () => restored.status().recovery === undefined)
+      assert.equal(await restored.read('key', WAIT), 'new')
+    })
+
+    it('keeps the tokens of a single voter rising, and takes a renamed folder for the original', async () => {
+      voters = voters.slice(0, 1)
+      const nextToken = async (i: number): Promise<number> => {
+        const { token } = await (await start(i)).lock('door', WAIT)
+        await stop(i)
+        return token
+      }
+      await nextToken(0)
+      await copy(0, 3)
+      await rename(folder(0), folder(4))
+      for (const path of await readdir(folder(4), { recursive: true })) await chmod(join(folder(4), path), 0o700)
+      const latest = await nextToken(4)
+      assert.ok(latest < 100, 'no new epoch')
+      assert.ok((await nextToken(3)) > latest)
+    })
   })
 
   it('serves applied state without a majority after kill -9', async () => {

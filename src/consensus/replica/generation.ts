@@ -8,6 +8,9 @@ import { corrupt } from './records.ts'
 /**
  * Detects a lost or rolled-back Raft store. A counter of the group's opens is written to the store and then to a marker
  * file outside it. If the store's value is lower, votes and entries that peers rely on are gone.
+ *
+ * A copy of the whole folder has matching counters. So the store also records when the marker file was created, which
+ * copying cannot preserve. The stored value is `COUNTER` or `COUNTER CREATED_MS`.
  */
 export class Generation {
   readonly #store: Store
@@ -40,17 +43,31 @@ export class Generation {
     )
   }
 
+  /** Whether the marker file is a copy of the one that this node wrote. The store may then be a backup. */
+  async isCopy(): Promise<boolean> {
+    const recorded = (await this.#storedText()).split(' ')[1]
+    const actual = await this.#marks?.createdAt?.(this.#file)
+    return recorded !== undefined && actual !== undefined && recorded !== String(actual)
+  }
+
   /** Writes the store first, because a marker left behind by a crash is harmless. */
   async advance(): Promise<void> {
     if (this.#marks === undefined) return
     const next = (await this.#stored()) + 1
     await this.#store.write([{ key: this.#key, value: Buffer.from(String(next)) }])
     await writeMark(this.#marks, this.#file, `${next} ${this.#group}\n`)
+    const createdAt = await this.#marks.createdAt?.(this.#file)
+    if (createdAt === undefined) return
+    await this.#store.write([{ key: this.#key, value: Buffer.from(`${next} ${createdAt}`) }])
   }
 
   async #stored(): Promise<number> {
+    return numberOf(await this.#storedText())
+  }
+
+  async #storedText(): Promise<string> {
     const value = await this.#store.get(this.#key)
-    return value === undefined ? 0 : numberOf(Buffer.from(value).toString())
+    return value === undefined ? '0' : Buffer.from(value).toString()
   }
 
   async #marked(marks: Disk): Promise<number> {

@@ -34,7 +34,7 @@ export interface LoadedReplica {
  * Rejects with `ERR_CORRUPT` if any data is missing. A lost vote or entry may have been part of a quorum, so continuing
  * would be unsafe (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). The `marks`
  * folder reveals a store that was lost or rolled back as a whole. Rejects with `ERR_VOTERS_MISMATCH` if the group has
- * different voters.
+ * different voters. A folder that was copied file by file counts as restored.
  *
  * After a restore or repair the replica does not vote, so missing records are tolerated and the intact prefix is kept.
  */
@@ -52,8 +52,11 @@ export async function loadReplica(
   const base = fresh ? newBase(first, self) : found.base
   if (!fresh) checkVoters(group, first.voters, found)
   await dropParts(store, keys, base)
-  const recovery = { ...found.recovery, restoreId }
   const newlyRestored = restoreId !== found.recovery.restoreId
+  const copied = !fresh && !newlyRestored && (await generation.isCopy())
+  const recovery = { ...found.recovery, restoreId, restored: found.recovery.restored || copied }
+  // Advancing replaces the marker file, which is the only evidence of the copy.
+  if (copied) await store.write([{ key: keys.recovery, value: encodeRecovery(recovery) }])
   if (!fresh || newlyRestored) await generation.advance()
   if (newlyRestored) await acceptRestore(store, keys, found, recovery)
   const { hardState, entries, kept } = log

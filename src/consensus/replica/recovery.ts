@@ -14,7 +14,7 @@ export interface RecoveryComponents extends RaftDriverComponents {
 
 export const RECOVERY_MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
   restored:
-    "This node's data is an older copy, so it does not vote until it has caught up with a leader. " +
+    "This node's data may be an older copy, so it does not vote until it has caught up with a leader. " +
     'If the other voters cannot elect one, run "phoenix consensus recover" on the node with the newest data.',
   fenced: 'The group was recovered on another node. This node is a client until changeVoters() adds it again.',
   rejoined: 'This node takes part in the group again.',
