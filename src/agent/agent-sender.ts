@@ -49,11 +49,18 @@ export class AgentSender {
     checkMessage(options)
     const template = this.#templates.for(target, rest)
     if (template.group === undefined) {
-      return fanOut(this.#node, target, options, (member) => this.one(member, data, rest))
+      return fanOut(this.#node, target, template, options, (member) => this.one(member, data, rest))
     }
     const kept = cloneData(data)
     const place = (): Promise<number> => this.#placeForAll(template, options)
-    return fanOut(this.#node, target, options, (member, number) => this.one(member, kept, rest, number), place)
+    return fanOut(
+      this.#node,
+      target,
+      template,
+      options,
+      (member, number) => this.one(member, kept, rest, number),
+      place
+    )
   }
 
   /** Obtains one sequence number for all copies. */

@@ -1,7 +1,9 @@
 /** Implements `send()` with `to: 'all'`. */
 
 import { isErrorCode, MeshError } from '../../protocols/errors.ts'
+import { copyTargets } from '../delivery/sender/copy-targets.ts'
 import { partsOf } from '../messaging/options.ts'
+import type { Template } from '../messaging/templates.ts'
 import type { Receipt, Target, WaitOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
 
@@ -17,6 +19,7 @@ interface Instance {
 export async function fanOut(
   node: Pick<AgentNode, 'members' | 'resolve'>,
   target: Target,
+  template: Template,
   wait: WaitOptions,
   send: (member: Target, number: number | undefined) => Promise<Receipt>,
   place?: () => Promise<number>
@@ -24,7 +27,7 @@ export async function fanOut(
   const { name } = partsOf(target)
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
   if (node.members(name).length === 0) await node.resolve(name, wait)
-  const members = matchingMembers(node, target)
+  const members = copyTargets(matchingMembers(node, target), template)
   const number = place === undefined ? undefined : await place()
   // `async` keeps a synchronous throw from preventing the other sends.
   const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))

@@ -13,6 +13,7 @@ import type { Store } from '../../storage/types.ts'
 import type { SchedulerEvent } from '../events.ts'
 import { codeOf } from '../failures.ts'
 import type { AtMostOnce } from './at-most-once.ts'
+import { copyTargets } from './copy-targets.ts'
 import type { DeadLetterQueue } from './dead-letters.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
@@ -153,7 +154,7 @@ export class ScheduledHandoff {
         sequence: await places.forAll(template, id, extra?.key ?? '', template.timeout)
       }
     }
-    return members.map(({ peer, instance }) => {
+    return copyTargets(members, template).map(({ peer, instance }) => {
       const routing = { ...template.attributes.routing, peer, ...(instance && { instance }) }
       const attributes = { ...template.attributes, routing }
       return {
