@@ -15,8 +15,9 @@ import type { SequencerClient } from './sequencer-client.ts'
 import type { TrackedSend } from './tracked-send.ts'
 import { type PendingWrite, WriteAhead, type WriteAheadComponents, type WriteAheadOwner } from './write-ahead.ts'
 
-/** At most one first attempt on this node is recorded before its start in this time. Each costs a disk sync. */
+/** Limits how many first attempts on this node are recorded before their start, because each costs a disk sync. */
 const PRECHARGE_INTERVAL_MS = 250
+const PRECHARGE_BURST = 8
 
 export interface AttemptRunnerComponents extends SendingComponents, WriteAheadComponents {
   /** For total order. */
@@ -48,7 +49,8 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   readonly #sender: AttemptSender
   readonly #ahead: WriteAhead
   readonly #loader: OutboxLoader
-  #prechargedAt = Number.NEGATIVE_INFINITY
+  /** When the full burst is available again, in monotonic ms. */
+  #prechargeRefilledAt = Number.NEGATIVE_INFINITY
 
   constructor(components: AttemptRunnerComponents, owner: AttemptRunnerOwner) {
     this.#components = components
@@ -125,8 +127,11 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     if (running) {
       if (trackedSend.peer !== this.#components.self || trackedSend.record === '') return undefined
       const now = this.#components.clock.monotonic()
-      if (trackedSend.attempts === 1 && now - this.#prechargedAt < PRECHARGE_INTERVAL_MS) return undefined
-      this.#prechargedAt = now
+      if (trackedSend.attempts === 1) {
+        const refilledAt = Math.max(now, this.#prechargeRefilledAt) + PRECHARGE_INTERVAL_MS
+        if (refilledAt - now > PRECHARGE_BURST * PRECHARGE_INTERVAL_MS) return undefined
+        this.#prechargeRefilledAt = refilledAt
+      }
     }
     trackedSend.precharged = running
     trackedSend.crashes += running ? 1 : -1
