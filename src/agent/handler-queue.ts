@@ -8,7 +8,7 @@ import { scopeOf } from '../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
 import { Prefetch } from '../delivery/core/prefetch.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
-import { isAddressed, isCall, isCausal, isMovable, isReturnable, type Job, refuse } from './job.ts'
+import { isAddressed, isCall, isCausal, isKeyed, isMovable, isReturnable, type Job, refuse } from './job.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
 /** The default of the handler option `maxDuration`. */
@@ -287,7 +287,8 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     const surplus = this.extract((job) => {
       if (keep-- > 0) return false
       const movable = isMovable(job) && !this.#kept?.has(job)
-      if (!isCausal(job)) return movable
+      // A new instance takes over some keys. Only the sender knows which, so all keyed jobs go back.
+      if (!isCausal(job)) return movable || (joined && isKeyed(job))
       if (movable && returnsCausal) returnedFlows.add(flowOf(job))
       return returnedFlows.size > 0 && isReturnable(job) && returnedFlows.has(flowOf(job))
     })

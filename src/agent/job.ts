@@ -34,6 +34,11 @@ export function isMovable(job: Job): boolean {
   return isReturnable(job) && !isAddressed(job) && job.message.routing?.key === undefined
 }
 
+/** Whether the job would go to another instance if its key did. */
+export function isKeyed(job: Job): boolean {
+  return isReturnable(job) && !isAddressed(job) && job.message.routing?.key !== undefined
+}
+
 export function refuse(job: Job, error: MeshError): void {
   if (isCall(job)) job.fail(error)
   else job.refuse(error)
