@@ -5,7 +5,8 @@ import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import type { Template } from '../messaging/templates.ts'
 import type { MessageOptions, PublishResult, Receipt, WaitOptions } from '../messaging/types.ts'
-import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { PublishOptions, SubscribeOptions } from '../pubsub/types.ts'
+import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 
 /** The node operations that an `Agent` depends on. */
@@ -36,8 +37,8 @@ export interface AgentNode {
     source: string,
     pattern: string,
     options: SubscribeOptions,
-    closed: (subscription: Subscription) => void
-  ): Subscription
+    closed: (subscription: UnsealedSubscription) => void
+  ): UnsealedSubscription
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string
   /** Returns the given trace, or else that of the message being handled. Throws `ERR_INVALID_MESSAGE`. */
   parent(named: MessageOptions['trace']): Message['trace']

@@ -28,6 +28,7 @@ import type {
   WaitOptions
 } from '../messaging/types.ts'
 import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentNode } from './agent-port.ts'
 import { AgentSender } from './agent-sender.ts'
@@ -55,7 +56,7 @@ export class Agent {
   readonly #sends: AgentSender
   readonly #requests: Templates
   /** Open subscriptions. Allocated lazily because most agents have none. */
-  #subscriptions: Set<Subscription> | undefined
+  #subscriptions: Set<UnsealedSubscription> | undefined
   #closed = false
   #closing: Promise<void> | undefined
 
@@ -402,8 +403,9 @@ export class Agent {
 
   /**
    * Withdraws the agent from the mesh, closes its subscriptions, returns unstarted jobs to their senders and waits for
-   * running handlers. Handlers that outlast the wait keep running and can still send. Rejects with `ERR_TIMEOUT` if the
-   * mesh was not told within `timeout`, and with `ERR_ABORTED`. Safe to call twice, and from the agent's own handler.
+   * running handlers and for the current messages of its queue group members. Handlers that outlast the wait keep
+   * running and can still send. Rejects with `ERR_TIMEOUT` if the mesh was not told within `timeout`, and with
+   * `ERR_ABORTED`. Safe to call twice, and from the agent's own handler.
    *
    * @example
    * await planner.close({ timeout: 1_000 })
@@ -413,11 +415,16 @@ export class Agent {
     checkWaitKeys(options, 'drain')
     const { drain = true, timeout = DRAIN_TIMEOUT_MS, signal } = options
     if (typeof drain !== 'boolean') throw invalidOption('drain', 'true or false')
+    const subscriptions = [...(this.#subscriptions ?? [])]
+    const members = drain ? subscriptions.filter(({ busy }) => busy) : []
+    const closing = subscriptions.map((one) => (members.includes(one) ? one.finish() : void one.close()))
     this.#closing ??= this.#close()
     const announced = this.#node.withDeadline(this.#closing, options)
     // A handler that closes its own agent would wait for itself.
-    if (!drain || this.#inbox.active === 0 || currentAgent() === this.name) return announced
-    const finished = this.#node.withDeadline(this.#inbox.finished(), { timeout, signal }).catch((error: MeshError) => {
+    if (!drain || this.#inbox.active + members.length === 0 || currentAgent() === this.name) return announced
+    const work = Promise.all([this.#inbox.finished(), ...closing])
+    const finished = this.#node.withDeadline(work, { timeout, signal }).catch((error: MeshError) => {
+      for (const member of members) void member.close()
       if (error.code !== 'ERR_TIMEOUT') throw error
     })
     await Promise.all([announced, finished])
@@ -425,7 +432,6 @@ export class Agent {
 
   async #close(): Promise<void> {
     this.#closed = true
-    for (const subscription of this.#subscriptions ?? []) void subscription.close()
     const announced = this.#node.closeAgent()
     this.#inbox.close()
     await announced
@@ -436,7 +442,7 @@ export class Agent {
   }
 
   #assertOpen(): void {
-    if (this.#closed && !this.#inbox.finishing)
+    if (this.#closed && !this.#inbox.finishing && !this.#subscriptions?.values().some(({ busy }) => busy))
       throw new MeshError(
         'ERR_STOPPED',
         `Agent "${this.name}" is closed. Register a new instance with \`node.agent()\`.`

@@ -5,6 +5,10 @@ export class CallsInFlight {
   #count = 0
   #drained: PromiseWithResolvers<void> | undefined
 
+  get busy(): boolean {
+    return this.#count > 0
+  }
+
   /** Throws `ERR_OVERLOADED` during a drain. That code tells a caller that nothing ran and it may try elsewhere. */
   assertAccepting(): void {
     if (this.#drained === undefined) return

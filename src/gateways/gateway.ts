@@ -61,6 +61,8 @@ export interface Gateway {
   readonly endpoint?: string | undefined
   /** Resolves once clients can connect. A rejection, such as `ERR_LISTEN`, fails the node's start. */
   start(nodeComponents: GatewayComponents): Promise<void>
+  /** Whether a client is waiting for a call. */
+  readonly busy?: boolean
   /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
   drain?(): Promise<void>
   /** Finishes in bounded time, and is safe to call in any state. */

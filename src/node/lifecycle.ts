@@ -71,8 +71,16 @@ export class Lifecycle {
     for (const gateway of services.platform.gateways ?? []) await gateway.start(components)
   }
 
-  get hasRunningHandlers(): boolean {
-    return [...this.#services.registry].some(({ inbox }) => inbox.active > 0)
+  /** Whether stopping now would fail a job: one that runs here, or one that this node or a gateway's client awaits. */
+  get hasRunningJobs(): boolean {
+    const { registry, pubsub, caller, delivery, platform } = this.#services
+    return (
+      [...registry].some(({ inbox }) => inbox.active > 0) ||
+      pubsub.busy ||
+      caller.outstanding > 0 ||
+      delivery.awaitsHandler ||
+      (platform.gateways ?? []).some(({ busy }) => busy)
+    )
   }
 
   /** Stops taking work, and resolves when all accepted work is done and all sends have left or are acknowledged. */

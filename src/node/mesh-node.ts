@@ -282,7 +282,7 @@ export class MeshNode implements Node {
   }
 
   async #stop({ drain = true, timeout: given }: StopOptions): Promise<void> {
-    const timeout = given ?? (drain && this.#lifecycle.hasRunningHandlers ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT_MS)
+    const timeout = given ?? (drain && this.#lifecycle.hasRunningJobs ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT_MS)
     const started = this.#state === 'started'
     this.#state = 'stopping'
     const { clock } = this.#services

@@ -99,6 +99,10 @@ class MeshPubSub implements PubSub {
     return { ...structuredClone(this.#assembly.stats), retained: Math.max(0, newest - first + 1) }
   }
 
+  get busy(): boolean {
+    return this.#assembly.queueMembers.busy
+  }
+
   drained(): Promise<void> {
     return this.#assembly.drain.run()
   }

@@ -53,6 +53,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly #running = new Map<Loop, { task: Task; since: number }>()
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
+  /** Set by `finish`. Resolves when the subscription has closed. */
+  #finishing: PromiseWithResolvers<void> | undefined
   #scheduled = false
   #timer: Timer | undefined
 
@@ -139,27 +141,36 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.#schedule()
   }
 
+  /** Starts no further message, and closes once the loops have finished their current ones. */
+  finish(): Promise<void> {
+    if (!this.busy) return this.close()
+    this.#finishing ??= Promise.withResolvers()
+    this.drain()
+    this.#serve()
+    return this.#finishing.promise
+  }
+
   [Symbol.asyncIterator](): QueueIterator {
     const loop: Loop = {
       next: () => {
         if (this.signal.aborted) return Promise.resolve({ done: true, value: undefined })
-        this.#finish(loop, 'done')
+        this.#settle(loop, 'done')
         // Deferred, so that `next()` followed by `close()` acknowledges a message without starting another.
         queueMicrotask(this.#serve)
         return this.#idle.wait(loop)
       },
       return: () => {
-        this.#finish(loop, this.#redelivers ? 'failed' : 'done')
+        this.#settle(loop, this.#redelivers ? 'failed' : 'done')
         this.#idle.leave(loop)
         this.#serve()
         return Promise.resolve({ done: true, value: undefined })
       },
-      decline: () => this.#finish(loop, 'declined')
+      decline: () => this.#settle(loop, 'declined')
     }
     return loop
   }
 
-  #finish(loop: Loop, outcome: 'done' | 'failed' | 'interrupted' | 'declined'): void {
+  #settle(loop: Loop, outcome: 'done' | 'failed' | 'interrupted' | 'declined'): void {
     const running = this.#running.get(loop)
     if (running === undefined) return
     this.#running.delete(loop)
@@ -168,10 +179,14 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   }
 
   readonly #serve = (): void => {
+    if (this.#finishing !== undefined) {
+      this.#idle.end()
+      if (!this.busy) void this.close()
+    }
     const now = this.#c.clock.monotonic()
     for (let loop = this.#idle.first; loop !== undefined; loop = this.#idle.first) {
       // A loop that called `next()` twice has acknowledged the first result in advance.
-      this.#finish(loop, 'done')
+      this.#settle(loop, 'done')
       const task = this.#worker.start(now)
       if (task === undefined) break
       const message = this.#read(task)
@@ -224,10 +239,11 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     if (this.signal.aborted) return Promise.resolve()
     this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
     this.#idle.end()
-    for (const loop of this.#running.keys()) this.#finish(loop, this.#redelivers ? 'interrupted' : 'done')
+    for (const loop of this.#running.keys()) this.#settle(loop, this.#redelivers ? 'interrupted' : 'done')
     this.#drop(this.#worker.close(), 'closed')
     this.#flush()
     this.#c.closed()
+    this.#finishing?.resolve()
     return Promise.resolve()
   }
 

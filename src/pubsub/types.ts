@@ -311,6 +311,8 @@ export interface PubSub {
    * rejects.
    */
   drained(): Promise<void>
+  /** Whether a member of a queue group is working on a message. */
+  readonly busy: boolean
   lag(): SubscriptionLag[]
   /** Publications of this node that wait for a member, by queue group. */
   backlogs(): [queue: string, messages: number][]

@@ -7,7 +7,7 @@ import { authorOf } from '../messaging/source.ts'
 import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { Postponement, ReliableIterator } from './pending-key-queue.ts'
-import type { QueueIterator } from './queue-subscription.ts'
+import { type QueueIterator, QueueSubscription } from './queue-subscription.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
@@ -72,6 +72,16 @@ export class UnsealedSubscription implements Subscription {
 
   close(): Promise<void> {
     return this.#inner.close()
+  }
+
+  /** Whether a member of a queue group is working on a message. */
+  get busy(): boolean {
+    return this.#inner instanceof QueueSubscription && this.#inner.busy
+  }
+
+  /** Closes the subscription. A member of a queue group first finishes its current messages. */
+  finish(): Promise<void> {
+    return this.#inner instanceof QueueSubscription ? this.#inner.finish() : this.#inner.close()
   }
 
   /** Fails all loops and closes the subscription, after its reader has lost access. */

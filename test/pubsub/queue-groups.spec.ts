@@ -222,3 +222,54 @@ describe('a poison publication', () => {
     assert.deepEqual(local.started, [7])
   })
 })
+
+describe('a queue group member that drains', () => {
+  for (const [where, node] of Object.entries({ "the publisher's node": 0, 'another node': 1 })) {
+    it(`finishes its message when its agent closes on ${where}, and can still publish`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      const agent = await mesh.nodes[node]!.agent('worker')
+      const jobs = agent.subscribe('jobs.>', { queue: 'pool', ...RELIABLE })
+      await jobs.ready
+      const finished: number[] = []
+      const loop = (async () => {
+        for await (const { data } of jobs) {
+          await mesh.sleep(12_000)
+          await agent.publish('results', data)
+          finished.push(data)
+        }
+      })()
+      await publish(mesh, 0, range(3))
+      await mesh.advance(300)
+      await agent.close()
+      assert.deepEqual(finished, [0])
+      await mesh.run(loop)
+      const successor = await join(mesh, 2, RELIABLE)
+      await mesh.advance(1_000)
+      assert.deepEqual(started(successor), [1, 2])
+    })
+  }
+
+  it('finishes a long message when its node stops', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const leaving = await join(mesh, 1, RELIABLE, () => 12_000)
+    await publish(mesh, 0, range(3))
+    await mesh.advance(300)
+    const staying = await join(mesh, 2, RELIABLE)
+    await mesh.nodes[1]!.stop()
+    await mesh.advance(1_000)
+    assert.deepEqual([leaving.started, started(staying)], [[0], [1, 2]])
+  })
+
+  it('gives its message to another member when close() times out', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const agent = await mesh.nodes[1]!.agent('worker')
+    const jobs = agent.subscribe('jobs.>', { queue: 'pool', ...RELIABLE })
+    await jobs.ready
+    await publish(mesh, 0, [7])
+    await mesh.run(jobs[Symbol.asyncIterator]().next())
+    const other = await join(mesh, 2, RELIABLE)
+    await agent.close({ timeout: 2_000 })
+    await mesh.advance(1_000)
+    assert.deepEqual(other.started, [7])
+  })
+})

@@ -55,6 +55,10 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     return this.#outbox.size
   }
 
+  get awaitsHandler(): boolean {
+    return this.#open.values().some(({ running }) => running)
+  }
+
   /** Resolves once nothing is outstanding. */
   drained(): Promise<void> {
     if (this.#outbox.size === 0) return Promise.resolve()

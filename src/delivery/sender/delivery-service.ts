@@ -207,6 +207,11 @@ export class DeliveryService {
     await Promise.all([this.#atLeastOnce.drained(), this.#dispatcher.drained()])
   }
 
+  /** Whether a handler is running a message that would be lost with this process. */
+  get awaitsHandler(): boolean {
+    return this.#atLeastOnce.awaitsHandler || this.#dispatcher.awaitsHandler
+  }
+
   stop(): void {
     this.scheduler.stop()
     this.#dispatcher.stop()

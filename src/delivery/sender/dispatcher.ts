@@ -88,6 +88,10 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     return this.#idle.promise
   }
 
+  get awaitsHandler(): boolean {
+    return this.#volatile > 0 && this.#all.values().some(({ running, template }) => running && !template.durable)
+  }
+
   get #isDrained(): boolean {
     return this.#volatile === 0 && this.#dispatch.admitted === 0
   }

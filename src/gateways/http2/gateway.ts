@@ -131,6 +131,10 @@ export class Http2Gateway implements Gateway {
     await server.start()
   }
 
+  get busy(): boolean {
+    return this.#handler?.busy === true
+  }
+
   async drain(): Promise<void> {
     await Promise.all([this.#handler?.drain(), ...(this.#options.mounts ?? []).map((mount) => mount.drain?.())])
   }

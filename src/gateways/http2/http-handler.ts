@@ -104,6 +104,10 @@ export class HttpHandler {
     return this.#calls.drain()
   }
 
+  get busy(): boolean {
+    return this.#calls.busy
+  }
+
   stop(): void {
     this.#workers.stop()
   }

@@ -37,6 +37,24 @@ describe('late binding', () => {
       }))
   }
 
+  for (const path of PATHS.filter((path) => path !== 'causal')) {
+    it(`${path}: queued jobs follow their keys to workers that join`, () =>
+      withMesh({ nodes: 4, disks: true }, async (mesh) => {
+        const planner = await mesh.nodes[0]!.agent('planner')
+        const workers = [await hire(mesh, 1)]
+        const jobs = numbers(24).map((n) => submit(planner, path, { n, ms: 1_000 }, { key: `k${n}` }))
+        await mesh.advance(300)
+        workers.push(await hire(mesh, 2), await hire(mesh, 3))
+        await mesh.run(Promise.all(jobs))
+        assert.deepEqual(ascending(workers.flatMap(({ started }) => started)), numbers(24))
+        const first = workers.map(({ started }) => ascending(started.splice(0).filter((n) => n > 0)))
+        const again = numbers(23).map((i) => submit(planner, path, { n: i + 1, ms: 1 }, { key: `k${i + 1}` }))
+        await mesh.run(Promise.all(again))
+        const owned = workers.map(({ started }) => ascending(started))
+        assert.deepEqual(first, owned)
+      }))
+  }
+
   it('keeps causal order at every worker, also for a message to all that follows the jobs', async () => {
     for (const seed of numbers(8)) {
       await withMesh({ nodes: 4, seed, latency: [0.2, 4] }, async (mesh) => {
@@ -95,6 +113,35 @@ describe('draining', () => {
           assert.deepEqual(staying.attempts, [1, 1, 1])
         }))
     }
+  }
+
+  for (const path of ['plain', 'request']) {
+    it(`${path}: stop() of the caller waits for the job that it has started`, () =>
+      withMesh({ nodes: 2 }, async (mesh) => {
+        const planner = await mesh.nodes[0]!.agent('planner')
+        const worker = await hire(mesh, 1)
+        const job = settlementOf(submit(planner, path, { n: 0, ms: 12_000 }))
+        await mesh.advance(300)
+        await mesh.nodes[0]!.stop()
+        assert.deepEqual([job.status, worker.started], ['fulfilled', [0]])
+      }))
+  }
+
+  for (const [kind, options] of Object.entries({ durable: {}, scheduled: { delay: 10 } })) {
+    it(`delivers a ${kind} message to all after a worker has restarted`, () =>
+      withMesh({ nodes: 2, disks: true }, async (mesh) => {
+        const planner = await mesh.nodes[0]!.agent('planner')
+        const first = await hire(mesh, 1)
+        for (const n of numbers(3)) {
+          await planner.send('worker', { n, ms: 1_000 }, { type: 'job', durable: true, to: 'all', ...options })
+        }
+        await mesh.advance(300)
+        await mesh.nodes[1]!.stop()
+        await mesh.restart(1)
+        const second = await hire(mesh, 1)
+        await mesh.advance(20_000)
+        assert.deepEqual([first.started, ascending(second.started)], [[0], [1, 2]])
+      }))
   }
 
   it('leaves the exactly-once backlog of the only worker to its successor on another node', () =>
