@@ -50,7 +50,7 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
 
 function named<T>(table: Record<string, () => Promise<T>>, name: string): Promise<T> {
   const load = table[name]
-  if (load === undefined) throw new Error(`no contender has the name ${name}`)
+  if (load === undefined) throw new Error(`unknown contender ${name}`)
   return load()
 }
 

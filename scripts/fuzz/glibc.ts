@@ -7,8 +7,8 @@ import { createRequire } from 'node:module'
 /** The Jazzer.js binary needs glibc 2.38 and GCC 13's libstdc++. Its package has no source to rebuild it from. */
 const BINARY = createRequire(import.meta.url).resolve('@jazzer.js/fuzzer')
 
-export const MISSING = `@jazzer.js/core wants glibc 2.38 and libstdc++ of GCC 13, as Debian 13 and Ubuntu 24.04 have them.
-Elsewhere put both beside the system's, and say where they are:
+export const MISSING = `@jazzer.js/core needs glibc 2.38 and the libstdc++ of GCC 13, as in Debian 13 and Ubuntu 24.04.
+On an older system, install a second copy and point FUZZ_GLIBC to it:
 
   micromamba create -y -p ~/glibc -c conda-forge sysroot_linux-64=2.39 libstdcxx
   export FUZZ_GLIBC=~/glibc

@@ -24,7 +24,9 @@ const { values: options } = argumentsOf(import.meta.url, {
 
 const chosen = targets.filter(({ name }) => name.includes(options.only))
 if (chosen.length === 0) {
-  console.error(`Nothing has “${options.only}” in its name. There are: ${targets.map(({ name }) => name).join(', ')}`)
+  console.error(
+    `No fuzz target matches "${options.only}". The targets are: ${targets.map(({ name }) => name).join(', ')}`
+  )
   process.exit(2)
 }
 

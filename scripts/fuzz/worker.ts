@@ -74,7 +74,7 @@ async function play(target: Target): Promise<Outcome> {
   const failed = (text: string, input?: Uint8Array): Outcome => ({ name, played, corpus: [], fault: { input, text } })
   if (error !== TIME_IS_UP) return failed(inspect(error, { depth: 8 }), last)
   const grown = growth.look()
-  if (grown > 0) return failed(`${grown.toFixed()} MiB more are held`)
+  if (grown > 0) return failed(`retained memory grew by ${grown.toFixed()} MiB`)
   const inputs = readdirSync(found).map((name) => readFileSync(join(found, name)))
   return { name, played, corpus: worthKeeping(target, [...kept, ...inputs]), fault: undefined }
 }

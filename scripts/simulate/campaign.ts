@@ -40,9 +40,9 @@ export async function runSeed(scenario: Scenario, seed: number): Promise<Outcome
     await play.stop()
     // Rejections are reported a turn late.
     await new Promise((resolve) => setImmediate(resolve))
-    play.must(unheard.length === 0, 'no promise rejects unheard', { reasons: unheard })
+    play.must(unheard.length === 0, 'no unhandled promise rejection', { reasons: unheard })
   } catch (error) {
-    play.violation ??= new Violation('nothing throws or hangs', { error }, error)
+    play.violation ??= new Violation('the scenario neither throws nor hangs', { error }, error)
   } finally {
     process.off('unhandledRejection', listen)
   }

@@ -29,7 +29,7 @@ const { values: options } = argumentsOf(import.meta.url, {
 
 const named = [...scenarios, ...experiments].filter(({ name }) => name === options.scenario)
 const chosen = options.scenario === undefined ? scenarios : named
-if (chosen.length === 0) usage(`No scenario is called ${options.scenario}. There are: ${names()}`)
+if (chosen.length === 0) usage(`Unknown scenario "${options.scenario}". The scenarios are: ${names()}`)
 const first = whole('seed', options.seed ?? '1')
 const once = options.seed !== undefined || chosen.some((scenario) => experiments.includes(scenario))
 const total = whole('seeds', options.seeds ?? (once ? String(chosen.length) : '10000'))
@@ -59,7 +59,7 @@ function tell(outcome: Outcome): void {
 }
 
 function whole(option: string, text: string): number {
-  if (!/^[1-9]\d{0,8}$/.test(text)) usage(`--${option} is a whole number from 1 on`)
+  if (!/^[1-9]\d{0,8}$/.test(text)) usage(`--${option} must be a positive integer`)
   return Number(text)
 }
 

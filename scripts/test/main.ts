@@ -31,7 +31,7 @@ const files = globSync('test/**/*.spec.ts')
   .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
   .sort((a, b) => Number(LONG.test(b)) - Number(LONG.test(a)) || (a < b ? -1 : 1))
 if (files.length === 0) {
-  console.error(`No file of tests has ${parts.join(' or ')} in its path.`)
+  console.error(`No test file has ${parts.join(' or ')} in its path.`)
   process.exit(2)
 }
 
@@ -46,7 +46,7 @@ await runFiles(crowded, others, Number(options.jobs), (file, report) => {
   failed += report.failures.length
   skipped.push(...report.skipped.map((title) => `${file}: ${title}`))
   const { took, computed } = report
-  if (options.times) console.log(`${took.toFixed(1)} s, computing for ${computed.toFixed(1)} s: ${file}`)
+  if (options.times) console.log(`${took.toFixed(1)} s, ${computed.toFixed(1)} s of CPU: ${file}`)
   else if (report.failures.length === 0) process.stdout.write('.')
   for (const text of report.failures) console.log(`\n\n${file}: ${text}\n`)
 })

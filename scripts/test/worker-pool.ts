@@ -31,10 +31,10 @@ async function playWhileItLives(first: string, next: () => string | undefined, t
     last = file
     player.send(file)
     const report = await Promise.race([once(player, 'message').then(([report]) => report as Report), exit])
-    if (typeof report !== 'object') return told(file, failed(`ended its process: ${report}`))
+    if (typeof report !== 'object') return told(file, failed(`terminated its process: ${report}`))
     told(file, report)
   }
   player.disconnect()
   const end = await exit
-  if (end !== 0) told(last, failed(`or one before it has left something behind: ${end}`))
+  if (end !== 0) told(last, failed(`or an earlier file leaked a resource: ${end}`))
 }

@@ -15,7 +15,7 @@ const leftovers: string[] = []
 let isPlaying = false
 
 process.on('uncaughtException', (error) => {
-  if (!isPlaying) leftovers.push(told('after a test was over', error))
+  if (!isPlaying) leftovers.push(told('after a test had finished', error))
 })
 process.on('message', async (file: string) => {
   const report = await play(file).catch((error) => failed(told('cannot be loaded', error)))
@@ -23,7 +23,7 @@ process.on('message', async (file: string) => {
 })
 process.on('disconnect', () => {
   setTimeout(() => {
-    console.error(`The tests have left open: ${process.getActiveResourcesInfo().join(', ')}`)
+    console.error(`The tests leaked these resources: ${process.getActiveResourcesInfo().join(', ')}`)
     process.exit(1)
   }, GRACE).unref()
 })

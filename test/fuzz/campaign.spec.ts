@@ -39,7 +39,7 @@ describe('a campaign', function () {
     const [memory, growth, sound] = await faultsOf(names, { runs: 1_000, memory: 768 })
     assert.match(memory!.text, /out-of-memory/)
     assert.ok(memory!.input!.length > 0)
-    assert.match(growth!.text, /MiB more are held/)
+    assert.match(growth!.text, /retained memory grew by \d+ MiB/)
     assert.equal(replayInput('a', growth!.input), 'npm run fuzz -- --only "a"')
     assert.equal(sound, undefined)
   })

@@ -13,7 +13,7 @@ const evenOnly: Scenario = {
     await mesh.run(mesh.nodes[0]!.agent('echo', echo))
     const caller = await mesh.run(mesh.nodes[1]!.agent('caller'))
     const call = play.watch(mesh, 'the only call', caller.request('echo', play.seed, { type: 'echo' }))
-    await play.ended(mesh, [call], 'each call ends')
+    await play.ended(mesh, [call], 'every call settles')
     play.must(play.seed % 2 === 0, 'seeds are even', { seed: play.seed })
   }
 }
@@ -55,7 +55,7 @@ describe('a campaign', () => {
     const thrown = await play('thrown', async () => {
       throw new RangeError('a fault of the scenario')
     })
-    assert.equal(thrown.violation?.invariant, 'nothing throws or hangs')
+    assert.equal(thrown.violation?.invariant, 'the scenario neither throws nor hangs')
   })
 
   it('records an invariant violation inside a handler', async () => {

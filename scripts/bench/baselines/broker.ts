@@ -98,5 +98,5 @@ export async function reach(port: number): Promise<Socket> {
     if (reached === true) return socket.setNoDelay(true)
     await sleep(25)
   }
-  throw new Error(`nobody listens on ${port}`)
+  throw new Error(`nothing is listening on port ${port}`)
 }

@@ -38,7 +38,7 @@ export const etcd: Solo = async (job) => {
       const session = sessions[i % SESSIONS]!
       const key = keys[i % KEYS]!
       if (!isRead) await call(session, 'Put', fields(key, payload()))
-      else if ((await call(session, 'Range', fields(key))).length < job.bytes) throw new Error('etcd read nothing')
+      else if ((await call(session, 'Range', fields(key))).length < job.bytes) throw new Error('etcd returned no value')
     }
     if (isRead) await flood(KEYS, 256, (i) => call(sessions[0]!, 'Put', fields(keys[i]!, payload())))
     await flood(job.warmUp, job.inFlight, once)

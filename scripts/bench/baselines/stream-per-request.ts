@@ -30,7 +30,7 @@ export const streamPerRequest: Contender = {
       const reply = Promise.withResolvers<Envelope>()
       readFrames(pipe, (frame) => reply.resolve(packr.unpack(frame) as Envelope))
       eachFrame(pipe).write(packr.pack(envelope))
-      if ((await reply.promise).correlation !== envelope.id) throw new Error('the reply answers another request')
+      if ((await reply.promise).correlation !== envelope.id) throw new Error('the reply does not match the request')
       pipe.close()
     }
 

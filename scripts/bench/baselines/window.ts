@@ -20,7 +20,7 @@ export class Window {
   /** Releases the slot and returns the time at which it was acquired. */
   give(id: string): number {
     const at = this.outstanding.get(id)
-    if (at === undefined) throw new Error(`nothing outstanding has the id ${id}`)
+    if (at === undefined) throw new Error(`no message in flight has the id ${id}`)
     this.outstanding.delete(id)
     this.#free?.()
     if (this.outstanding.size === 0) this.#empty?.()

@@ -29,7 +29,7 @@ export function folderText(): string {
   const path = place()
   const kind = memory(path)
   const text = `${path}, file system 0x${statfsSync(path).type.toString(16)}`
-  return kind === undefined ? text : `${text}: ${kind} IS NO DISK, set BENCH_FOLDER`
+  return kind === undefined ? text : `${text}: ${kind} IS NOT A DISK, set BENCH_FOLDER`
 }
 
 /** Creates a folder for one measurement. It is removed on exit at the latest. */

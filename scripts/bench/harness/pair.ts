@@ -65,6 +65,6 @@ async function phase(messages: number, copies: number, receiver: Calls, sender: 
   await receiver.expect(messages * copies)
   const ran = await sender.run(messages)
   const finished = await receiver.finished()
-  deepStrictEqual(finished.account, ran.account, 'what was received is not what was sent')
+  deepStrictEqual(finished.account, ran.account, 'the received data differs from the sent data')
   return { ran, finished, seconds: Math.max(Number(ran.at - ran.from), Number(finished.at - ran.from)) / 1e9 }
 }

@@ -55,7 +55,7 @@ export function jsonRequests(
       const at = performance.now()
       gate.pass(ask(id, JSON.stringify({ id, data: Buffer.from(data).toString('base64') })), (text) => {
         latency((performance.now() - at) * 1000)
-        if (JSON.parse(text).id !== id) throw new Error(`the reply answers another request: ${text}`)
+        if (JSON.parse(text).id !== id) throw new Error(`the reply does not match the request: ${text}`)
         tally.sent(id, data)
       })
       if (gate.full) await gate.room()
@@ -79,7 +79,8 @@ function bulk(session: ClientHttp2Session, job: Job, tally: Tally): Sender['run'
     }
     stream.end()
     await ended
-    if (JSON.parse(text) !== messages * job.bytes) throw new Error(`of ${messages * job.bytes} bytes came ${text}`)
+    if (JSON.parse(text) !== messages * job.bytes)
+      throw new Error(`sent ${messages * job.bytes} bytes, but the server counted ${text}`)
   }
 }
 

@@ -86,7 +86,7 @@ class Spilling {
   read(message: Message): void {
     const data = message.data as Uint8Array
     const sequence = data[0]! | (data[1]! << 8) | (data[2]! << 16)
-    if (sequence !== this.#sequence) this.#all.reject(new Error(`${sequence} came where ${this.#sequence} was due`))
+    if (sequence !== this.#sequence) this.#all.reject(new Error(`received ${sequence}, expected ${this.#sequence}`))
     this.#sequence = (sequence + 1) % SEQUENCES
     this.#tally.read(message, message.trace?.traceparent ?? '', data)
     if (--this.#left === 0) this.#all.resolve()

@@ -14,7 +14,7 @@ async function store(agent: Agent, messages: number, { bytes, inFlight }: Job): 
   const gate = new ConcurrencyLimit(inFlight)
   for (let i = 0; i < messages; i++) {
     gate.pass(agent.send('nobody', payload(), OPTIONS), ({ status }) => {
-      if (status !== 'stored') throw new Error(`a message for nobody is ${status}`)
+      if (status !== 'stored') throw new Error(`a message to an unknown agent has the status ${status}`)
     })
     if (gate.full) await gate.room()
   }

@@ -55,7 +55,7 @@ const replicas: readonly (readonly GroupMessage[])[] = [
 
 function encodeReplicas(messages: readonly GroupMessage[]): raft.Frame {
   const [first] = messages
-  if (messages.length > MAX_BEATS) throw new RangeError('more than a frame holds was read from one')
+  if (messages.length > MAX_BEATS) throw new RangeError('decoded more items than one frame can hold')
   if (first!.kind === 'heartbeat') return raft.encodeHeartbeats(messages as raft.Heartbeat[])
   if (first!.kind === 'heartbeat-reply') return raft.encodeHeartbeatReplies(messages as raft.HeartbeatReply[])
   return raft.encodeMessage(first as Parameters<typeof raft.encodeMessage>[0])

@@ -53,7 +53,7 @@ export function target<T>(reading: Reading<T>): Target {
 /** Thrown when a value changes in an encode-decode round trip. */
 export class Unequal extends Error {
   constructor(first: unknown, again: unknown) {
-    super('what was written again is read as another value', { cause: { first, again } })
+    super('the value changed in an encode-decode round trip', { cause: { first, again } })
   }
 }
 

@@ -38,14 +38,15 @@ function parsed(line: string): unknown {
 }
 
 function faultOf(candidate: unknown): string | undefined {
-  if (typeof candidate !== 'object' || candidate === null) return 'no JSON object'
+  if (typeof candidate !== 'object' || candidate === null) return 'not a JSON object'
   const { op, key, value, start, end, result } = candidate as Record<string, unknown>
-  if (op !== 'read' && op !== 'write' && op !== 'cas') return '`op` is none of read, write, cas'
-  if (typeof key !== 'string') return '`key` is no string'
-  if (typeof start !== 'number') return '`start` is no number'
+  if (op !== 'read' && op !== 'write' && op !== 'cas') return '`op` must be read, write or cas'
+  if (typeof key !== 'string') return '`key` must be a string'
+  if (typeof start !== 'number') return '`start` must be a number'
   if (end !== undefined && end !== null && !(typeof end === 'number' && end >= start))
-    return '`end` is neither null nor a number from `start` on'
-  if (op === 'cas' && !(Array.isArray(value) && value.length === 2)) return '`value` of a cas is not [expected, new]'
-  if (op === 'cas' && typeof end === 'number' && typeof result !== 'boolean') return '`result` of a cas is no boolean'
+    return '`end` must be null or a number not below `start`'
+  if (op === 'cas' && !(Array.isArray(value) && value.length === 2)) return '`value` of a cas must be [expected, new]'
+  if (op === 'cas' && typeof end === 'number' && typeof result !== 'boolean')
+    return '`result` of a cas must be a boolean'
   return undefined
 }

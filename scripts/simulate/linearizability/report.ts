@@ -13,8 +13,8 @@ export function verdictText({ key, operations, answer, example }: Verdict): stri
   const times = example.operations.flatMap(({ start, end }) => [start, end ?? start])
   const span = [Math.min(...times), Math.max(...times)] as const
   const lines = example.operations.map((operation) => `  |${bar(operation, span)}| ${operationText(operation)}`)
-  const origins = example.writers.map((operation) => `  before or beside: ${operationText(operation)}`)
-  return [`${head}; no order fits these, whatever the others did:`, ...lines, ...origins].join('\n')
+  const origins = example.writers.map((operation) => `  earlier or concurrent: ${operationText(operation)}`)
+  return [`${head}; these operations cannot be ordered, regardless of the others:`, ...lines, ...origins].join('\n')
 }
 
 function operationText({ client, op, value, start, end, result }: Operation): string {

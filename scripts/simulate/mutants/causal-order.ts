@@ -5,7 +5,7 @@ const scenario = 'causal'
 
 export const causalOrder: readonly Mutant[] = [
   {
-    name: 'nothing waits for what it follows',
+    name: 'messages never wait for their dependencies',
     promise,
     scenario,
     soon: true,
@@ -16,7 +16,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: 'const aside = true'
   },
   {
-    name: 'a message does not wait for the one before it from the same node',
+    name: 'a message does not wait for its predecessor from the same node',
     promise,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
@@ -24,7 +24,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'of what a message follows the first is not looked at',
+    name: 'the first dependency of a message is not checked',
     promise,
     scenario,
     soon: true,
@@ -33,7 +33,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: 'for (let i = 1; i < count; i++) {\n      const heard'
   },
   {
-    name: 'what a message that was handed out at once follows is forgotten',
+    name: 'the dependencies of an immediately delivered message are not inherited',
     promise,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
@@ -41,7 +41,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'what a message that has waited follows is forgotten',
+    name: 'the dependencies of a held message are not inherited',
     promise,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
@@ -49,7 +49,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'a publication is not in the past of whoever hears it',
+    name: "a publication is missing from its subscriber's causal history",
     promise,
     scenario,
     soon: true,
@@ -58,7 +58,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: 'changes: changes.slice(0, count), count, told: count'
   },
   {
-    name: 'what waits goes on when the first that it waits for has come',
+    name: 'a held message is released once its first dependency arrives',
     promise,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
@@ -66,7 +66,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: 'this.#complete(next, now, sink)'
   },
   {
-    name: 'what a node has published is not in its own past',
+    name: "a node's own publications are missing from its causal history",
     promise,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
@@ -74,7 +74,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'what a node has sent is not in its own past',
+    name: "a node's own sends are missing from its causal history",
     promise,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
@@ -82,7 +82,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'of a publication that goes two ways one is waited for',
+    name: 'a dependency on a publication with two delivery paths waits for only one',
     promise,
     scenario,
     file: 'src/causality/core/transitive-dependencies.ts',
@@ -90,7 +90,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'who hears a publication by one way does not know that it goes another',
+    name: "a publication's stamp omits its second delivery path",
     promise,
     scenario,
     file: 'src/pubsub/publisher.ts',
@@ -98,7 +98,7 @@ export const causalOrder: readonly Mutant[] = [
     replace: 'publicationKind(once ? route.wide : undefined, keeps && !once)'
   },
   {
-    name: 'what a message sent again told first is not told again',
+    name: 'a retransmission omits the dependencies of the first attempt',
     promise,
     scenario,
     file: 'src/causality/core/causal-sender.ts',

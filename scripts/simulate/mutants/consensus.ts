@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'a group is as one'
+const promise = 'a consensus group is consistent'
 const scenario = 'consensus'
 
 /** Mutants of the Raft driver and its clients. */
 export const consensus: readonly Mutant[] = [
   {
-    name: 'what must wait for the disk is sent before',
+    name: 'Raft messages are sent before their write is durable',
     promise,
     scenario: 'consensus-late-disks',
     seed: 1,
@@ -16,7 +16,7 @@ export const consensus: readonly Mutant[] = [
       'for (const message of messages) this.#components.send(message)\n    const pending = { number: write?.number, messages: [], snapshot'
   },
   {
-    name: 'a write counts as made when it is handed to the disk',
+    name: 'a write counts as durable before it is synced',
     promise,
     scenario,
     seed: 8,
@@ -25,7 +25,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'const made = true'
   },
   {
-    name: 'the log goes before the snapshot that stands for it is on disk',
+    name: 'log entries are deleted before their snapshot is durable',
     promise,
     scenario,
     seed: 3,
@@ -37,7 +37,7 @@ export const consensus: readonly Mutant[] = [
     const parts`
   },
   {
-    name: 'a snapshot has forgotten what sessions had done',
+    name: 'a snapshot omits the outcomes of sessions',
     promise,
     scenario,
     seed: 20,
@@ -46,7 +46,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'return [this.number, this.nonce, this.used, this.#oldest, []]'
   },
   {
-    name: 'what is sent again has a new number',
+    name: 'a retried proposal gets a new sequence number',
     promise,
     scenario,
     seed: 12,
@@ -63,7 +63,7 @@ export const consensus: readonly Mutant[] = [
     })`
   },
   {
-    name: 'the holder of a lock counts its ttl from the answer',
+    name: 'a lock holder times its lease from the grant reply',
     promise,
     scenario,
     seed: 9,
@@ -72,7 +72,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt: clock.monotonic() })'
   },
   {
-    name: 'the holder of a lock counts its renewal from the answer',
+    name: 'a lock holder times its lease from the renewal reply',
     promise,
     scenario,
     seed: 10,
@@ -90,7 +90,7 @@ export const consensus: readonly Mutant[] = [
     replace: '!this.isLeftOut(done)'
   },
   {
-    name: 'a strong read shares an index that was asked for before it began',
+    name: 'a strong read reuses a read index that was requested earlier',
     promise,
     scenario,
     seed: 9,
@@ -99,7 +99,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'waiting !== undefined && !waiting.ask.settled'
   },
   {
-    name: 'an answer that was prepared counts whatever was committed since',
+    name: 'a cached read result is served despite later commits',
     promise,
     scenario,
     seed: 191,
@@ -108,7 +108,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'value !== undefined && at >= 0 * index'
   },
   {
-    name: 'a read in a session takes what its own replica has',
+    name: 'a session read is served by a stale local replica',
     promise,
     scenario,
     seed: 2,
@@ -117,7 +117,7 @@ export const consensus: readonly Mutant[] = [
     replace: "if (consistency !== 'strong') return true"
   },
   {
-    name: 'of what a watch is told together it is told the first',
+    name: 'a watch receives only the first entry of each batch',
     promise,
     scenario,
     seed: 1,
@@ -126,7 +126,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'waiter.done(next, pack([null, ...entries.slice(0, 1)]))'
   },
   {
-    name: 'what was applied before a leader’s snapshot stays beside it',
+    name: 'the applied history survives the installation of a snapshot',
     promise,
     scenario,
     seed: 12,
@@ -135,7 +135,7 @@ export const consensus: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'the keeper of locks is content with half of the ttl',
+    name: 'the leader expires locks after half their ttl',
     promise,
     scenario,
     seed: 1,
@@ -144,7 +144,7 @@ export const consensus: readonly Mutant[] = [
     replace: 'at: now + ttl / 2, slot: -1'
   },
   {
-    name: 'a vote without an entry is not written',
+    name: 'a vote is not stored unless the write also has entries',
     promise,
     scenario,
     seed: 36,

@@ -5,7 +5,7 @@ const scenario = 'durable'
 
 export const deadLetters: readonly Mutant[] = [
   {
-    name: 'the letters of a former life are not taken up',
+    name: 'dead letters are not loaded after a restart',
     promise,
     scenario,
     soon: true,
@@ -14,7 +14,7 @@ export const deadLetters: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'a letter takes the place of one of a former life',
+    name: 'a new dead letter overwrites one from before a restart',
     promise,
     scenario,
     file: 'src/delivery/sender/dead-letter-store.ts',
@@ -22,7 +22,7 @@ export const deadLetters: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'a letter is kept in memory only',
+    name: 'a dead letter is kept only in memory',
     promise,
     scenario,
     soon: true,
@@ -31,7 +31,7 @@ export const deadLetters: readonly Mutant[] = [
     replace: 'changes.push(...others)'
   },
   {
-    name: 'a message leaves the outbox before it is a letter',
+    name: 'a message leaves the outbox before its dead letter is stored',
     promise,
     scenario,
     file: 'src/delivery/sender/dead-letters.ts',
@@ -40,7 +40,7 @@ export const deadLetters: readonly Mutant[] = [
       "if (record !== '') await this.#components.store().write([{ key: record, value: undefined }])\n      const others: Change[] = []"
   },
   {
-    name: 'a replay takes the letter off the disk before the message is on it',
+    name: 'a replay deletes the dead letter before the message is stored',
     promise,
     scenario,
     file: 'src/delivery/sender/dead-letters.ts',
@@ -48,7 +48,7 @@ export const deadLetters: readonly Mutant[] = [
     replace: 'if (template.durable === null) {'
   },
   {
-    name: 'the number of a letter is given up',
+    name: 'the sequence number of a dead letter is released',
     promise,
     scenario,
     soon: true,

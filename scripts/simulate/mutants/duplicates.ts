@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'no effect twice'
+const promise = 'no effect is applied twice'
 const scenario = 'exactly-once'
 
 export const duplicates: readonly Mutant[] = [
   {
-    name: 'the inbox is forgotten at a restart',
+    name: 'the delivery record is not loaded after a restart',
     promise,
     scenario,
     soon: true,
@@ -14,7 +14,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'if (young === undefined || young.length > 0) return'
   },
   {
-    name: 'a commit stores the state without the delivery',
+    name: 'a commit stores the state without the delivery record',
     promise,
     scenario,
     soon: true,
@@ -23,7 +23,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'const all = changes.length > 0 ? [...changes] : records'
   },
   {
-    name: 'a commit writes the delivery after the state, not with it',
+    name: 'a commit writes the state and the delivery record separately',
     promise,
     scenario,
     file: 'src/delivery/receiver/idempotent-receiver.ts',
@@ -31,7 +31,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'if (changes.length > 0) await this.store.write(changes)\n      const stored = this.store.write(records)'
   },
   {
-    name: 'each life of a sender has an epoch of its own',
+    name: 'a sender picks a new epoch at each restart',
     promise,
     scenario,
     file: 'src/delivery/sender/producer-sequences.ts',
@@ -39,7 +39,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'if (known === undefined || known.length > 0) {'
   },
   {
-    name: 'a message of a former life is sent under another number',
+    name: 'a restored message gets a new sequence number',
     promise,
     scenario,
     file: 'src/delivery/sender/delivery-service.ts',
@@ -47,7 +47,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'if (peer !== undefined && number < 0) {'
   },
   {
-    name: 'a message that may have been handled goes to another member',
+    name: 'a message that may have been handled is sent to another instance',
     promise,
     scenario,
     file: 'src/delivery/sender/tracked-send.ts',
@@ -55,7 +55,7 @@ export const duplicates: readonly Mutant[] = [
     replace: "return this.attempts > 1e9 && this.template.delivery === 'exactly-once'"
   },
   {
-    name: 'a copy is handled beside the one under way',
+    name: 'a duplicate is handled while the original is in progress',
     promise,
     scenario,
     file: 'src/delivery/core/dedup-window.ts',
@@ -63,7 +63,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'if (number < 0) return'
   },
   {
-    name: 'a floor that rises forgets what is done above it',
+    name: 'raising the floor clears the handled numbers above it',
     promise,
     scenario,
     soon: true,
@@ -72,7 +72,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'this.#floor = floor\n      this.#done.clear()'
   },
   {
-    name: 'a commit does not look whether what was read has changed',
+    name: 'a commit does not check the versions of its reads',
     promise,
     scenario,
     file: 'src/agent/state-backend.ts',
@@ -80,7 +80,7 @@ export const duplicates: readonly Mutant[] = [
     replace: 'if (this.#store.version(key) < 0)'
   },
   {
-    name: 'a request that was repeated by datagram is handled twice',
+    name: 'a retransmitted datagram request is handled twice',
     promise,
     scenario: 'real-time',
     soon: true,

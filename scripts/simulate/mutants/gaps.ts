@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'subscriptions never gap silently'
+const promise = 'subscriptions report every gap'
 const scenario = 'durable-subscriptions'
 
 export const gaps: readonly Mutant[] = [
   {
-    name: 'a cursor is ahead of what was acknowledged',
+    name: 'a cursor advances past unacknowledged entries',
     promise,
     scenario,
     soon: true,
@@ -14,7 +14,7 @@ export const gaps: readonly Mutant[] = [
     replace: 'return lowest === undefined ? this.#scanned : this.#scanned'
   },
   {
-    name: 'a cursor is stored one too far',
+    name: 'a cursor is stored one entry too far ahead',
     promise,
     scenario,
     soon: true,
@@ -23,7 +23,7 @@ export const gaps: readonly Mutant[] = [
     replace: '.number(epoch).number(sequence + 1).number(lived)'
   },
   {
-    name: 'of what comes together the first is left out',
+    name: 'the first entry of a fetched batch is skipped',
     promise,
     scenario,
     file: 'src/pubsub/core/log-reader.ts',
@@ -31,7 +31,7 @@ export const gaps: readonly Mutant[] = [
     replace: 'return { after, entries: entries.length > 1 ? entries.slice(1) : entries, missing, restarted }'
   },
   {
-    name: 'a reader that is opened again begins as it began at first',
+    name: 'a reopened reader restarts from its initial position',
     promise,
     scenario,
     file: 'src/pubsub/core/log-reader.ts',
@@ -39,7 +39,7 @@ export const gaps: readonly Mutant[] = [
     replace: 'this.#fetch(this.#begin.beginning)'
   },
   {
-    name: 'where a subscription stopped is not read at its next start',
+    name: 'stored cursors are not loaded after a restart',
     promise,
     scenario,
     file: 'src/pubsub/log/cursor-store.ts',
@@ -47,7 +47,7 @@ export const gaps: readonly Mutant[] = [
     replace: 'void ('
   },
   {
-    name: 'what belongs to a former turn is taken',
+    name: 'a response to an outdated fetch is accepted',
     promise,
     scenario,
     file: 'src/pubsub/core/log-reader.ts',

@@ -4,7 +4,7 @@ const promise = 'gossip converges'
 
 export const gossip: readonly Mutant[] = [
   {
-    name: 'nobody asks for what the broadcast missed',
+    name: 'anti-entropy never requests missed rumours',
     promise,
     scenario: 'gossip',
     soon: true,
@@ -13,7 +13,7 @@ export const gossip: readonly Mutant[] = [
     replace: 'if (message.sum < 0) this.#askBack(from)'
   },
   {
-    name: 'each packet says that all before it are over',
+    name: 'each packet marks all earlier packets as expired',
     promise,
     scenario: 'gossip',
     file: 'src/gossip/outbox.ts',
@@ -21,7 +21,7 @@ export const gossip: readonly Mutant[] = [
     replace: 'oldest: number'
   },
   {
-    name: 'what was heard of is forgotten with the next one',
+    name: 'only the latest packet is remembered as received',
     promise,
     scenario: 'gossip',
     file: 'src/gossip/core/rumour-store.ts',
@@ -29,7 +29,7 @@ export const gossip: readonly Mutant[] = [
     replace: 'state.heard.clear()\n    state.heard.add(packet.number)'
   },
   {
-    name: 'who begins to listen is told nothing of what lives',
+    name: 'a new listener does not receive unexpired rumours',
     promise,
     scenario: 'gossip',
     file: 'src/gossip/gossip.ts',
@@ -37,7 +37,7 @@ export const gossip: readonly Mutant[] = [
     replace: 'const living: never[] = []'
   },
   {
-    name: 'a map keeps what others have deleted',
+    name: 'a map keeps entries that other replicas deleted',
     promise,
     scenario: 'gossip-maps',
     file: 'src/gossip/core/observed-remove-map.ts',
@@ -45,7 +45,7 @@ export const gossip: readonly Mutant[] = [
     replace: '|| theirs.size >= 0) continue'
   },
   {
-    name: 'a write leaves one of those that it replaces',
+    name: 'a write fails to supersede one of the previous values',
     promise,
     scenario: 'gossip-maps',
     soon: true,
@@ -54,7 +54,7 @@ export const gossip: readonly Mutant[] = [
     replace: 'const over = this.liveWrites(key).slice(1).map('
   },
   {
-    name: 'replicas rank writes by who was heard last',
+    name: 'replicas rank concurrent writes by arrival order',
     promise,
     scenario: 'gossip-maps',
     file: 'src/gossip/core/observed-remove-map.ts',
@@ -62,7 +62,7 @@ export const gossip: readonly Mutant[] = [
     replace: 'new LastWriterWins(() => true)'
   },
   {
-    name: 'a write to a map does not reach its disk',
+    name: 'a map write is not stored on disk',
     promise,
     scenario: 'gossip-maps',
     file: 'src/gossip/shared-map.ts',

@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'order per key'
+const promise = 'messages with one key stay in order'
 const scenario = 'key-order'
 
 export const keyOrder: readonly Mutant[] = [
   {
-    name: 'a key is no order',
+    name: 'the scheduler ignores keys',
     promise,
     scenario,
     soon: true,
@@ -14,7 +14,7 @@ export const keyOrder: readonly Mutant[] = [
     replace: 'if (item.order !== null) return true'
   },
   {
-    name: 'last in, first out',
+    name: 'messages with one key are sent in reverse order',
     promise,
     scenario,
     file: 'src/delivery/core/key-order.ts',
@@ -22,7 +22,7 @@ export const keyOrder: readonly Mutant[] = [
     replace: 'lane.line.unshift(item)'
   },
   {
-    name: 'the outbox of a former life is taken up from its end',
+    name: 'the outbox is restored in reverse order',
     promise,
     scenario,
     file: 'src/delivery/sender/delivery-service.ts',
@@ -30,7 +30,7 @@ export const keyOrder: readonly Mutant[] = [
     replace: 'trackedSends.unshift(trackedSend)'
   },
   {
-    name: 'the outbox sorts its records as texts',
+    name: 'outbox keys are not padded, so they sort incorrectly',
     promise,
     scenario,
     file: 'src/delivery/sender/outbox-store.ts',
@@ -38,7 +38,7 @@ export const keyOrder: readonly Mutant[] = [
     replace: 'n.toString(16)'
   },
   {
-    name: 'a message of a former life has lost its key',
+    name: 'a restored message loses its key',
     promise,
     scenario,
     soon: true,
@@ -47,7 +47,7 @@ export const keyOrder: readonly Mutant[] = [
     replace: 'const key = undefined'
   },
   {
-    name: 'a message that waits for its receiver lets the next one go',
+    name: 'a message that waits for its receiver is overtaken by the next',
     promise,
     scenario,
     file: 'src/delivery/core/send-scheduler.ts',
@@ -56,7 +56,7 @@ export const keyOrder: readonly Mutant[] = [
       'const former = this.#leave(item)\n    const next = this.#order.ended(item)\n    if (next !== undefined) this.#ready(next)'
   },
   {
-    name: 'a receiver handles two of a key at once',
+    name: 'a receiver handles two messages with one key concurrently',
     promise,
     scenario,
     soon: true,

@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'what is revoked stays so'
+const promise = 'revocations are permanent'
 const scenario = 'revocations'
 
 export const keys: readonly Mutant[] = [
   {
-    name: 'who was away is not told what was revoked',
+    name: 'a returning peer is not sent the revocations',
     promise,
     scenario,
     soon: true,
@@ -14,7 +14,7 @@ export const keys: readonly Mutant[] = [
     replace: 'void blobs'
   },
   {
-    name: 'of a list of revocations only the first is told',
+    name: 'only the first revocation of each batch is sent',
     promise,
     scenario,
     file: 'src/security/keys/exchange.ts',
@@ -22,7 +22,7 @@ export const keys: readonly Mutant[] = [
     replace: 'blobs.slice(i, i + 1)'
   },
   {
-    name: 'a node goes on with its key that was revoked',
+    name: 'a node keeps using its revoked key',
     promise,
     scenario,
     soon: true,
@@ -31,7 +31,7 @@ export const keys: readonly Mutant[] = [
     replace: 'void own'
   },
   {
-    name: 'each revocation takes the place of the one before',
+    name: 'each revocation evicts the previous one',
     promise,
     scenario,
     soon: true,
@@ -40,7 +40,7 @@ export const keys: readonly Mutant[] = [
     replace: 'if (entries.size >= 1)'
   },
   {
-    name: 'a node that starts again has forgotten what was revoked',
+    name: 'revocations are not loaded after a restart',
     promise,
     scenario,
     file: 'src/security/keys/revocations.ts',

@@ -21,9 +21,7 @@ const { values: options } = argumentsOf(import.meta.url, {
 
 const chosen = mutants.filter(({ name, promise }) => `${promise}: ${name}`.includes(options.only))
 if (chosen.length === 0) {
-  console.error(
-    `No mutant has “${options.only}” in its name. There are:\n${mutants.map(({ name }) => name).join('\n')}`
-  )
+  console.error(`No mutant matches "${options.only}". The mutants are:\n${mutants.map(({ name }) => name).join('\n')}`)
   process.exit(2)
 }
 let escaped = 0

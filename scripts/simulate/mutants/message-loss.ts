@@ -1,6 +1,6 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'acknowledged is never lost'
+const promise = 'acknowledged messages are never lost'
 
 export const messageLoss: readonly Mutant[] = [
   {
@@ -13,7 +13,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: 'await file.write(bytes, at)\n  file.sync().catch(() => {})'
   },
   {
-    name: 'an fdatasync that fails counts as one',
+    name: 'a failed fdatasync counts as successful',
     promise,
     scenario: 'durable',
     file: 'src/storage/segment-log.ts',
@@ -21,7 +21,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: 'await file.write(bytes, at)\n  await file.sync().catch(() => {})'
   },
   {
-    name: 'the name of a segment is not synced',
+    name: 'the directory is not synced after a segment is created',
     promise,
     scenario: 'durable',
     soon: true,
@@ -30,7 +30,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: 'await disk.rename(name + NEW, name)'
   },
   {
-    name: 'recovery drops the records that no later one vouches for',
+    name: 'recovery drops the records that no later record confirms as synced',
     promise,
     scenario: 'durable',
     file: 'src/storage/recovery.ts',
@@ -38,7 +38,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: 'return { synced: this.#synced, tail: [], doubtful }'
   },
   {
-    name: 'a message is called stored before it is',
+    name: 'a message is reported as stored before it is written',
     promise,
     scenario: 'durable',
     file: 'src/delivery/sender/write-ahead.ts',
@@ -55,7 +55,7 @@ export const messageLoss: readonly Mutant[] = [
       'trackedSend.transmitted = true\n      void this.#components.store().write(this.#components.outboxStore.removal(trackedSend)).catch(() => {})\n      const sendable'
   },
   {
-    name: 'what a former life left in the outbox is not taken up',
+    name: 'the outbox is not resumed after a restart',
     promise,
     scenario: 'durable',
     file: 'src/delivery/sender/delivery-service.ts',
@@ -63,7 +63,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: 'this.#dispatcher.resume([])'
   },
   {
-    name: 'the outbox gives the keys of a former life away again',
+    name: 'the outbox reuses its keys after a restart',
     promise,
     scenario: 'durable',
     file: 'src/delivery/sender/outbox-store.ts',
@@ -79,7 +79,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: 'stored.catch(() => {})\n'
   },
   {
-    name: 'a delivery whose record failed stays done in memory',
+    name: 'a delivery stays marked as done after its record failed to write',
     promise,
     scenario: 'exactly-once',
     file: 'src/delivery/receiver/producer.ts',
@@ -87,7 +87,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'numbers are used again by the next life',
+    name: 'sequence numbers are reused after a restart',
     promise,
     scenario: 'durable',
     soon: true,
@@ -96,7 +96,7 @@ export const messageLoss: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'the floor passes what is outstanding',
+    name: "the sender's floor advances past unsettled messages",
     promise,
     scenario: 'durable',
     file: 'src/delivery/core/sequence-allocator.ts',

@@ -1,13 +1,13 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'an overlay is one'
+const promise = 'the overlay stays connected'
 const scenario = 'hyparview'
 const hyparview = 'src/overlay/core/hyparview/hyparview.ts'
 const plumtree = 'src/overlay/core/plumtree/plumtree.ts'
 
 export const overlay: readonly Mutant[] = [
   {
-    name: 'nobody goes to the heir of a neighbour that lets him go',
+    name: 'a displaced node does not connect to the suggested replacement',
     promise,
     scenario,
     soon: true,
@@ -16,7 +16,7 @@ export const overlay: readonly Mutant[] = [
     replace: 'if (heir !== undefined && heir === this.#self)'
   },
   {
-    name: 'the sides of a partition never meet again',
+    name: 'the sides of a healed partition never reconnect',
     promise,
     scenario,
     file: hyparview,
@@ -24,7 +24,7 @@ export const overlay: readonly Mutant[] = [
     replace: 'this.#passive.remember([input.peer])'
   },
   {
-    name: 'a neighbour that cannot be reached stays one',
+    name: 'an unreachable neighbour stays in the active view',
     promise,
     scenario,
     soon: true,
@@ -33,7 +33,7 @@ export const overlay: readonly Mutant[] = [
     replace: 'this.#passive.delete(peer)'
   },
   {
-    name: 'what was announced and does not come is not asked for',
+    name: 'an announced payload that does not arrive is never requested',
     promise,
     scenario,
     file: plumtree,
@@ -41,7 +41,7 @@ export const overlay: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'whoever has to make room is left to nobody, as in the paper',
+    name: 'a displaced neighbour is given no replacement, as in the paper',
     promise,
     scenario,
     file: 'src/overlay/core/hyparview/views.ts',
@@ -49,7 +49,7 @@ export const overlay: readonly Mutant[] = [
     replace: 'this.#disconnect(peer, true, undefined)'
   },
   {
-    name: 'a graft is not answered with what it asks for',
+    name: 'a graft is not answered with its payload',
     promise,
     scenario,
     file: plumtree,

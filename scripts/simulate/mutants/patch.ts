@@ -11,7 +11,9 @@ export function patched({ name, file, find, replace }: Mutant): string {
   const source = readFileSync(new URL(file, ROOT), 'utf8')
   const pieces = source.split(find)
   if (pieces.length !== 2) {
-    throw new Error(`the mutant “${name}” finds its place ${pieces.length - 1} times in ${file}, not once`)
+    throw new Error(
+      `The search text of mutant "${name}" occurs ${pieces.length - 1} times in ${file}, but must occur once.`
+    )
   }
   return pieces.join(replace)
 }

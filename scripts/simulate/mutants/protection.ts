@@ -1,10 +1,10 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'what is protected stays so'
+const promise = 'protected messages stay protected'
 
 export const protection: readonly Mutant[] = [
   {
-    name: 'whoever leaves a topic keeps its key',
+    name: 'the group key is not rotated when a reader leaves',
     promise,
     scenario: 'group-keys',
     soon: true,
@@ -13,7 +13,7 @@ export const protection: readonly Mutant[] = [
     replace: 'void group'
   },
   {
-    name: 'a question for a key is asked once',
+    name: 'a key request is never retried',
     promise,
     scenario: 'group-keys',
     soon: true,
@@ -22,7 +22,7 @@ export const protection: readonly Mutant[] = [
     replace: 'else call.due = Number.POSITIVE_INFINITY'
   },
   {
-    name: 'a key goes out before it is known who has it',
+    name: 'only the first reader of a group key is recorded',
     promise,
     scenario: 'group-keys',
     file: 'src/security/sealed/core/group-keys.ts',
@@ -30,7 +30,7 @@ export const protection: readonly Mutant[] = [
     replace: 'if (current?.id === id && current.readers.size === 0) current.readers.set(nameOf(reader), reader)'
   },
   {
-    name: 'whatever is signed is believed, however old',
+    name: 'a signed packet is accepted regardless of its age',
     promise,
     scenario: 'protected-topics',
     soon: true,
@@ -39,7 +39,7 @@ export const protection: readonly Mutant[] = [
     replace: 'return time <= now + this.#lead'
   },
   {
-    name: 'a node that starts again has forgotten how far ahead publishers were',
+    name: "the replay window ignores publishers' clock lead after a restart",
     promise,
     scenario: 'protected-topics',
     file: 'src/pubsub/core/replay-window.ts',
@@ -47,7 +47,7 @@ export const protection: readonly Mutant[] = [
     replace: 'this.#floor = Math.max(this.#floor, now)'
   },
   {
-    name: 'two agents keep their secret though their keys have changed',
+    name: 'two agents keep their shared secret after their keys change',
     promise,
     scenario: 'protected-messages',
     file: 'src/security/channel/shared-secrets.ts',
@@ -55,7 +55,7 @@ export const protection: readonly Mutant[] = [
     replace: 'return this.#cached(this.#made, peer.agent + peer.peer,'
   },
   {
-    name: 'a channel outlives the keys that it began with',
+    name: 'a secure channel outlives its keys',
     promise,
     scenario: 'protected-messages',
     file: 'src/security/channel/secured-link.ts',

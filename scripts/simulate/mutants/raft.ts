@@ -1,6 +1,6 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'what is committed stays'
+const promise = 'committed entries are never lost'
 const scenario = 'raft'
 
 export const raft: readonly Mutant[] = [
@@ -14,7 +14,7 @@ export const raft: readonly Mutant[] = [
     replace: "state.sendAtOnce(from, { kind: 'vote-reply', pre, granted })"
   },
   {
-    name: 'a vote is forgotten at the restart',
+    name: 'a vote is forgotten after a restart',
     promise,
     scenario,
     seed: 65,
@@ -41,7 +41,7 @@ export const raft: readonly Mutant[] = [
     replace: 'if (index <= state.commit) return'
   },
   {
-    name: 'an append is taken without a look at the entry before',
+    name: 'an append is accepted without checking the previous entry',
     promise,
     scenario,
     seed: 2,
@@ -50,7 +50,7 @@ export const raft: readonly Mutant[] = [
     replace: 'if (log.last < prevIndex) {'
   },
   {
-    name: 'an append that comes late cuts off what came after it',
+    name: 'a delayed append truncates later entries',
     promise,
     scenario,
     seed: 2,
@@ -59,7 +59,7 @@ export const raft: readonly Mutant[] = [
     replace: 'if (entry.index <= this.#offset) continue'
   },
   {
-    name: 'a snapshot that comes late takes the place of what is committed',
+    name: 'a delayed snapshot replaces committed entries',
     promise,
     scenario,
     seed: 19,
@@ -77,7 +77,7 @@ export const raft: readonly Mutant[] = [
     replace: "state.sendAtOnce(from, { kind: 'append-reply', index: last, rejected: undefined })"
   },
   {
-    name: 'a leader counts what its own disk does not have yet',
+    name: 'a leader counts its own unsynced entries towards a quorum',
     promise,
     scenario,
     seed: 25,
@@ -86,7 +86,7 @@ export const raft: readonly Mutant[] = [
     replace: 'id === this.id ? this.log.last :'
   },
   {
-    name: 'of a joint configuration the new majority is enough to commit',
+    name: 'a joint configuration commits with only the new majority',
     promise,
     scenario,
     seed: 121,
@@ -95,7 +95,7 @@ export const raft: readonly Mutant[] = [
     replace: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, () => Infinity))'
   },
   {
-    name: 'of a joint configuration the new majority is enough to lead',
+    name: 'a joint configuration elects a leader with only the new majority',
     promise,
     scenario,
     seed: 832,
@@ -104,7 +104,7 @@ export const raft: readonly Mutant[] = [
     replace: 'const results = [majorityVote(configuration.voters, votes)]'
   },
   {
-    name: 'a change of the voters is one step',
+    name: 'a membership change skips joint consensus',
     promise,
     scenario,
     seed: 34,
@@ -113,7 +113,7 @@ export const raft: readonly Mutant[] = [
     replace: 'outgoing: same || current.voters.length > 0 ? [] : current.voters'
   },
   {
-    name: 'a learner is counted',
+    name: 'learners count towards a quorum',
     promise,
     scenario,
     seed: 7,
@@ -122,7 +122,7 @@ export const raft: readonly Mutant[] = [
     replace: 'const { outgoing } = configuration\n  const voters = [...configuration.voters, ...configuration.learners]'
   },
   {
-    name: 'what is cut off a log leaves its configuration behind',
+    name: 'truncating the log keeps the truncated configurations',
     promise,
     scenario,
     seed: 3,
@@ -131,7 +131,7 @@ export const raft: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'a read is served without a word from the others',
+    name: 'a read is served without confirming leadership',
     promise,
     scenario,
     seed: 8,
@@ -140,7 +140,7 @@ export const raft: readonly Mutant[] = [
     replace: 'reads.confirm(context, state.commit)'
   },
   {
-    name: 'a new leader serves reads before it knows what is committed',
+    name: 'a new leader serves reads before it knows the commit index',
     promise,
     scenario,
     seed: 2,
@@ -149,7 +149,7 @@ export const raft: readonly Mutant[] = [
     replace: 'if (state.commit < 0) {'
   },
   {
-    name: 'a lease outlives the leadership that was handed on',
+    name: 'a read lease outlives a leadership transfer',
     promise,
     scenario,
     seed: 8,
@@ -158,7 +158,7 @@ export const raft: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'a leader does not give way to a later term',
+    name: 'a leader does not step down for a later term',
     promise,
     scenario,
     seed: 8,
@@ -167,7 +167,7 @@ export const raft: readonly Mutant[] = [
     replace: "if (!asks && state.role !== 'leader') state.becomeFollower(message.term, undefined)"
   },
   {
-    name: 'whoever asks gets a vote, be its log behind',
+    name: 'a candidate with an outdated log gets a vote',
     promise,
     scenario,
     seed: 2,
@@ -176,7 +176,7 @@ export const raft: readonly Mutant[] = [
     replace: 'return lastTerm >= this.lastTerm || lastIndex >= this.last'
   },
   {
-    name: 'a snapshot of two leaders is put together',
+    name: 'snapshot chunks are accepted at any offset',
     promise,
     scenario,
     seed: 2,
@@ -185,7 +185,7 @@ export const raft: readonly Mutant[] = [
     replace: 'if (offset >= 0) {'
   },
   {
-    name: 'a write that was overtaken counts as made',
+    name: 'a write of truncated entries counts as durable',
     promise,
     scenario,
     seed: 194,

@@ -46,6 +46,6 @@ export async function runMutant(mutant: Mutant, first: number, seeds: number): P
     answer = message
   })
   const [code] = await exit
-  if (answer === undefined) throw new Error(`the process that plays “${mutant.name}” ended with ${code}`)
+  if (answer === undefined) throw new Error(`the process for mutant "${mutant.name}" exited with ${code}`)
   return answer ?? undefined
 }

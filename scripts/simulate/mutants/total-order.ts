@@ -5,7 +5,7 @@ const scenario = 'total-order'
 
 export const totalOrder: readonly Mutant[] = [
   {
-    name: 'a number is handed out as soon as nobody is at work',
+    name: 'an idle sequence delivers any number, even out of order',
     promise,
     scenario,
     soon: true,
@@ -14,7 +14,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: 'else if (queue.running === 0) {'
   },
   {
-    name: 'the next is handed out while the one before is at work',
+    name: 'the next message is delivered while the previous one is running',
     promise,
     scenario,
     file: 'src/consensus/total-order/core/hold-back.ts',
@@ -22,7 +22,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: 'while (queue.held[0]?.number === queue.next || queue.held[0]?.number === queue.running + 1) {'
   },
   {
-    name: 'what failed is passed over',
+    name: 'a failed message is skipped instead of retried',
     promise,
     scenario,
     soon: true,
@@ -31,7 +31,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: 'this.#pass(queue, number + 1, sink)'
   },
   {
-    name: 'what was given up is handed out all the same',
+    name: 'a message with a skipped number is still delivered',
     promise,
     scenario,
     file: 'src/consensus/total-order/core/hold-back.ts',
@@ -39,7 +39,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: "else if (item.number < queue.next) sink.push({ kind: 'deliver', item })"
   },
   {
-    name: 'a sender takes all before its own number to be settled',
+    name: 'a sender claims that all earlier numbers are settled',
     promise,
     scenario,
     soon: true,
@@ -48,7 +48,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: 'settled: extra.sequence - 1'
   },
   {
-    name: 'whose number was given up asks for the same again',
+    name: 'a sender requests the same number again after it was skipped',
     promise,
     scenario,
     file: 'src/delivery/sender/sequencer-client.ts',
@@ -56,7 +56,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: "voids >= 0 ? ''"
   },
   {
-    name: 'a publication that is said again gets another number',
+    name: 'a retried publication gets a second number',
     promise,
     scenario,
     file: 'src/consensus/core/state/sequences.ts',
@@ -64,7 +64,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: ''
   },
   {
-    name: 'a reader goes on behind the batch that it was given, and one',
+    name: 'a reader skips one entry after each batch',
     promise,
     scenario,
     soon: true,
@@ -73,7 +73,7 @@ export const totalOrder: readonly Mutant[] = [
     replace: 'cursor.read(next + 1)'
   },
   {
-    name: 'a subscription is ready before it is known where it begins',
+    name: 'a subscription starts one entry too late',
     promise,
     scenario,
     file: 'src/consensus/total-order/sequence-reader.ts',

@@ -5,23 +5,23 @@
 
 /** The guarantee that the mutant breaks. */
 export type Invariant =
-  | 'acknowledged is never lost'
-  | 'no effect twice'
+  | 'acknowledged messages are never lost'
+  | 'no effect is applied twice'
   | 'data faults lose nothing silently'
-  | 'order per key'
+  | 'messages with one key stay in order'
   | 'causal order'
   | 'dead letters are never lost'
-  | 'subscriptions never gap silently'
+  | 'subscriptions report every gap'
   | 'a queue group shares its publications'
-  | 'what is committed stays'
+  | 'committed entries are never lost'
   | 'total order'
   | 'a pool shares and finishes its jobs'
-  | 'a group is as one'
+  | 'a consensus group is consistent'
   | 'a group survives restores'
   | 'gossip converges'
-  | 'an overlay is one'
-  | 'what is revoked stays so'
-  | 'what is protected stays so'
+  | 'the overlay stays connected'
+  | 'revocations are permanent'
+  | 'protected messages stay protected'
 
 export interface Mutant {
   /** A short description of the bug. */

@@ -12,7 +12,7 @@ const { runSeed } = await import('../campaign.ts')
 const { scenarios } = await import('../scenarios/index.ts')
 
 const scenario = scenarios.find(({ name }) => name === mutant.scenario)
-if (scenario === undefined) throw new Error(`no scenario is called ${mutant.scenario}`)
+if (scenario === undefined) throw new Error(`Unknown scenario "${mutant.scenario}".`)
 process.on('disconnect', () => process.exit())
 
 const began = performance.now()

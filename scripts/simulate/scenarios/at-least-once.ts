@@ -75,7 +75,7 @@ async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: 
   await mesh.advance(ROUTING_DEFAULTS.circuit.maxCoolDown)
   for (let i = 0; i < 10; i++) send({}, true)
   const all = sends.map(({ watched }) => watched)
-  await play.ended(mesh, all, 'nobody waits for ever after the faults end')
+  await play.ended(mesh, all, 'every send settles after the faults end')
   for (const one of sends) {
     if (one.watched.resolved) judgeReceipt(play, one, handled)
     else judgeRefusal(play, one)
@@ -95,21 +95,21 @@ function anyOptions(chance: SeededRandom): SendOptions {
 function judgeReceipt(play: SimulationRun, { number, watched }: Send, handled: Handled): void {
   const { what, value } = watched
   const { status, peer } = value!
-  play.must(status === 'delivered', 'a receipt says delivered', { what, status })
-  play.must(handled.has(number), 'what resolved was handled', { what })
-  play.must(handled.get(number)!.has(peer), 'a receipt names who handled it', { what, peer })
+  play.must(status === 'delivered', 'a receipt has the status delivered', { what, status })
+  play.must(handled.has(number), 'a send that resolved was handled', { what })
+  play.must(handled.get(number)!.has(peer), 'a receipt names the node that handled the message', { what, peer })
 }
 
 function judgeRefusal(play: SimulationRun, { options, watched, late }: Send): void {
   const { what, error, took } = watched
   const { code = '', message, cause } = error!
   const why = { what, code, message, cause }
-  play.must(REASONS.has(code), 'what rejected says why', why)
-  play.must(code !== 'ERR_MAX_RETRIES' || cause instanceof Error, 'what rejected says why', why)
+  play.must(REASONS.has(code), 'a rejected send has an expected error', why)
+  play.must(code !== 'ERR_MAX_RETRIES' || cause instanceof Error, 'a rejected send has an expected error', why)
   const { ttl = Number.POSITIVE_INFINITY, timeout = Number.POSITIVE_INFINITY, maxRetries } = options
   const limit = Math.min(ttl, timeout)
   const patient = maxRetries === MANY_RETRIES && limit === Number.POSITIVE_INFINITY
-  play.must(!patient, 'the group’s other members take over', why)
-  play.must(!late, 'once the faults have ended everything is delivered', why)
-  play.must(took <= limit + 1, 'no send outlives its time', { ...why, took })
+  play.must(!patient, 'the remaining instances take over', why)
+  play.must(!late, 'every message is delivered after the faults end', why)
+  play.must(took <= limit + 1, 'no send exceeds its time limit', { ...why, took })
 }

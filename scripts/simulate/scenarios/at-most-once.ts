@@ -31,15 +31,15 @@ export const atMostOnce: Scenario = {
       }
     } else await storm(play, mesh, nodes, talks).rage(chance.between(3_000, 15_000), work)
     const sends = talks.flatMap((talk) => talk.sends)
-    await play.ended(mesh, sends, 'nobody waits for ever')
+    await play.ended(mesh, sends, 'every send settles')
     await mesh.advance(60_000)
 
     const ends = talks.map((talk) => talk.judge())
     const lost = ends.reduce((sum, end) => sum + end.lost, 0)
     const refused = ends.reduce((sum, end) => sum + end.refused, 0)
     const figures = { lost, refused, dropped: dropped() }
-    if (!fair) play.must(dropped() <= lost + refused, 'what is counted as lost is lost', figures)
-    else play.must(lost === dropped(), 'without faults what was not handled is counted', figures)
+    if (!fair) play.must(dropped() <= lost + refused, 'a message counted as lost was not handled', figures)
+    else play.must(lost === dropped(), 'without faults, every unhandled message is counted as lost', figures)
     if (fair) for (const talk of talks) talk.judgeOrder()
   }
 }

@@ -107,7 +107,7 @@ export class CausalChecker {
     const due = this.#suspects.filter(({ at }) => at < before)
     this.#suspects = this.#suspects.filter(({ at }) => at >= before)
     for (const { here, details } of due) {
-      this.#play.must(this.#void.has(here), 'nothing is heard before what it follows', details)
+      this.#play.must(this.#void.has(here), 'no message is delivered before its dependencies', details)
     }
   }
 

@@ -61,7 +61,7 @@ async function delays(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<
   const missing = () => all.flatMap((i) => parley.chronicle.missing(i).map((id) => `${id} at node-${i}`))
   await play.until(
     mesh,
-    'what is said is heard',
+    'every message is received',
     () => missing().length === 0,
     () => ({ missing: missing() })
   )

@@ -56,7 +56,7 @@ export class DurableSubscriber {
     )
     if (!lives()) return
     if (recorded) for (const [publisher, number] of acknowledged) this.#settled.set(publisher, number)
-    this.#play.note(this.#mesh, `auditor ${this.#node} opens its subscription again`)
+    this.#play.note(this.#mesh, `auditor ${this.#node} reopens its subscription`)
     await this.subscribe(lives)
   }
 
@@ -72,9 +72,9 @@ export class DurableSubscriber {
         const { publisher, number } = data as Entry
         const before = last.get(publisher) ?? -1
         const details = { auditor: this.#node, publisher, number, before }
-        this.#play.must(number > before, 'in the publisher’s order, once a life', details)
+        this.#play.must(number > before, 'publications arrive in order, once per incarnation', details)
         const settled = this.#settled.get(publisher) ?? -1
-        this.#play.must(number > settled, 'what was acknowledged and recorded never comes again', {
+        this.#play.must(number > settled, 'an acknowledged and recorded publication is never redelivered', {
           ...details,
           settled
         })
@@ -87,7 +87,12 @@ export class DurableSubscriber {
       }
     } catch (error) {
       const { code } = error as MeshError
-      if (lives()) this.#play.must(false, 'nothing is missing while all is kept', { auditor: this.#node, code, error })
+      if (lives())
+        this.#play.must(false, 'no gap is reported while the log retains everything', {
+          auditor: this.#node,
+          code,
+          error
+        })
     }
   }
 

@@ -68,7 +68,7 @@ export const durableSubscriptions: Scenario = {
     for (const [i, auditor] of auditors.entries()) {
       const missing = () => stored.filter(({ entry }) => !auditor.has(entry)).map(({ watched }) => watched.what)
       const details = () => ({ auditor: i, missing: missing().slice(0, 5) })
-      await play.until(mesh, 'what is on the publisher’s disk reaches everybody', () => missing().length === 0, details)
+      await play.until(mesh, 'every stored publication reaches every subscriber', () => missing().length === 0, details)
     }
   }
 }

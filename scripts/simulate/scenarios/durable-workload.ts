@@ -175,7 +175,7 @@ export class DurableWorkload {
     this.#play.note(this.mesh, `the disk of node-${i}: ${JSON.stringify(illness)}`)
     Object.assign(disk, illness)
     return () => {
-      this.#play.note(this.mesh, `the disk of node-${i} is well`)
+      this.#play.note(this.mesh, `the disk of node-${i} works again`)
       Object.assign(disk, well)
     }
   }

@@ -31,7 +31,7 @@ export const durable: Scenario = {
       },
       options: () => anyOptions(chance),
       heard: ({ note }, { status }) =>
-        play.must(handled.has(note.number), 'what is acknowledged as delivered was handled', { ...note, status }),
+        play.must(handled.has(note.number), 'a message reported as delivered was handled', { ...note, status }),
       meanwhile: (sender) => void replayAny(play, sender).catch(() => {})
     })
     const { mesh } = exchange
@@ -44,7 +44,7 @@ export const durable: Scenario = {
         (one) => isAccepted(one) && !handled.has(one.note.number) && !letters.has(one.note.number)
       )
     await letters.until(
-      'what was acknowledged is never lost',
+      'an acknowledged message is never lost',
       () => lost().length === 0,
       () => ({
         lost: lost().map(({ note, from, receipt, options }) => ({ ...note, from, status: receipt?.status, ...options }))

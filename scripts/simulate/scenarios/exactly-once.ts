@@ -61,7 +61,7 @@ export const exactlyOnce: Scenario = {
       effects = await judge(play, exchange)
     }
     await letters.until(
-      'what was acknowledged took effect',
+      'an acknowledged message took effect',
       () => lost().length === 0,
       () => ({ lost: lost() }),
       look
@@ -69,7 +69,7 @@ export const exactlyOnce: Scenario = {
     await letters.judge((number) => effects.has(number))
     for (const { note, receipt } of exchange.postings) {
       if (receipt === undefined || receipt.status === 'stored') continue
-      play.must(effects.has(note.number), 'what was acknowledged as delivered took effect', { ...note, receipt })
+      play.must(effects.has(note.number), 'a message reported as delivered took effect', { ...note, receipt })
     }
     poisonous = false
     await letters.replay((number) => effects.has(number), look)
@@ -97,12 +97,12 @@ async function judge(play: SimulationRun, exchange: DurableWorkload): Promise<Ef
   for (const i of exchange.members) {
     const { sum, counts } = await exchange.mesh.run(settled(exchange.workers[i]!))
     const here = counts.reduce((total, [, count]) => total + count, 0)
-    play.must(sum === here, 'a commit is all or nothing', { node: i, sum, effects: here })
+    play.must(sum === here, 'a commit is atomic', { node: i, sum, effects: here })
     for (const [number, count] of counts) effects.set(number, (effects.get(number) ?? 0) + count)
   }
   for (const [number, count] of effects) {
     const { from, options } = exchange.postings[number]!
-    play.must(count === 1, 'nothing takes effect twice', { number, count, from, options })
+    play.must(count === 1, 'no message takes effect twice', { number, count, from, options })
   }
   return effects
 }

@@ -44,13 +44,13 @@ export const flow: Scenario = {
       if (chance.happens(0.1)) receiver.stall(chance.between(0, LONGEST_STALL))
       await mesh.advance(chance.between(0, 200))
       const waiting = sent.untracked - receiver.handled.untracked
-      play.must(waiting <= bound, 'what waits is bounded', { waiting, bound, limits })
+      play.must(waiting <= bound, 'queued data is bounded', { waiting, bound, limits })
     }
-    await play.ended(mesh, runs, 'everything finishes once the receiver goes on')
+    await play.ended(mesh, runs, 'every send finishes once the receiver resumes')
     const failed = runs.find(({ error }) => error !== undefined)
-    play.must(failed === undefined, 'nothing is lost', { what: failed?.what, error: failed?.error })
+    play.must(failed === undefined, 'no message is lost', { what: failed?.what, error: failed?.error })
     const done = () => receiver.handled.untracked === sent.untracked && receiver.handled.tracked >= sent.tracked
-    await play.until(mesh, 'nothing is lost', done, () => ({ sent, handled: receiver.handled }))
+    await play.until(mesh, 'no message is lost', done, () => ({ sent, handled: receiver.handled }))
     const most = limits.mailbox.messages + senders * limits.creditMessages
     play.must(receiver.longest <= most, 'no queue exceeds its bound', { longest: receiver.longest, most })
   }

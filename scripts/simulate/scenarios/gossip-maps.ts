@@ -61,8 +61,8 @@ export const gossipMaps: Scenario = {
     for (const i of everybody) {
       const value = maps[0]!.get(`own-${i}`)
       const details = { i, value, ...own[i] }
-      if (victims.includes(i)) play.must((value ?? 0) >= own[i]!.saved, 'what was flushed outlives a crash', details)
-      else play.must(value === own[i]!.last, 'what one node alone writes is as it left it', details)
+      if (victims.includes(i)) play.must((value ?? 0) >= own[i]!.saved, 'a flushed write survives a crash', details)
+      else play.must(value === own[i]!.last, "a key with a single writer has that writer's last value", details)
     }
     if (!durable) return
     const before = stateOf(maps[0]!)
@@ -70,7 +70,10 @@ export const gossipMaps: Scenario = {
     for (const i of everybody) storm.crash(i)
     for (const i of everybody) await storm.restart(i)
     await agree(play, mesh, maps)
-    play.must(stateOf(maps[0]!) === before, 'a map outlives all its hosts', { before, after: stateOf(maps[0]!) })
+    play.must(stateOf(maps[0]!) === before, 'a map survives a restart of all its hosts', {
+      before,
+      after: stateOf(maps[0]!)
+    })
   }
 }
 
@@ -95,5 +98,5 @@ function stateOf(map: GossipMap<number>): string {
 async function agree(play: SimulationRun, mesh: Mesh, maps: readonly GossipMap<number>[]): Promise<void> {
   const states = () => maps.map(stateOf)
   const same = () => new Set(states()).size === 1
-  await play.until(mesh, 'all replicas are the same', same, () => ({ states: states() }), CONVERGENCE)
+  await play.until(mesh, 'all replicas converge', same, () => ({ states: states() }), CONVERGENCE)
 }

@@ -28,9 +28,9 @@ class Ear {
       for await (const rumour of mesh.nodes[node]!.gossip.listen('news.>') as AsyncIterable<Rumour<number>>) {
         const { message, hops, origin } = rumour
         const details = { node, number: message.data, hops, origin, spreadBy: origins[message.data] }
-        play.must(!this.heard.has(message.data), 'each rumour is heard once', details)
-        play.must(origin === origins[message.data], 'an origin is who spread it', details)
-        play.must(hops > 0 || origin === self, 'only one’s own rumour came over no connection', details)
+        play.must(!this.heard.has(message.data), 'each rumour is received once', details)
+        play.must(origin === origins[message.data], 'a rumour names the node that spread it', details)
+        play.must(hops > 0 || origin === self, 'only a local rumour has zero hops', details)
         this.heard.set(message.data, rumour)
       }
     })().catch(() => {})
@@ -74,7 +74,7 @@ export const gossip: Scenario = {
       })
     }
     await mesh.advance(5_000)
-    const invariant = 'every node that lives has every rumour that lives'
+    const invariant = 'every running node has every unexpired rumour'
     await play.until(
       mesh,
       invariant,
@@ -82,10 +82,12 @@ export const gossip: Scenario = {
       () => ({ missing: missing() }),
       CONVERGENCE
     )
-    play.must(known().has(origins.length - 1), 'what was spread on a whole mesh is heard')
+    play.must(known().has(origins.length - 1), 'a rumour spread in a connected mesh is received')
     const i = chance.pick(everybody)
     const late = new Ear(play, mesh, i, storm.lifeOf(i), origins)
     await mesh.advance(1)
-    play.must(late.heard.size === known().size, 'who begins to listen is told what lives', { heard: late.heard.size })
+    play.must(late.heard.size === known().size, 'a new listener receives the unexpired rumours', {
+      heard: late.heard.size
+    })
   }
 }

@@ -26,7 +26,7 @@ export const keyOrder: Scenario = {
         agent.receive(
           async ({ data }: { data: Note }) => {
             const key = String(exchange.postings[data.number]!.options.key)
-            play.must(!running.has(key), 'one of a key is handled at a time', {
+            play.must(!running.has(key), 'messages with one key are handled one at a time', {
               key,
               number: data.number,
               beside: running.get(key)
@@ -54,7 +54,7 @@ export const keyOrder: Scenario = {
         .filter((one) => isAccepted(one) && !first.has(one.note.number) && !letters.has(one.note.number))
         .map(({ note }) => note.number)
     await letters.until(
-      'what was acknowledged is handled',
+      'an acknowledged message is handled',
       () => left().length === 0,
       () => ({ left: left() })
     )
@@ -94,7 +94,7 @@ function judge(
     if (options.durable !== true && life !== exchange.mesh.nodes[one.from]) continue
     const key = keyOf(exchange, note.number)
     const before = last.get(key)
-    play.must(before === undefined || before.at < at, 'order per key', {
+    play.must(before === undefined || before.at < at, 'messages with one key stay in order', {
       key,
       number: note.number,
       before: before?.number

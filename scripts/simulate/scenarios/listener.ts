@@ -126,7 +126,10 @@ export class Listener {
         return
       } catch (error) {
         const { code, details } = error as MeshError
-        this.#play.must(code === 'ERR_GAP', 'a subscription fails with a gap only', { listener: this.what, error })
+        this.#play.must(code === 'ERR_GAP', 'a subscription fails only with a gap error', {
+          listener: this.what,
+          error
+        })
         this.#gaps.add(details!.publisher as string)
       }
     }
@@ -139,13 +142,19 @@ export class Listener {
       if (publisher !== name) continue
       const { topic, at, protection } = publications[number]!
       const details = { listener: this.what, publisher, number, topic }
-      this.#play.must(this.#wants(publications[number]!), 'only what was asked for is heard', details)
+      this.#play.must(this.#wants(publications[number]!), 'a subscription receives only matching publications', details)
       const before = last.get(topic) ?? -1
-      this.#play.must(number !== before, 'each message at most once', details)
-      this.#play.must(number > before, 'in the publisher’s order', { ...details, before })
-      this.#play.must(at > this.#since - OLD, 'nobody hears what was over before he listened', { ...details, at })
+      this.#play.must(number !== before, 'each publication is received at most once', details)
+      this.#play.must(number > before, "publications arrive in the publisher's order", { ...details, before })
+      this.#play.must(at > this.#since - OLD, 'a subscription receives no publication that long predates it', {
+        ...details,
+        at
+      })
       const found = declaredProtection(security ?? {})
-      this.#play.must(found === protectionOf(protection), 'each is as protected as it was', { ...details, security })
+      this.#play.must(found === protectionOf(protection), 'a publication keeps its protection', {
+        ...details,
+        security
+      })
       last.set(topic, number)
     }
   }
@@ -161,7 +170,7 @@ export class Listener {
     for (const { at, watched, number, topic } of publications) {
       if (at <= from || !watched.resolved || !this.#wants({ topic, number })) continue
       const details = { listener: this.what, publisher: name, number, topic }
-      this.#play.must(heard.has(number), 'at least once is at least once, or the gap is told', details)
+      this.#play.must(heard.has(number), 'an at-least-once subscription receives everything or reports a gap', details)
     }
   }
 
@@ -173,13 +182,17 @@ export class Listener {
         at > this.#readyAt && watched.resolved && this.#wants({ topic, number }) && !heard.has(`${publisher} ${number}`)
     )
     const stats = this.#subscription.stats()
-    this.#play.must(missed.length <= stats.dropped + lostOnTheWay, 'what is missed without faults is counted', {
-      listener: this.what,
-      missed: missed.length,
-      first: missed[0]?.watched.what,
-      lostOnTheWay,
-      stats
-    })
+    this.#play.must(
+      missed.length <= stats.dropped + lostOnTheWay,
+      'without faults, every missed publication is counted',
+      {
+        listener: this.what,
+        missed: missed.length,
+        first: missed[0]?.watched.what,
+        lostOnTheWay,
+        stats
+      }
+    )
   }
 
   #wants({ topic, number }: { topic: string; number: number }): boolean {

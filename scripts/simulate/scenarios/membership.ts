@@ -58,19 +58,19 @@ async function oneDies(
   truth.delete(victim)
   await mesh.advance(FAILURE_TIMEOUT + GRACE)
   for (const [k, events] of seen.entries())
-    play.must(events.includes('peer-left'), 'the dead are noticed in time', { observer: others[k], victim, events })
-  await agree(play, mesh, others, truth, 'the dead are gone from every view')
+    play.must(events.includes('peer-left'), 'a dead node is detected in time', { observer: others[k], victim, events })
+  await agree(play, mesh, others, truth, 'a dead node is removed from every view')
 
   await storm.restart(victim)
-  await agree(play, mesh, everybody, truth, 'views agree after a return')
+  await agree(play, mesh, everybody, truth, 'views agree after a restart')
   await mesh.advance(2 * FAILURE_TIMEOUT)
   for (const [k, events] of seen.entries()) {
     const lives = { observer: others[k], victim, events }
-    play.must(events.join() === 'peer-left,peer-joined', 'one death and one return are seen as that', lives)
+    play.must(events.join() === 'peer-left,peer-joined', 'a crash and a restart are each reported once', lives)
   }
   for (const i of others) {
     const stale = mesh.nodes[i]!.agents().find(({ instance }) => wasHosted.has(instance))
-    play.must(stale === undefined, 'nothing of a former life remains', { observer: i, victim, stale })
+    play.must(stale === undefined, 'no entry of an earlier incarnation remains', { observer: i, victim, stale })
   }
 }
 

@@ -59,13 +59,13 @@ export class OneWayWorkload {
     this.#play.must(twice.length === 0, 'never twice', { what: this.what, twice })
     const refused = this.sends.filter(({ error }) => error !== undefined)
     for (const { what, error } of refused)
-      this.#play.must(REASONS.includes(error!.code ?? ''), 'what rejected says why', { what, error })
+      this.#play.must(REASONS.includes(error!.code ?? ''), 'a rejected send has an expected error', { what, error })
     return { lost: this.sends.filter((send, n) => send.resolved && !once.has(n)).length, refused: refused.length }
   }
 
   judgeOrder(): void {
     const disorder = this.#handled.findIndex((n, i) => i > 0 && n < this.#handled[i - 1]!)
     const around = this.#handled.slice(disorder - 2, disorder + 2)
-    this.#play.must(disorder < 0, 'without faults all arrive in order', { what: this.what, around })
+    this.#play.must(disorder < 0, 'without faults, all messages arrive in order', { what: this.what, around })
   }
 }

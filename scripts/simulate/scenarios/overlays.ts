@@ -57,10 +57,10 @@ export const overlays: Scenario = {
       for (const node of moments.keys()) change(play, mesh, moments, node, next)
       overlay = next
     }
-    await play.ended(mesh, sends, 'every send ends while overlays change')
+    await play.ended(mesh, sends, 'every send settles while overlays change')
     for (const [number, { what, error }] of sends.entries()) {
       play.must(error === undefined, 'an agent is found while overlays change', { what, error })
-      play.must(handled.has(number), 'what was acknowledged was handled', { what })
+      play.must(handled.has(number), 'an acknowledged message was handled', { what })
     }
     await room.judge(since, lost)
   }

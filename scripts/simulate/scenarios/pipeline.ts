@@ -58,7 +58,7 @@ export const pipeline: Scenario = {
         results.push(result)
         const held = pulled - results.length
         if (policy === 'retry')
-          play.must(held <= highWatermark + 1, 'a pipeline holds no more than it may', { held, highWatermark })
+          play.must(held <= highWatermark + 1, 'a pipeline stays within its capacity', { held, highWatermark })
         if (chance.happens(0.1)) await mesh.sleep(chance.between(0, 200))
       }
     }
@@ -73,7 +73,7 @@ export const pipeline: Scenario = {
       )
     }
     if (policy === 'retry') await storm.rage(chance.between(3_000, 20_000), reconfigure)
-    await play.ended(mesh, [running, ...changes], 'a run and each reconfiguration end')
+    await play.ended(mesh, [running, ...changes], 'the run and every reconfiguration finish')
     judge(play, policy, count, results, running.error as MeshError | undefined)
     for (const { item, path } of results) {
       const known = PATHS.some((names) => names.join() === path.join())
@@ -109,7 +109,7 @@ function judge(
   const expected = policy === 'stop' ? good.filter((i) => i < POISON) : good
   play.must(ended.join() === expected.join(), 'results are complete', story)
   const code = policy === 'stop' ? 'ERR_PIPELINE' : undefined
-  play.must(error?.code === code, 'a run ends as its policy says', story)
+  play.must(error?.code === code, 'a run ends according to its error policy', story)
 }
 
 async function hostStages(play: SimulationRun, mesh: Mesh, i: number, policy: OnError): Promise<void> {

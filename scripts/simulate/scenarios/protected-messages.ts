@@ -34,15 +34,15 @@ export const protectedMessages: Scenario = {
           if (!lives()) return
           const protection = protectionOf(exchange.postings[data.number]!.options)
           const isAsAsked = declaredProtection(security ?? {}) === protection
-          play.must(isAsAsked, 'a message is as protected as it was sent', { ...data, security })
+          play.must(isAsAsked, 'a message keeps its protection', { ...data, security })
           const isProven = protection === 0 || security?.agent === 'sender'
-          play.must(isProven, 'a protected message is of the agent that sent it', { ...data, security })
+          play.must(isProven, 'a protected message is attributed to its sender', { ...data, security })
           handled.add(data.number)
           if (security?.key === undefined) return
           const { now } = exchange.mesh
           const age = now - (keys.get(security.key) ?? now)
           keys.set(security.key, now - age)
-          play.must(age < mostOfKey, 'nobody is believed by a key that is over', { ...data, age })
+          play.must(age < mostOfKey, 'a key that is no longer valid is never accepted', { ...data, age })
         }
         return node.agent('worker', { receive })
       },
@@ -53,7 +53,7 @@ export const protectedMessages: Scenario = {
         ...anyProtection(chance)
       }),
       heard: ({ note }) =>
-        play.must(handled.has(note.number), 'what is acknowledged as delivered was handled', { ...note })
+        play.must(handled.has(note.number), 'a message reported as delivered was handled', { ...note })
     })
     await exchange.trouble(chance.between(5_000, 30_000))
     // Rotate keys while connections stay open.
@@ -64,7 +64,7 @@ export const protectedMessages: Scenario = {
     const lost = (): Posting[] => exchange.postings.filter((one) => isAccepted(one) && !handled.has(one.note.number))
     await play.until(
       exchange.mesh,
-      'what was accepted arrives, whatever became of keys',
+      'an accepted message arrives despite key changes',
       () => lost().length === 0,
       () => ({ lost: lost().map(({ note, from, options }) => ({ ...note, from, ...options })) })
     )

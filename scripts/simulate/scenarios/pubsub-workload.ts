@@ -78,7 +78,7 @@ export class PubsubWorkload {
     const living = this.#publishers.filter(({ lives }) => lives())
     const publications = living.flatMap((publisher) => publisher.publications)
     const all = publications.map(({ watched }) => watched)
-    await this.#play.ended(this.#mesh, all, 'every publish ends')
+    await this.#play.ended(this.#mesh, all, 'every publish settles')
     await this.#mesh.advance(RECOVERY)
     // Pending key requests end when their node crashes.
     const isDone = ({ idle, lives }: Listener): boolean => idle || !lives()
@@ -103,7 +103,7 @@ export class PubsubWorkload {
         const former = lives.get(key)
         const details = { heard, listener: listener.what, former: former?.what }
         const isNew = former === undefined || former.node === listener.node
-        this.#play.must(isNew, 'no life of a node hears what a former one has heard', details)
+        this.#play.must(isNew, 'a restarted node does not receive a publication again', details)
         lives.set(key, listener)
       }
     }

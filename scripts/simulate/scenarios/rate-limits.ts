@@ -53,10 +53,10 @@ export const rateLimits: Scenario = {
     await play.ended(
       mesh,
       calls.map(({ watched }) => watched),
-      'every call for tokens ends'
+      'every token request settles'
     )
     const without = lasting.find(({ watched }) => watched.value?.granted !== true)
-    play.must(without === undefined, 'who waits gets its tokens', { what: without?.watched.what })
+    play.must(without === undefined, 'a waiting caller gets its tokens', { what: without?.watched.what })
     bounded(play, calls, definition)
   }
 }
@@ -97,7 +97,7 @@ function bounded(play: SimulationRun, calls: readonly Call[], { capacity, refill
     for (const { tokens, watched } of granted) {
       level = Math.max(0, level - ((watched.ended! - last) * refillRate) / 1_000) + tokens
       last = watched.ended!
-      play.must(level <= bound, 'together the nodes get no more than the bound', { key, level, bound, at: last })
+      play.must(level <= bound, "the nodes' combined tokens stay within the limit", { key, level, bound, at: last })
     }
   }
 }

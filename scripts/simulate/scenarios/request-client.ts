@@ -76,7 +76,7 @@ export class RequestClient {
 
   async ended(): Promise<void> {
     const all = [...this.#calls, ...this.#streams].map(({ watched }) => watched)
-    await this.#play.ended(this.#mesh, all, 'each call ends')
+    await this.#play.ended(this.#mesh, all, 'every call settles')
     for (const call of this.#calls) this.#judgeCall(call)
     for (const stream of this.#streams) this.#judgeStream(stream)
   }
@@ -84,9 +84,9 @@ export class RequestClient {
   #judgeCall({ number, watched, due }: Call): void {
     const { what, value, error, ended } = watched
     const end = { what, late: ended! - due, code: error?.code, data: value?.data }
-    this.#play.must(ended! <= due + SLACK, 'a call ends in its time', end)
-    if (error === undefined) this.#play.must(value!.data === number, 'a reply is its request’s', end)
-    else this.#play.must(error.code !== undefined, 'what failed says why', { ...end, error })
+    this.#play.must(ended! <= due + SLACK, 'a call settles within its timeout', end)
+    if (error === undefined) this.#play.must(value!.data === number, 'a reply matches its request', end)
+    else this.#play.must(error.code !== undefined, 'a failed call has an expected error', { ...end, error })
   }
 
   #judgeStream({ asked, parts, watched }: Stream): void {
@@ -95,7 +95,10 @@ export class RequestClient {
     const around = parts.slice(gap - 1, gap + 2)
     this.#play.must(gap < 0, 'a stream has no gap and keeps its order', { what, around })
     const whole = parts.length === asked
-    this.#play.must(whole || error !== undefined, 'a stream is whole or ends with an error', { what, parts })
-    this.#play.must(error === undefined || error.code !== undefined, 'what failed says why', { what, error })
+    this.#play.must(whole || error !== undefined, 'a stream is complete or ends with an error', { what, parts })
+    this.#play.must(error === undefined || error.code !== undefined, 'a failed call has an expected error', {
+      what,
+      error
+    })
   }
 }

@@ -60,5 +60,5 @@ async function oneDies(
   await asker.ended()
   const failed = calls.find(({ error }) => error !== undefined)
   const details = { what: failed?.what, error: failed?.error }
-  play.must(failed === undefined, 'what is idempotent is tried elsewhere', details)
+  play.must(failed === undefined, 'an idempotent request is retried on another instance', details)
 }

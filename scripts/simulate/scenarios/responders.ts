@@ -28,7 +28,7 @@ export class Responders {
     const begin = ({ number, idempotent }: Question['data']): number => {
       const times = (this.#begun.get(number) ?? 0) + 1
       this.#begun.set(number, times)
-      this.#play.must(idempotent || times === 1, 'what is not idempotent is handled at most once', { number, times })
+      this.#play.must(idempotent || times === 1, 'a non-idempotent request is handled at most once', { number, times })
       return number
     }
     const slow = async ({ data }: Question): Promise<number> => {

@@ -37,7 +37,7 @@ export const revocations: Scenario = {
     await known(play, mesh, everybody, revoked)
     for (const i of everybody) {
       const stale = mesh.nodes[i]!.keys.list().find(({ id }) => revoked.has(id))
-      play.must(stale === undefined, 'nobody uses a key that is revoked', { node: i, stale })
+      play.must(stale === undefined, 'no node uses a revoked key', { node: i, stale })
     }
   }
 }
@@ -54,5 +54,5 @@ function known(
       return [...revoked].filter((id) => !there.has(id)).map((id) => ({ node: i, id }))
     })
   const holds = (): boolean => missing().length === 0
-  return play.until(mesh, 'what is revoked is so for everybody', holds, () => ({ missing: missing() }), CONVERGENCE)
+  return play.until(mesh, 'every node knows every revocation', holds, () => ({ missing: missing() }), CONVERGENCE)
 }

@@ -34,7 +34,7 @@ export class StallingReceiver {
   async #receive({ tracked }: { tracked: boolean }): Promise<void> {
     this.#running++
     const running = { running: this.#running, concurrency: this.concurrency }
-    this.#play.must(this.#running <= this.concurrency, 'no more are handled at once than was said', running)
+    this.#play.must(this.#running <= this.concurrency, 'handlers stay within their concurrency', running)
     const stalled = this.#stalledUntil - this.#mesh.now
     await this.#mesh.sleep(stalled > 0 ? stalled : this.#play.chance.between(0, 20))
     this.#running--
@@ -44,7 +44,7 @@ export class StallingReceiver {
   async #watch(): Promise<void> {
     for await (const event of this.#mesh.nodes[0]!.events()) {
       if (event.kind === 'slow-consumer' && 'agent' in event) this.longest = Math.max(this.longest, event.queued)
-      this.#play.must(event.kind !== 'dropped', 'nothing is lost', { event })
+      this.#play.must(event.kind !== 'dropped', 'no message is lost', { event })
     }
   }
 }

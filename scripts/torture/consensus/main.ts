@@ -23,7 +23,7 @@ if (options.keep !== undefined) await copyFile(file, options.keep)
 const wrong = verdicts.filter(({ answer }) => answer !== 'linearizable')
 for (const verdict of wrong) console.log(verdictText(verdict))
 console.log(
-  `${operations} operations, of ${unknown} nobody knows; ${verdicts.length} keys, ${wrong.length} not linearizable or ` +
+  `${operations} operations, ${unknown} with unknown outcome; ${verdicts.length} keys, ${wrong.length} not linearizable or ` +
     `undecided; ${acknowledged} writes acknowledged, ${lost.length} lost`
 )
 if (wrong.length > 0 || lost.length > 0) process.exitCode = 1

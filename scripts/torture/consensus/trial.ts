@@ -127,7 +127,7 @@ async function killed(trial: Trial, ...which: number[]): Promise<void> {
 const ALONE: Record<string, Ordeal> = {
   'kill -9 of the leader': async (trial) => killed(trial, await trial.leader()),
   'kill -9 of two voters': async (trial) => killed(trial, ...shuffled(trial.voters.indexes).slice(0, 2)),
-  'the leader stands still': async (trial) => {
+  'the leader is suspended': async (trial) => {
     const host = trial.voters.hosts[await trial.leader()]!
     host.freeze()
     await trial.progress()
@@ -152,17 +152,19 @@ async function oneWay(trial: Trial, cut: (leader: number, other: number) => Prom
 }
 
 const CUTS: Record<string, Ordeal> = {
-  'the leader is cut off from the other voters, not from clients': async (trial) => {
+  'the leader is partitioned from the other voters, but not from clients': async (trial) => {
     const leader = await trial.leader()
     const others = trial.voters.indexes.filter((i) => i !== leader)
     await split(trial, [leader], others)
   },
-  'a minority, one client with it, is cut off': async (trial) => {
+  'a minority and one client are partitioned': async (trial) => {
     const order = shuffled(trial.voters.indexes)
     await split(trial, [...order.slice(0, 2), VOTERS], [...order.slice(2), VOTERS + 1])
   },
-  'the other voters do not hear the leader': (trial) => oneWay(trial, (a, b) => trial.voters.network!.cut(a, b)),
-  'the leader does not hear the other voters': (trial) => oneWay(trial, (a, b) => trial.voters.network!.cut(b, a))
+  'messages from the leader to the other voters are dropped': (trial) =>
+    oneWay(trial, (a, b) => trial.voters.network!.cut(a, b)),
+  'messages from the other voters to the leader are dropped': (trial) =>
+    oneWay(trial, (a, b) => trial.voters.network!.cut(b, a))
 }
 
 function shuffled(items: readonly number[]): number[] {

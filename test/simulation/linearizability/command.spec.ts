@@ -20,7 +20,7 @@ describe('npm run linearizable', () => {
     assert.equal(status, 1)
     assert.match(stdout, /key x, 3 operations: not linearizable/)
     assert.match(stdout, /client 2: write 2 {3}\[20, 24\]\n.*client 3: read → 1 {3}\[30, 34\]/)
-    assert.match(stdout, /before or beside: client 1: write 1/)
+    assert.match(stdout, /earlier or concurrent: client 1: write 1/)
     assert.match(stdout, /4 operations, keys: 1 linearizable, 1 not, 0 undecided/)
   })
 

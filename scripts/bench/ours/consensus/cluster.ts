@@ -33,7 +33,7 @@ export class Voter {
 
   async start(bootstrap: string[]): Promise<void> {
     const started = await this.calls.start({ name: this.name, dataDir: this.#folder.path, bootstrap })
-    if (this.peer !== '' && this.peer !== started.peer) throw new Error(`${this.name} has forgotten who it is`)
+    if (this.peer !== '' && this.peer !== started.peer) throw new Error(`${this.name} lost its identity`)
     this.peer = started.peer
     this.address = started.address
   }

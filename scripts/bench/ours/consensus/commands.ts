@@ -47,7 +47,7 @@ export class Writing {
     const name = `${at} ${key}`
     const known = this.#last.get(name)
     if (known === undefined || known.index < index) this.#last.set(name, { index, data })
-    else if (known.index === index) throw new Error(`two writes stand at ${index}`)
+    else if (known.index === index) throw new Error(`two writes have the index ${index}`)
   }
 
   /** Reads back and verifies every key. */

@@ -25,7 +25,7 @@ export const lateDisks: Scenario = {
     for (const i of [...VOTERS, CLIENT]) await open(i)
     const leader = (): number => VOTERS.findIndex((i) => groups[i]!.status().role === 'leader')
     for (let round = 1; round <= ROUNDS; round++) {
-      await play.until(mesh, 'there is a leader', () => leader() >= 0)
+      await play.until(mesh, 'a leader is elected', () => leader() >= 0)
       const away = leader()
       const others = VOTERS.filter((i) => i !== away)
       const late = chance.between(50, 300)
@@ -41,7 +41,10 @@ export const lateDisks: Scenario = {
         await open(i)
       }
       const read = await mesh.run(groups[CLIENT]!.read('key', { timeout: PATIENCE }))
-      play.must(!acknowledged || read === round, 'what was acknowledged is there without the leader', { round, read })
+      play.must(!acknowledged || read === round, 'an acknowledged write survives the loss of the leader', {
+        round,
+        read
+      })
       await mesh.restart(away)
       await open(away)
     }

@@ -31,7 +31,7 @@ export class LedgerWriters {
     const place = truth.placeOf(id)
     this.#acknowledged.set(id, place ?? 0)
     // A retried write may be acknowledged with the index of its duplicate.
-    play.must(place !== undefined && place <= index, 'what is acknowledged was applied', { id, place, index })
+    play.must(place !== undefined && place <= index, 'an acknowledged proposal was applied', { id, place, index })
     play.must(result === 1, 'a proposal is applied once', { id, index, result })
   }
 
@@ -41,8 +41,8 @@ export class LedgerWriters {
     for (const host of hosts) {
       const id = `last of ${host}`
       const last = play.watch(mesh, id, this.#council.present(host)!.ledger.propose({ id }, { timeout: 120_000 }))
-      await play.ended(mesh, [last], 'all heals by itself')
-      play.must(last.resolved, 'all heals by itself', { host, error: last.error })
+      await play.ended(mesh, [last], 'the group recovers without intervention')
+      play.must(last.resolved, 'the group recovers without intervention', { host, error: last.error })
       this.#told(id, last.value!)
     }
   }
@@ -51,7 +51,7 @@ export class LedgerWriters {
   async judge(): Promise<void> {
     const { play, truth } = this.#council
     const lost = [...this.#acknowledged].filter(([id, place]) => truth.placeOf(id) !== place)
-    play.must(lost.length === 0, 'what was acknowledged stays', { lost })
+    play.must(lost.length === 0, 'an acknowledged proposal is never lost', { lost })
     for (const host of this.#council.members) await this.#judgeMember(host)
   }
 

@@ -26,7 +26,7 @@ export class LockClients {
     for (let seat = await this.#council.seat(host); seat !== undefined; seat = await this.#council.seat(host)) {
       const constraints = { ttl: chance.pick([300, 1_000, 3_000]), timeout: chance.pick([1_000, 10_000]) }
       const call = seat.registers.lock('door', constraints)
-      play.watch(mesh, `the door for ${host}`, call)
+      play.watch(mesh, `${host} acquires the lock`, call)
       const lock = await Promise.race([call.catch(() => undefined), seat.gone])
       if (lock !== GONE && lock !== undefined) await this.#through({ seat, lock })
       await mesh.sleep(chance.between(0, 500))
@@ -79,9 +79,9 @@ export class LockClients {
     const { play, mesh } = this.#council
     const seat = this.#council.present(host)!
     const call = seat.registers.lock('door', { ttl, timeout: 60_000 })
-    const watched = play.watch(mesh, `the door for ${host}`, call)
+    const watched = play.watch(mesh, `${host} acquires the lock`, call)
     const lock = await call.catch(() => undefined)
-    play.must(lock !== undefined, 'who waits for a lock gets it', { host, error: watched.error })
+    play.must(lock !== undefined, 'every waiter eventually gets the lock', { host, error: watched.error })
     const holder = { seat, lock: lock! }
     if (holds(holder)) this.#enter(holder)
     return holder
@@ -102,7 +102,7 @@ export class LockClients {
     }
     this.#holder = undefined
     const released = lock.release({ timeout: chance.pick([1_000, 5_000]) })
-    play.watch(mesh, `${seat.host} leaves the door`, released)
+    play.watch(mesh, `${seat.host} releases the lock`, released)
     await Promise.race([released.catch(() => {}), seat.gone])
   }
 
@@ -122,7 +122,7 @@ export class LockClients {
     const { token } = holder.lock
     const { play } = this.#council
     const other = this.#holder
-    play.must(other === undefined || !holds(other), 'a lock is held by one at a time', {
+    play.must(other === undefined || !holds(other), 'a lock has at most one holder', {
       token,
       host: holder.seat.host,
       other: other?.lock.token,
@@ -135,7 +135,7 @@ export class LockClients {
 
   #use({ lock: { token }, seat: { host } }: Holder): void {
     const story = { token, host, highest: this.#highest }
-    this.#council.play.must(token === this.#highest, 'what the lock protects sees no stale holder', story)
+    this.#council.play.must(token === this.#highest, 'the protected resource accepts no stale holder', story)
   }
 }
 

@@ -83,8 +83,8 @@ export class RegisterClients {
     }
     for (const verdict of check(this.#history, LIMIT)) {
       const story = { verdict: verdictText(verdict) }
-      play.must(verdict.answer !== 'undecided', 'every history of a key is judged', story)
-      play.must(verdict.answer === 'linearizable', 'linearizability: some order explains what clients saw', story)
+      play.must(verdict.answer !== 'undecided', "the check of every key's history is conclusive", story)
+      play.must(verdict.answer === 'linearizable', 'the history is linearizable', story)
     }
   }
 }

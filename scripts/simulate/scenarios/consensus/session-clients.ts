@@ -69,7 +69,7 @@ class Diary {
     )
     if (found === undefined) return
     const least = this.#least.get(page) ?? 0
-    play.must(found >= least, 'in a session nothing is read that is older than what was read or written before', {
+    play.must(found >= least, 'a session never reads a value older than its earlier reads and writes', {
       reader: this.#page,
       page,
       consistency,

@@ -27,7 +27,7 @@ export class Watchers {
     while (!this.#council.over) {
       const item = await Promise.race([watch.next(), gone])
       if (item === GONE || !lives() || this.#council.over) return
-      play.must(item.done !== true, 'a watch goes on while its host lives', { host })
+      play.must(item.done !== true, 'a watch continues while its host runs', { host })
       this.#next.set(host, this.#told(host, item.value as WatchedCommand | WatchSnapshot) + 1)
       if (chance.happens(0.1)) await mesh.sleep(chance.between(0, 500))
       if (chance.happens(0.03)) break
@@ -43,14 +43,18 @@ export class Watchers {
     if (item.kind === 'snapshot') {
       const [, ...ids] = item.state as [number, ...string[]]
       const story = { host, next, index, ids, truth: truth.until(index) }
-      play.must(index >= next && ids.join() === truth.until(index).join(), 'a snapshot stands for all before', story)
+      play.must(
+        index >= next && ids.join() === truth.until(index).join(),
+        'a snapshot covers all earlier entries',
+        story
+      )
       return index
     }
     const { id } = item.command as Line
     const story = { host, index, id, next, missed: truth.firstOf(next, index - 1), truth: truth.at(index) }
-    play.must(index >= next, 'a watch tells nothing twice', story)
-    play.must(story.missed === undefined, 'a watch misses nothing', story)
-    play.must(truth.at(index) === id && item.result === 1, 'a watch tells what was applied', story)
+    play.must(index >= next, 'a watch reports no entry twice', story)
+    play.must(story.missed === undefined, 'a watch misses no entry', story)
+    play.must(truth.at(index) === id && item.result === 1, 'a watch reports the applied entries', story)
     return index
   }
 
@@ -59,7 +63,7 @@ export class Watchers {
     const behind = () => [...this.#next].filter(([, next]) => next <= truth.last)
     await play.until(
       mesh,
-      'a watch comes to the end',
+      'a watch reaches the end of the log',
       () => behind().length === 0,
       () => ({ behind: behind(), last: truth.last, ledgers: this.#council.statuses('ledger') })
     )

@@ -47,7 +47,7 @@ export class GroupKeysWorkload implements Publisher {
   /** Restarts the publisher, which forgets the holders of its keys. */
   restart(): void {
     this.faults++
-    this.#note('the publisher starts again')
+    this.#note('the publisher restarts')
     this.#keys = this.#life()
   }
 
@@ -94,7 +94,7 @@ export class GroupKeysWorkload implements Publisher {
       // Readers that have left keep eavesdropping.
       this.#bring(reader, publication)
       const isShut = reader.reads || !reader.isKnownToHaveLeft || !reader.held.has(id)
-      this.play.must(isShut, 'who has left reads nothing that comes after', { reader: reader.name, id })
+      this.play.must(isShut, 'a reader that has left cannot decrypt later publications', { reader: reader.name, id })
     }
   }
 

@@ -24,7 +24,7 @@ export const groupKeys: Scenario = {
       paper.run(RECOVERY)
       for (const { name, opened, since } of paper.readers.filter(({ reads }) => reads)) {
         const missing = paper.published.filter((one) => one.at >= since && !opened.has(one))
-        play.must(missing.length === 0, 'who reads can open all that is published', { reader: name, missing })
+        play.must(missing.length === 0, 'a current reader can decrypt every publication', { reader: name, missing })
       }
       const names = new Set(paper.published.map(({ id, number }) => `${id} ${number}`))
       play.must(names.size === paper.published.length, 'no number is used twice under one key')

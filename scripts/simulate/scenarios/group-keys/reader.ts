@@ -76,7 +76,7 @@ export class Reader {
     this.#calls.handle(input, paper.now, effects)
     for (const effect of effects) {
       if (effect.kind === 'say') paper.carry(this, () => this.#arrive(effect.call))
-      else this.#paper.play.must(false, 'nobody asks for so long', { reader: this.name })
+      else this.#paper.play.must(false, 'a key request ends in time', { reader: this.name })
     }
     this.#wake()
   }

@@ -42,33 +42,33 @@ export const hyparview: Scenario = {
       note(`${count} join at once through ${first.id}`)
       for (let i = 1; i < count; i++) swarm.start(first)
       swarm.run(JOINED)
-      isOne(play, swarm, 'nodes that join at once make one overlay')
-      for (let i = 0; i < 2; i++) broadcast('a broadcast reaches everybody')
+      isOne(play, swarm, 'concurrent joins produce a connected overlay')
+      for (let i = 0; i < 2; i++) broadcast('a broadcast reaches every node')
 
       const doomed = chance.shuffled(swarm.nodes).slice(0, Math.floor(count * chance.pick([0.3, 0.5, 0.8])))
       note(`${doomed.length} crash at once`)
       part.faults += doomed.length
       swarm.crash(doomed)
       swarm.run(HEALED)
-      isOne(play, swarm, 'what is left of an overlay is one once it has healed')
-      for (let i = 0; i < 2; i++) broadcast('a broadcast reaches everybody who is left')
+      isOne(play, swarm, 'the surviving nodes form a connected overlay')
+      for (let i = 0; i < 2; i++) broadcast('a broadcast reaches every surviving node')
 
-      note('the network is cut in two')
+      note('the network is partitioned')
       part.faults++
       swarm.partition((node) => node.index % 2)
       swarm.run(chance.between(0, 2 * HEALED))
       swarm.heal()
       swarm.run(HEALED)
-      isOne(play, swarm, 'an overlay is one again after a partition')
-      broadcast('a broadcast reaches everybody after a partition')
+      isOne(play, swarm, 'the overlay reconnects after a partition')
+      broadcast('a broadcast reaches every node after a partition')
 
       for (const node of chance.shuffled(swarm.live).slice(0, Math.floor(swarm.live.length / 3))) {
         swarm.leave(node)
         swarm.run(chance.below(500))
       }
       swarm.run(LEFT)
-      isOne(play, swarm, 'nodes that leave cut nobody off')
-      broadcast('a broadcast reaches everybody who has stayed')
+      isOne(play, swarm, 'departing nodes leave the overlay connected')
+      broadcast('a broadcast reaches every remaining node')
       play.must(broadcasts.twice === 0, 'no payload is delivered twice', { twice: broadcasts.twice })
     } finally {
       part.elapsed = swarm.now

@@ -62,7 +62,7 @@ function fill(play: SimulationRun, swarm: Swarm, size: number): void {
     swarm.run(JOINS)
   }
   swarm.run(STABLE)
-  play.must(new Graph(swarm.live).components.length === 1, 'the overlay is one')
+  play.must(new Graph(swarm.live).components.length === 1, 'the overlay is connected')
 }
 
 class Experiment {
@@ -88,8 +88,8 @@ class Experiment {
     const others = this.#swarm.live.length - 1
     const reached = mean(rest.map((reach) => reach.deliveries / others))
     const redundancy = mean(rest.map(redundancyOf))
-    this.#play.must(reached === 1, 'a broadcast reaches everybody', { reached })
-    this.#play.must(redundancy < 0.01, 'the tree is one: next to nothing is sent twice', { redundancy })
+    this.#play.must(reached === 1, 'a broadcast reaches every node', { reached })
+    this.#play.must(redundancy < 0.01, 'the broadcast tree is stable, with almost no duplicates', { redundancy })
     // Expected values for a random regular graph (Newman, Strogatz and Watts, 2001).
     const clustering = `a random graph: ${(NEIGHBOURS / others).toFixed(4)}`
     const path = `a random graph: about ${(Math.log(others) / Math.log(NEIGHBOURS - 1)).toFixed(1)}`
@@ -98,7 +98,7 @@ class Experiment {
     const [hops, ms] = [mean(rest.map(({ hops }) => hops)), mean(rest.map(({ took }) => took))]
     this.#tell('last delivery, hops', `${hops.toFixed(1)}, after ${ms.toFixed(0)} ms`, PAPER.hops)
     this.#tell('redundancy (RMR) of the first broadcast', redundancyOf(first!).toFixed(2), PAPER.flood)
-    this.#tell('redundancy (RMR) of the next', redundancy.toFixed(2), PAPER.redundancy)
+    this.#tell('redundancy (RMR) of later broadcasts', redundancy.toFixed(2), PAPER.redundancy)
     this.#tell('reliability', percent(reached), PAPER.reliability)
   }
 
@@ -111,9 +111,9 @@ class Experiment {
     const reaches = this.#send(undefined, BROADCASTS, GAP)
     const reached = reaches.map((reach) => reach.deliveries / others)
     const whole = reached.findLastIndex((part) => part < 1) + 1
-    this.#play.must(whole < BROADCASTS, 'broadcasts reach everybody again', { share, reached })
+    this.#play.must(whole < BROADCASTS, 'broadcasts reach every node again', { share, reached })
     const took = `the first took ${reaches[0]!.took} ms, the last ${reaches.at(-1)!.took}`
-    const figures = `${percent(mean(reached))}, all from the ${whole + 1}. on; ${took}`
+    const figures = `${percent(mean(reached))}, complete from broadcast ${whole + 1}; ${took}`
     this.#tell(`reliability after ${share} % fail`, figures, PAPER.reliability)
   }
 

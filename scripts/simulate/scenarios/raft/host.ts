@@ -73,7 +73,7 @@ export class Host {
   crash(): void {
     const { chance, note, history } = this.#around
     const made = chance.happens(0.5) ? 0 : chance.below(this.#disk.pending.length + 1)
-    note(`${this.id} crashes: ${made} of ${this.#disk.pending.length} writes were made`)
+    note(`${this.id} crashes: ${made} of ${this.#disk.pending.length} writes reached the disk`)
     this.#disk.crash(made)
     history.crashed(this.id)
     this.#life++

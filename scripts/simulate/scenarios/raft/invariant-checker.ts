@@ -52,7 +52,7 @@ export class InvariantChecker {
     const log = this.#logs.get(node)!
     if (snapshot !== undefined) {
       const story = { node, index: snapshot.index, commit: log.commit }
-      this.#play.must(snapshot.index > log.commit, 'no snapshot takes the place of what is committed', story)
+      this.#play.must(snapshot.index > log.commit, 'a snapshot never replaces committed entries', story)
       this.started(node, snapshot, [])
     }
     const now = this.#logs.get(node)!
@@ -60,11 +60,11 @@ export class InvariantChecker {
     const first = entries[0]
     if (first === undefined) return
     const details = { node, index: first.index, commit: log.commit }
-    this.#play.must(first.index > log.commit, 'what is committed is not cut off', details)
+    this.#play.must(first.index > log.commit, 'committed entries are never truncated', details)
     const still = (hardState?.term ?? log.term) === log.led
     this.#play.must(
       !still || first.index > start + terms.length - 1,
-      'leader append-only: it takes nothing back',
+      'leader append-only: a leader never removes its entries',
       details
     )
     terms.length = first.index - start
@@ -81,19 +81,23 @@ export class InvariantChecker {
     const text = `${before}: ${textOf(entry)}`
     const known = this.#entries.get(key) ?? text
     this.#entries.set(key, text)
-    this.#play.must(known === text, 'log matching: one index and term, one entry after one other', { key, known, text })
+    this.#play.must(known === text, 'log matching: index and term identify an entry and its predecessor', {
+      key,
+      known,
+      text
+    })
   }
 
   stands({ id, role, term, commit, last, configuration }: Status, life: number): void {
     const log = this.#logs.get(id)!
-    this.#play.must(commit >= log.commit, 'what is known to be committed stays so', { id, commit, known: log.commit })
+    this.#play.must(commit >= log.commit, 'the commit index never decreases', { id, commit, known: log.commit })
     const latest = log.configurations.at(-1)!.configuration
-    this.#play.must(configuration === latest, 'the latest configuration of the log counts', {
+    this.#play.must(configuration === latest, 'a node uses the latest configuration in its log', {
       id,
       configuration,
       latest
     })
-    this.#play.must(commit <= last, 'what is committed is there', { id, commit, last })
+    this.#play.must(commit <= last, 'the log contains every committed entry', { id, commit, last })
     for (let index = Math.max(log.commit, log.start) + 1; index <= commit; index++) this.#commits(id, term, index, log)
     log.commit = Math.max(log.commit, commit)
     log.term = term
@@ -102,12 +106,16 @@ export class InvariantChecker {
     log.led = term
     const leader = `${id} in life ${life}`
     const known = this.#leaders.get(term)
-    this.#play.must((known ?? leader) === leader, 'election safety: one leader a term', { term, known, leader })
+    this.#play.must((known ?? leader) === leader, 'election safety: at most one leader per term', {
+      term,
+      known,
+      leader
+    })
     if (known !== undefined) return
     this.#leaders.set(term, leader)
     for (let index = log.start + 1; index <= this.committed; index++) {
       const story = { leader, term, index, is: log.terms[index - log.start], committed: this.#terms[index] }
-      this.#play.must(story.is === story.committed, 'leader completeness: what is committed stays', story)
+      this.#play.must(story.is === story.committed, 'leader completeness: a leader has every committed entry', story)
     }
   }
 
@@ -125,7 +133,13 @@ export class InvariantChecker {
     for (const [leader, { leads, term: later, start, terms }] of this.#logs) {
       if (!leads || later <= now || index <= start) continue
       const is = terms[index - start]
-      this.#play.must(is === term, 'leader completeness: what is committed stays', { leader, later, index, term, is })
+      this.#play.must(is === term, 'leader completeness: a leader has every committed entry', {
+        leader,
+        later,
+        index,
+        term,
+        is
+      })
     }
   }
 
@@ -133,14 +147,14 @@ export class InvariantChecker {
     for (const entry of committed) {
       const there = onDisk[entry.index - (onDisk[0]?.index ?? 0)]
       const holds = there?.index === entry.index && there.term === entry.term
-      this.#play.must(holds, 'what is applied is on the own disk', { node, index: entry.index, term: entry.term })
+      this.#play.must(holds, 'applied entries are on the local disk', { node, index: entry.index, term: entry.term })
     }
   }
 
   applied(node: string, entry: Entry, register: Register): void {
     const log = this.#logs.get(node)!
     const details = { node, index: entry.index, commit: log.commit }
-    this.#play.must(entry.index <= log.commit, 'only what is committed is applied', details)
+    this.#play.must(entry.index <= log.commit, 'only committed entries are applied', details)
     this.restored(node, register)
   }
 
@@ -157,7 +171,11 @@ export class InvariantChecker {
   readConfirmed(context: number, index: number): void {
     const committed = this.#reads.get(context)
     this.#play.must(committed !== undefined, 'a read is answered once', { context })
-    this.#play.must(index >= committed!, 'a read sees what was committed when it began', { context, index, committed })
+    this.#play.must(index >= committed!, 'a read sees every entry committed before it began', {
+      context,
+      index,
+      committed
+    })
     this.#reads.delete(context)
     this.confirmed++
   }

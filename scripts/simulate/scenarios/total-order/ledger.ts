@@ -15,7 +15,7 @@ export class Ledger {
     const place = `${sequence} ${number}`
     const known = this.#messages.get(place) ?? id
     this.#messages.set(place, known)
-    this.#play.must(known === id, 'a number is the same message at everybody', { place, known, id })
+    this.#play.must(known === id, 'a number identifies the same message on every node', { place, known, id })
     if (!once) return
     const before = this.#numbers.get(`${sequence} ${id}`) ?? number
     this.#numbers.set(`${sequence} ${id}`, before)

@@ -69,7 +69,7 @@ export class Reader {
     this.#ledger.heard(topic, number, String(data), true)
     const last = this.#last.get(topic)
     const story = { reader: this.name, topic, number, last }
-    this.#play.must(last === undefined || number === last + 1, 'numbers follow each other without a gap', story)
+    this.#play.must(last === undefined || number === last + 1, 'numbers are consecutive', story)
     if (last === undefined) this.#first.set(topic, number)
     this.#last.set(topic, number)
   }
@@ -79,7 +79,7 @@ export class Reader {
     const story = { reader: this.name, topic, from, to, last }
     this.#play.must(
       from === undefined || last === undefined || from === last + 1,
-      'what is missing is told exactly',
+      'a gap report names exactly the missing numbers',
       story
     )
     if (last === undefined) this.#first.set(topic, from ?? 1)

@@ -228,14 +228,14 @@ class Company {
     const play = this.#play
     const mesh = this.#mesh
     this.#failing = 0
-    await play.until(mesh, 'everybody is back', () => this.#desks.every((desk) => desk !== undefined))
+    await play.until(mesh, 'every node has restarted', () => this.#desks.every((desk) => desk !== undefined))
     for (let n = 0; n < 4; n++) this.#say()
-    await play.ended(mesh, living(this.#publishing), 'every publication ends')
-    await play.ended(mesh, living(this.#sent), 'every send ends')
+    await play.ended(mesh, living(this.#publishing), 'every publication settles')
+    await play.ended(mesh, living(this.#sent), 'every send settles')
     await mesh.advance(AFTERMATH)
     for (const { id, topic, number, readers } of this.#published) {
       const known = this.#ledger.at(topic, number)
-      play.must(known === undefined || known === id, 'a publication has the number that its publisher was told', {
+      play.must(known === undefined || known === id, 'a publication has the number that its publisher received', {
         id,
         topic,
         number,
@@ -243,15 +243,15 @@ class Company {
       })
       for (const reader of readers) {
         const heard = !reader.lives() || reader.knows(topic, number)
-        play.must(heard, 'what was published is heard', { reader: reader.name, id, topic, number })
+        play.must(heard, 'every publication is received', { reader: reader.name, id, topic, number })
       }
     }
     this.#judgeEnds()
     for (const { id, watched, lives } of this.#sent) {
       if (!lives()) continue
       const story = { id, error: watched.error?.code, message: watched.error?.message }
-      if (this.#calm) play.must(watched.resolved, 'what was sent is handled', story)
-      if (watched.resolved) play.must(this.#handled.has(id), 'what was acknowledged was handled', story)
+      if (this.#calm) play.must(watched.resolved, 'every sent message is handled', story)
+      if (watched.resolved) play.must(this.#handled.has(id), 'an acknowledged message was handled', story)
     }
   }
 
@@ -259,7 +259,7 @@ class Company {
   #judgeEnds(): void {
     for (const topic of TOPICS) {
       const ends = this.#readers.filter((one) => one.lives() && one.last(topic) > 0).map((one) => one.last(topic))
-      this.#play.must(new Set(ends).size <= 1, 'all hear as much in the end', { topic, ends })
+      this.#play.must(new Set(ends).size <= 1, 'all readers reach the same position', { topic, ends })
     }
   }
 }

@@ -38,10 +38,10 @@ export class Worker {
     const story = { worker: this.#name, sequence, number, id, last: this.#last.get(sequence) }
     this.#ledger.heard(sequence, number, id, this.#calm)
     const running = this.#running.get(sequence)
-    this.#play.must(running === undefined, 'one of a sequence is handled at a time', { ...story, running })
+    this.#play.must(running === undefined, 'messages of one sequence are handled one at a time', { ...story, running })
     const last = this.#last.get(sequence) ?? 0
-    this.#play.must(number > last, 'numbers are handled in their order', story)
-    if (this.#calm) this.#play.must(number === last + 1, 'none is handled before the one before', story)
+    this.#play.must(number > last, 'numbers are handled in order', story)
+    if (this.#calm) this.#play.must(number === last + 1, 'no message is handled before its predecessor', story)
     this.#running.set(sequence, number)
     await this.#work()
     this.#running.delete(sequence)
