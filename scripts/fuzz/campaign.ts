@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const PLAYER = fileURLToPath(new URL('./worker.ts', import.meta.url))
+const WORKER = fileURLToPath(new URL('./worker.ts', import.meta.url))
 const DEFAULTS = { url: new URL('./targets/index.ts', import.meta.url).href, runs: -1, hang: 60_000, memory: 2_048 }
 /** Targets per process. Start-up takes seconds, but libFuzzer retains 24 MB per target until exit. */
-const SHARE = 32
+const TARGETS_PER_PROCESS = 32
 
 export interface Campaign {
   /** The Node.js command from `nodeForJazzer`. */
@@ -54,12 +54,12 @@ export interface Fault {
 }
 
 /** Fuzzes targets sequentially and reports each outcome. Continues after a hang or memory exhaustion. */
-export async function fuzz({ node, names, ...others }: Campaign, told: (outcome: Outcome) => void): Promise<void> {
+export async function fuzz({ node, names, ...others }: Campaign, onOutcome: (outcome: Outcome) => void): Promise<void> {
   for (let left = names; left.length > 0; ) {
     const folder = mkdtempSync(join(tmpdir(), 'phoenix-fuzz-'))
     try {
-      const own = { names: left.slice(0, SHARE), folder, parent: process.pid }
-      left = left.slice(await play(node, { ...DEFAULTS, ...others, ...own }, told))
+      const own = { names: left.slice(0, TARGETS_PER_PROCESS), folder, parent: process.pid }
+      left = left.slice(await play(node, { ...DEFAULTS, ...others, ...own }, onOutcome))
     } finally {
       rmSync(folder, { recursive: true })
     }
@@ -67,17 +67,17 @@ export async function fuzz({ node, names, ...others }: Campaign, told: (outcome:
 }
 
 /** Returns the number of targets run, which is lower than requested if one crashed the process. */
-async function play(node: readonly string[], task: Task, told: (outcome: Outcome) => void): Promise<number> {
+async function play(node: readonly string[], task: Task, onOutcome: (outcome: Outcome) => void): Promise<number> {
   // libFuzzer must hit its memory limit before V8 does, because only libFuzzer reports the input.
   const flags = [`--max-old-space-size=${2 * task.memory}`, '--disable-warning=ExperimentalWarning']
-  const child = spawn(node[0]!, [...node.slice(1), ...flags, PLAYER, JSON.stringify(task)], {
+  const child = spawn(node[0]!, [...node.slice(1), ...flags, WORKER, JSON.stringify(task)], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     serialization: 'advanced'
   })
   let played = 0
   child.on('message', (outcome: Outcome) => {
     played++
-    told(outcome)
+    onOutcome(outcome)
   })
   let said = ''
   child.stderr!.setEncoding('utf8').on('data', (text) => {
@@ -88,7 +88,7 @@ async function play(node: readonly string[], task: Task, told: (outcome: Outcome
   const input = inputOf(task)
   if (!existsSync(input)) throw new Error(`the fuzzer's process ended with ${code ?? signal}:\n${said}`)
   const text = /ERROR: libFuzzer: (.*)/.exec(said)?.[1] ?? said
-  told({ name: task.names[played]!, played: undefined, corpus: [], fault: { input: readFileSync(input), text } })
+  onOutcome({ name: task.names[played]!, played: undefined, corpus: [], fault: { input: readFileSync(input), text } })
   return played + 1
 }
 

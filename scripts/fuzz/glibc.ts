@@ -16,13 +16,13 @@ On an older system, install a second copy and point FUZZ_GLIBC to it:
 
 /** Returns a Node.js command that can load Jazzer.js, or undefined if glibc is too old. */
 export function nodeForJazzer(): readonly string[] | undefined {
-  return [[process.execPath], ...besides()].find(([node, ...before]) => {
+  return [[process.execPath], ...loaderCommands()].find(([node, ...before]) => {
     return spawnSync(node!, [...before, '-e', `require(${JSON.stringify(BINARY)})`]).status === 0
   })
 }
 
 /** Commands that use the dynamic loader in FUZZ_GLIBC instead of the system's. */
-function besides(): string[][] {
+function loaderCommands(): string[][] {
   const folder = process.env['FUZZ_GLIBC']
   if (folder === undefined) return []
   const [loader] = globSync(`${folder}/*/sysroot/lib64/ld-linux-*`)

@@ -45,8 +45,8 @@ registerEsmLoaderHooks(await initFuzzing(settings))
 const { targets }: { targets: readonly Target[] } = await import(task.url)
 
 const growth = new LeakDetector()
-const tell = promisify((outcome: Outcome, done: (error: Error | null) => void) => process.send!(outcome, done))
-for (const name of task.names) await tell(await play(targets.find((one) => one.name === name)!))
+const report = promisify((outcome: Outcome, done: (error: Error | null) => void) => process.send!(outcome, done))
+for (const name of task.names) await report(await play(targets.find((one) => one.name === name)!))
 process.disconnect()
 
 async function play(target: Target): Promise<Outcome> {

@@ -22,12 +22,12 @@ export function compare(outcome: Outcome, expected: Expected, mesh: readonly Sup
   for (const [figure, found, wanted] of sums) {
     if (found !== wanted) differences.push(`${figure}: ${found}, not ${wanted}`)
   }
-  const processes = new Set(mesh.map(({ lives }) => lives[0]?.pid))
-  const identities = new Set(mesh.map(({ lives }) => lives[0]?.peerId))
+  const processes = new Set(mesh.map(({ starts }) => starts[0]?.pid))
+  const identities = new Set(mesh.map(({ starts }) => starts[0]?.peerId))
   if (processes.size !== mesh.length) differences.push(`${mesh.length} hosts ran in ${processes.size} processes`)
   if (identities.size !== mesh.length) differences.push(`${mesh.length} hosts have ${identities.size} PeerIds`)
-  for (const { plan, lives } of mesh) {
-    if (new Set(lives.map(({ peerId }) => peerId)).size !== 1) differences.push(`${plan.name} changed its PeerId`)
+  for (const { plan, starts } of mesh) {
+    if (new Set(starts.map(({ peerId }) => peerId)).size !== 1) differences.push(`${plan.name} changed its PeerId`)
   }
   return differences
 }

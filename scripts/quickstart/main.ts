@@ -12,7 +12,7 @@ import { compare } from './comparison.ts'
 import { expectations } from './expectations.ts'
 import { hosts, VICTIM } from './hosts.ts'
 import type { Outcome } from './outcome.ts'
-import { invitation, progressLine, summary } from './report.ts'
+import { exampleCommands, progressLine, summary } from './report.ts'
 import { SupervisedHost } from './supervisor.ts'
 
 const { values: options } = argumentsOf(import.meta.url, { options: { once: { type: 'boolean', default: false } } })
@@ -28,7 +28,7 @@ const interrupted = new Promise<void>((resolve) => {
 async function startAll(): Promise<string[]> {
   const { addresses } = await gateway.start([])
   await Promise.all(mesh.slice(1).map((host) => host.start(addresses)))
-  for (const { plan, lives } of mesh) console.log(`${plan.name} is up in ${plan.zone}, process ${lives[0]!.pid}`)
+  for (const { plan, starts } of mesh) console.log(`${plan.name} is up in ${plan.zone}, process ${starts[0]!.pid}`)
   return addresses
 }
 
@@ -63,7 +63,7 @@ async function restart(bootstrap: string[]): Promise<void> {
   console.log(`${VICTIM} was killed`)
   await victim.start(bootstrap)
   console.log(
-    `${VICTIM} is back after ${((performance.now() - at) / 1000).toFixed(1)} s, process ${victim.lives[1]!.pid}`
+    `${VICTIM} is back after ${((performance.now() - at) / 1000).toFixed(1)} s, process ${victim.starts[1]!.pid}`
   )
 }
 
@@ -78,7 +78,7 @@ async function run(): Promise<number> {
   console.log(summary(outcome, mesh, differences))
   if (differences.length > 0) return 1
   if (!options.once) {
-    console.log(invitation(mesh))
+    console.log(exampleCommands(mesh))
     await interrupted
     console.log('\nStopping…')
   }

@@ -29,11 +29,11 @@ function section(title: string, rows: readonly (readonly string[])[]): string[] 
 const shortId = (peerId: string) => `…${peerId.slice(-8)}`
 
 function places(mesh: readonly SupervisedHost[]): string[][] {
-  return mesh.map(({ plan, lives }) => [
+  return mesh.map(({ plan, starts }) => [
     plan.name,
     `${plan.region}, ${plan.zone}`,
-    shortId(lives[0]!.peerId),
-    `process ${lives.map(({ pid }) => pid).join(', killed, then ')}`,
+    shortId(starts[0]!.peerId),
+    `process ${starts.map(({ pid }) => pid).join(', killed, then ')}`,
     plan.agents.join(', ')
   ])
 }
@@ -119,8 +119,8 @@ export function summary(outcome: Outcome, mesh: readonly SupervisedHost[], diffe
 }
 
 /** Example commands for the running mesh. */
-export function invitation(mesh: readonly SupervisedHost[]): string {
-  const join = `--bootstrap ${mesh[0]!.lives[0]!.addresses[0]}`
+export function exampleCommands(mesh: readonly SupervisedHost[]): string {
+  const join = `--bootstrap ${mesh[0]!.starts[0]!.addresses[0]}`
   const lines = [
     `npm run phoenix -- peers ${join}`,
     `npm run phoenix -- agents ${join}`,

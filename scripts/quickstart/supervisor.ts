@@ -26,7 +26,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
   readonly plan: HostPlan
   readonly dataDir: string
   /** One entry per start of the process. */
-  readonly lives: Up[] = []
+  readonly starts: Up[] = []
   /** All hosts run the same program, so they share a compile cache. */
   readonly #cache: { NODE_COMPILE_CACHE: string }
   #process: ChildProcess | undefined
@@ -51,7 +51,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
         if (message.kind === 'up') resolve({ pid: message.pid, peerId: message.peerId, addresses: message.addresses })
       })
     })
-    this.lives.push(up)
+    this.starts.push(up)
     return up
   }
 

@@ -31,22 +31,22 @@ export interface Summary {
 }
 
 export async function runSeed(scenario: Scenario, seed: number): Promise<Outcome> {
-  const play = new SimulationRun(scenario.name, seed)
+  const sim = new SimulationRun(scenario.name, seed)
   const unheard: unknown[] = []
   const listen = (reason: unknown): void => void unheard.push(reason)
   process.on('unhandledRejection', listen)
   try {
-    await scenario.play(play)
-    await play.stop()
+    await scenario.play(sim)
+    await sim.stop()
     // Rejections are reported a turn late.
     await new Promise((resolve) => setImmediate(resolve))
-    play.must(unheard.length === 0, 'no unhandled promise rejection', { reasons: unheard })
+    sim.must(unheard.length === 0, 'no unhandled promise rejection', { reasons: unheard })
   } catch (error) {
-    play.violation ??= new Violation('the scenario neither throws nor hangs', { error }, error)
+    sim.violation ??= new Violation('the scenario neither throws nor hangs', { error }, error)
   } finally {
     process.off('unhandledRejection', listen)
   }
-  const { messages, faults, elapsed, trace, violation, figures } = play
+  const { messages, faults, elapsed, trace, violation, figures } = sim
   return { scenario: scenario.name, seed, messages, faults, elapsed, violation, figures, trace }
 }
 

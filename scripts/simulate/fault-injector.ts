@@ -24,14 +24,14 @@ const FAULTS = 0.2
 const PACE = 400
 
 export class FaultInjector {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #options: FaultInjectorOptions
   readonly #down = new Set<number>()
   readonly #revivals = new Map<number, TrackedPromise<unknown>>()
 
-  constructor(play: SimulationRun, mesh: Mesh, options: FaultInjectorOptions) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, options: FaultInjectorOptions) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#options = options
   }
@@ -48,7 +48,7 @@ export class FaultInjector {
 
   /** Injects faults for `ms`, then repairs all of them. */
   async rage(ms: number, work: () => unknown): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const end = this.#mesh.now + ms
     while (this.#mesh.now < end) {
       if (chance.happens(FAULTS)) await this.#fault()
@@ -59,19 +59,19 @@ export class FaultInjector {
   }
 
   async #fault(): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const faults = [() => this.#partition(), () => this.#cut(), () => this.#mesh.heal()]
     if (this.#options.victims.length > 0) faults.push(() => this.crash(chance.pick(this.#options.victims)))
     if (this.#down.size > 0 && chance.happens(0.5)) await this.restart(chance.pick([...this.#down]))
     else {
-      this.#play.faults++
+      this.#sim.faults++
       chance.pick(faults)()
     }
   }
 
   /** Splits the nodes into two groups. One partition in three leaves some nodes outside both. */
   #partition(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const { nodes, together } = this.#options
     const others = chance.shuffled(Array.from({ length: nodes }, (_, i) => i).filter((i) => !together.includes(i)))
     const size = chance.below(others.length) + 1
@@ -80,7 +80,7 @@ export class FaultInjector {
   }
 
   #cut(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const { nodes, together } = this.#options
     const [a, b] = chance.shuffled(Array.from({ length: nodes }, (_, i) => i))
     if (!together.includes(a!) || !together.includes(b!)) this.#mesh.partition([a!], [b!])
@@ -90,23 +90,23 @@ export class FaultInjector {
     if (!this.isUp(i)) return
     this.#down.add(i)
     this.#revivals.delete(i)
-    this.#mesh.crash(i, { silent: this.#play.chance.happens(0.4) })
+    this.#mesh.crash(i, { silent: this.#sim.chance.happens(0.4) })
   }
 
   async restart(i: number): Promise<void> {
     this.#options.prepare?.(i)
     await this.#mesh.restart(i)
     this.#down.delete(i)
-    this.#revivals.set(i, this.#play.watch(this.#mesh, `revive node-${i}`, this.#options.revive(i)))
+    this.#revivals.set(i, this.#sim.watch(this.#mesh, `revive node-${i}`, this.#options.revive(i)))
   }
 
   async #calm(): Promise<void> {
     this.#mesh.heal()
-    this.#play.note(this.#mesh, 'the faults end')
+    this.#sim.note(this.#mesh, 'the faults end')
     for (const i of [...this.#down]) await this.restart(i)
     const revivals = [...this.#revivals.values()]
-    await this.#play.ended(this.#mesh, revivals, 'a restarted node’s agents are announced')
+    await this.#sim.ended(this.#mesh, revivals, 'a restarted node’s agents are announced')
     const failed = revivals.find(({ error }) => error !== undefined)
-    this.#play.must(failed === undefined, 'a restarted node’s agents are announced', { error: failed?.error })
+    this.#sim.must(failed === undefined, 'a restarted node’s agents are announced', { error: failed?.error })
   }
 }

@@ -6,10 +6,10 @@ import { TrackedPromise } from './tracked-promise.ts'
 import { Violation } from './violation.ts'
 
 /** Virtual time for all operations to settle after the faults, in ms. It is well above every timeout. */
-const PATIENCE = 300_000
+const SETTLE_LIMIT_MS = 300_000
 
 /** The packet loss ratio of a healthy network. */
-export const RARE = 0.01
+export const HEALTHY_LOSS = 0.01
 
 /** The results of a simulation that ran outside this run's meshes. */
 export interface Part {
@@ -54,14 +54,14 @@ export class SimulationRun {
   }
 
   /**
-   * Draws network conditions with up to `mostLoss` packet loss. Above `RARE`, repeated losses can close a connection
+   * Draws network conditions with up to `maxLoss` packet loss. Above `HEALTHY_LOSS`, repeated losses can close a connection
    * and drop at-most-once messages.
    */
-  network(mostLoss = 0.1): Pick<MeshOptions, 'latency' | 'loss' | 'fragmentation'> {
+  network(maxLoss = 0.1): Pick<MeshOptions, 'latency' | 'loss' | 'fragmentation'> {
     const { chance } = this
     return {
       latency: [chance.between(0.1, 5), chance.between(5, 80)],
-      loss: Math.min(mostLoss, chance.pick([0, 0, RARE, 0.05, 0.1])),
+      loss: Math.min(maxLoss, chance.pick([0, 0, HEALTHY_LOSS, 0.05, 0.1])),
       fragmentation: chance.pick([0, 0.05, 0.5])
     }
   }
@@ -96,7 +96,7 @@ export class SimulationRun {
     invariant: string,
     holds: () => boolean,
     details = () => ({}),
-    limit = PATIENCE
+    limit = SETTLE_LIMIT_MS
   ): Promise<void> {
     const end = mesh.now + limit
     while (!holds()) {

@@ -12,10 +12,10 @@ const FOLDER = join(ROOT, 'node_modules', '.cache', 'bundles')
 const ENTRIES = ['src/cli/main.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
 
 /** Native modules, and packages that load their own files. */
-const APART = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'phoenix-mesh']
+const EXTERNAL = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'phoenix-mesh']
 
 /** Bundled modules keep their original URL, so relative paths still resolve. */
-const whereabouts: Plugin = {
+const keepModuleUrls: Plugin = {
   name: 'whereabouts',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\/(src|protocols|test|scripts)\/.*\.ts$/ }, async ({ path }) => {
@@ -39,8 +39,8 @@ export async function bundle(): Promise<string> {
     format: 'esm',
     platform: 'node',
     target: 'node24',
-    external: APART,
-    plugins: [whereabouts],
+    external: EXTERNAL,
+    plugins: [keepModuleUrls],
     logLevel: 'warning',
     banner: { js: "import { createRequire as _ } from 'node:module'; const require = _(import.meta.url);" }
   })

@@ -15,7 +15,7 @@ import { bundle } from './bundles.ts'
 import { runFiles } from './worker-pool.ts'
 
 /** These start many processes, so only a few run at once. */
-const CROWDED = /^test\/(bench|cli|integration|package|quickstart|readme)/
+const MULTI_PROCESS = /^test\/(bench|cli|integration|package|quickstart|readme)/
 /** Slow files start first, so that they do not run alone at the end. */
 const LONG = /^test\/(simulation|bench\/short|cli\/commands|integration\/(transport-choice|partial-views))/
 
@@ -39,9 +39,9 @@ process.env['TEST_BUNDLES'] = await bundle()
 
 let [passed, failed] = [0, 0]
 const skipped: string[] = []
-const crowded = files.filter((file) => CROWDED.test(file))
-const others = files.filter((file) => !CROWDED.test(file))
-await runFiles(crowded, others, Number(options.jobs), (file, report) => {
+const multiProcess = files.filter((file) => MULTI_PROCESS.test(file))
+const others = files.filter((file) => !MULTI_PROCESS.test(file))
+await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
   passed += report.passed
   failed += report.failures.length
   skipped.push(...report.skipped.map((title) => `${file}: ${title}`))

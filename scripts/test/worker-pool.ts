@@ -4,37 +4,42 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { failed, type Report } from './report.ts'
 
-const PLAYER = new URL('./worker.ts', import.meta.url)
+const WORKER = new URL('./worker.ts', import.meta.url)
 
-type Told = (file: string, report: Report) => void
+type OnReport = (file: string, report: Report) => void
 
 /** Concurrency limit for files that start many processes. One more may run when no other file is left. */
-const CROWDS = 2
+const MAX_MULTI_PROCESS = 2
 
-export async function runFiles(crowded: string[], others: string[], processes: number, told: Told): Promise<void> {
+export async function runFiles(
+  multiProcess: string[],
+  others: string[],
+  processes: number,
+  onReport: OnReport
+): Promise<void> {
   const work = async (...queues: string[][]): Promise<void> => {
     const next = (): string | undefined => queues.find(({ length }) => length > 0)?.shift()
-    for (let file = next(); file !== undefined; file = next()) await playWhileItLives(file, next, told)
+    for (let file = next(); file !== undefined; file = next()) await runInWorker(file, next, onReport)
   }
   const hands = Array.from({ length: processes }, (_, i) => {
-    if (i < CROWDS) return work(crowded, others)
-    return i === CROWDS ? work(others, crowded) : work(others)
+    if (i < MAX_MULTI_PROCESS) return work(multiProcess, others)
+    return i === MAX_MULTI_PROCESS ? work(others, multiProcess) : work(others)
   })
   await Promise.all(hands)
 }
 
-async function playWhileItLives(first: string, next: () => string | undefined, told: Told): Promise<void> {
-  const player = fork(PLAYER)
-  const exit = once(player, 'exit').then(([code, signal]) => code ?? signal)
+async function runInWorker(first: string, next: () => string | undefined, onReport: OnReport): Promise<void> {
+  const worker = fork(WORKER)
+  const exit = once(worker, 'exit').then(([code, signal]) => code ?? signal)
   let last = first
   for (let file: string | undefined = first; file !== undefined; file = next()) {
     last = file
-    player.send(file)
-    const report = await Promise.race([once(player, 'message').then(([report]) => report as Report), exit])
-    if (typeof report !== 'object') return told(file, failed(`terminated its process: ${report}`))
-    told(file, report)
+    worker.send(file)
+    const report = await Promise.race([once(worker, 'message').then(([report]) => report as Report), exit])
+    if (typeof report !== 'object') return onReport(file, failed(`terminated its process: ${report}`))
+    onReport(file, report)
   }
-  player.disconnect()
+  worker.disconnect()
   const end = await exit
-  if (end !== 0) told(last, failed(`or an earlier file leaked a resource: ${end}`))
+  if (end !== 0) onReport(last, failed(`or an earlier file leaked a resource: ${end}`))
 }

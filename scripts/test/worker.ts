@@ -12,13 +12,13 @@ const GRACE = 15_000
 
 /** Errors thrown between tests, which mocha does not report. */
 const leftovers: string[] = []
-let isPlaying = false
+let isRunning = false
 
 process.on('uncaughtException', (error) => {
-  if (!isPlaying) leftovers.push(told('after a test had finished', error))
+  if (!isRunning) leftovers.push(describeFailure('after a test had finished', error))
 })
 process.on('message', async (file: string) => {
-  const report = await play(file).catch((error) => failed(told('cannot be loaded', error)))
+  const report = await runFile(file).catch((error) => failed(describeFailure('cannot be loaded', error)))
   process.send!({ ...report, failures: [...report.failures, ...leftovers.splice(0)] } satisfies Report)
 })
 process.on('disconnect', () => {
@@ -33,19 +33,19 @@ process.on('exit', () => {
   process.exitCode = 1
 })
 
-async function play(file: string): Promise<Report> {
+async function runFile(file: string): Promise<Report> {
   const [began, used] = [performance.now(), process.cpuUsage()]
   const mocha = new Mocha({ timeout: settings.timeout, reporter: Mocha.reporters.Base })
   await mocha.addFile(file).loadFilesAsync()
   const failures: string[] = []
   const skipped: string[] = []
   const ended = Promise.withResolvers<void>()
-  isPlaying = true
+  isRunning = true
   const runner = mocha.run(() => ended.resolve())
-  runner.on('fail', (test, error) => failures.push(told(test.fullTitle(), error)))
+  runner.on('fail', (test, error) => failures.push(describeFailure(test.fullTitle(), error)))
   runner.on('pending', (test) => skipped.push(test.fullTitle()))
   await ended.promise
-  isPlaying = false
+  isRunning = false
   mocha.dispose()
   const { user, system } = process.cpuUsage(used)
   const [took, computed] = [(performance.now() - began) / 1e3, (user + system) / 1e6]
@@ -53,6 +53,6 @@ async function play(file: string): Promise<Report> {
 }
 
 /** An assertion's message already contains the compared values. */
-function told(title: string, error: unknown): string {
+function describeFailure(title: string, error: unknown): string {
   return `${title}\n${error instanceof AssertionError ? error.stack : inspect(error)}`
 }

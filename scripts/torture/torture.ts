@@ -9,16 +9,16 @@ import { type HostProcess, hostProcess } from '../../test/kit/host-process.ts'
 import type { DiskFaults } from '../../test/kit/volatile-disk.ts'
 import type { Guarantee } from './host-script.ts'
 
-type Deeds = typeof import('./host-script.ts')
-type Host = HostProcess<Deeds>
+type HostScript = typeof import('./host-script.ts')
+type Host = HostProcess<HostScript>
 type Role = 'sender' | 'receiver'
 
-const DEEDS = new URL('./host-script.ts', import.meta.url)
+const HOST_SCRIPT = new URL('./host-script.ts', import.meta.url)
 /** Messages per call and concurrent calls, giving 256 in flight. Half of the calls wait for final receipts. */
 const CHUNK = 4
 const CALLS = 64
 /** Time for all messages to settle after the last kill, in ms. It is well above every timeout. */
-const PATIENCE = 120_000
+const TIMEOUT_MS = 120_000
 
 export interface TortureOptions {
   guarantee: Guarantee
@@ -71,7 +71,7 @@ export class Torture implements AsyncDisposable {
     await Promise.all([sending, this.#kill()])
     let effects = await this.#effects()
     const lost = (): number[] => [...this.#acknowledged].filter((number) => !effects.has(number))
-    for (const end = performance.now() + PATIENCE; lost().length > 0 && performance.now() < end; ) {
+    for (const end = performance.now() + TIMEOUT_MS; lost().length > 0 && performance.now() < end; ) {
       await sleep(250)
       effects = await this.#effects()
     }
@@ -141,7 +141,7 @@ export class Torture implements AsyncDisposable {
   async #up(options: NodeOptions): Promise<Host> {
     for (let failures = 0; ; failures++) {
       try {
-        return await hostProcess<Deeds>(DEEDS, options, this.#options.faults)
+        return await hostProcess<HostScript>(HOST_SCRIPT, options, this.#options.faults)
       } catch (error) {
         if (this.#options.faults?.syncFailure === undefined || failures === 10) throw error
       }

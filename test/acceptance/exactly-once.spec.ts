@@ -15,7 +15,7 @@ import { until } from '../kit/until.ts'
 
 const ONCE = { delivery: 'exactly-once' } as const
 /** Outlasts whatever a test does to the receiver. */
-const PATIENT = { ...ONCE, maxRetries: 100, retryStrategy: 'fixed' } as const
+const LONG_WAIT = { ...ONCE, maxRetries: 100, retryStrategy: 'fixed' } as const
 
 async function add(message: { data: number }, ctx: Context): Promise<void> {
   const total = (await ctx.state.get('total')) ?? 0
@@ -107,7 +107,7 @@ describe('exactly-once over loopback, with data folders', () => {
     const a = await life('a', [b])
     const sender = await a.agent('sender')
     const receipts = []
-    for (let i = 1; i <= 40; i++) receipts.push(await sender.send('counter', i, PATIENT))
+    for (let i = 1; i <= 40; i++) receipts.push(await sender.send('counter', i, LONG_WAIT))
     assert.equal(await agent.state.get('total'), 820)
     assert.equal(cuts, 4, 'none was handled again')
     assert.ok(receipts.some(({ attempts }) => attempts > 1))
@@ -125,7 +125,7 @@ describe('exactly-once over loopback, with data folders', () => {
     })
     const a = await life('a', [b])
     const sender = await a.agent('sender')
-    const sent = sender.send('counter', 7, PATIENT)
+    const sent = sender.send('counter', 7, LONG_WAIT)
     await stopped.promise
     const again = await life('b', [a])
     let runs = 0
@@ -136,7 +136,7 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal((await sent).status, 'duplicate')
     assert.equal(runs, 0)
     assert.equal(await agent.state.get('total'), 7)
-    assert.equal((await sender.send('counter', 5, PATIENT)).status, 'delivered')
+    assert.equal((await sender.send('counter', 5, LONG_WAIT)).status, 'delivered')
     assert.equal(await agent.state.get('total'), 12)
   })
 
@@ -150,13 +150,13 @@ describe('exactly-once over loopback, with data folders', () => {
     })
     const sender = await first.agent('sender')
     const receipts = []
-    for (let i = 1; i <= 20; i++) receipts.push(await sender.send('counter', i, { ...PATIENT, durable: true }))
+    for (let i = 1; i <= 20; i++) receipts.push(await sender.send('counter', i, { ...LONG_WAIT, durable: true }))
     for (const { settled } of receipts) settled.catch(() => {})
     await end(first)
     held.resolve()
     const second = await life('a', [b])
     const other = await second.agent('sender')
-    await (await other.send('counter', 1_000, { ...PATIENT, durable: true })).settled
+    await (await other.send('counter', 1_000, { ...LONG_WAIT, durable: true })).settled
     await until('all of it', async () => (await agent.state.get('total')) >= 1_210)
     assert.equal(await agent.state.get('total'), 1_210)
   })
@@ -172,7 +172,7 @@ describe('exactly-once over loopback, with data folders', () => {
     await counter(b, receive, 16)
     const a = await life('a', [b])
     const sender = await a.agent('sender')
-    const receipts = await Promise.all(Array.from({ length: 100 }, () => sender.send('counter', 1, PATIENT)))
+    const receipts = await Promise.all(Array.from({ length: 100 }, () => sender.send('counter', 1, LONG_WAIT)))
     assert.ok(receipts.every(({ attempts }) => attempts === 1))
     assert.ok(runs > 100, 'there were conflicts')
     assert.equal(await agent.state.get('total'), 100)
@@ -188,7 +188,7 @@ describe('exactly-once over loopback, with data folders', () => {
     })
     const a = await life('a', [b])
     const sender = await a.agent('sender')
-    const receipt = await sender.send('counter', 4, PATIENT)
+    const receipt = await sender.send('counter', 4, LONG_WAIT)
     assert.deepEqual([receipt.status, receipt.attempts, attempts], ['delivered', 3, [1, 2, 3]])
     assert.equal(await agent.state.get('total'), 4)
   })
@@ -198,16 +198,16 @@ describe('exactly-once over loopback, with data folders', () => {
     await counter(first)
     const a = await life('a', [first], { dataDir: undefined })
     const sender = await a.agent('sender')
-    for (let i = 0; i < 10; i++) await sender.send('counter', 1, PATIENT)
+    for (let i = 0; i < 10; i++) await sender.send('counter', 1, LONG_WAIT)
     await end(first)
     const second = await life('b', [a])
     const agent = await counter(second)
     assert.equal(await agent.state.get('total'), 10)
-    await sender.send('counter', 1, PATIENT)
+    await sender.send('counter', 1, LONG_WAIT)
     assert.equal(await agent.state.get('total'), 11)
     const here = await a.agent('counter')
     here.receive(add, ONCE)
-    await sender.send({ name: 'counter', peer: a.peerId }, 3, PATIENT)
+    await sender.send({ name: 'counter', peer: a.peerId }, 3, LONG_WAIT)
     assert.equal(await here.state.get('total'), 3)
   })
 
@@ -216,11 +216,11 @@ describe('exactly-once over loopback, with data folders', () => {
     const agent = await counter(b)
     const a = await life('a', [b])
     const sender = await a.agent('sender')
-    await sender.send('counter', 1, PATIENT)
+    await sender.send('counter', 1, LONG_WAIT)
     disk.failing = true
     let told = 0
     const sends = [10, 100, 1_000].map(async (data) => {
-      const receipt = await sender.send('counter', data, PATIENT)
+      const receipt = await sender.send('counter', data, LONG_WAIT)
       told++
       return receipt
     })

@@ -7,7 +7,7 @@ import { TestProducer } from '../kit/producer.ts'
 import { gate } from './fixtures.ts'
 
 /** Three voters, two of which host the agent, and a producer that can reach both. */
-async function ground(receive: (host: number) => Receiver) {
+async function fixture(receive: (host: number) => Receiver) {
   const world = new World({ seed: 9, latency: [1, 1] })
   const { time } = world
   const labels = ['host-0', 'host-1', 'host-2']
@@ -47,7 +47,7 @@ const add: Receiver = async ({ data }, ctx) => {
 
 describe('a coordinated agent', () => {
   it('applies each message once, however many nodes receive it', async () => {
-    const { time, agents, send, total } = await ground(() => add)
+    const { time, agents, send, total } = await fixture(() => add)
     const answers = [send(0, 'a', 1), send(1, 'a', 1), send(1, 'b', 2), send(0, 'b', 2), send(0, 'c', 3)]
     const told = await time.run(Promise.all(answers), 60_000)
     assert.deepEqual(told.toSorted(), ['again', 'again', 'done', 'done', 'done'])
@@ -58,7 +58,7 @@ describe('a coordinated agent', () => {
 
   it('detects on another node a duplicate acknowledged without a commit', async () => {
     const runs: number[] = []
-    const { time, send } = await ground((host) => async (_message, ctx) => {
+    const { time, send } = await fixture((host) => async (_message, ctx) => {
       runs.push(host)
       if (host === 0) ctx.ack()
     })
@@ -71,7 +71,7 @@ describe('a coordinated agent', () => {
 
   it('rejects with a retryable error while another node holds the lock too long', async () => {
     const held = gate()
-    const { time, send, total } = await ground((host) => async (message, ctx) => {
+    const { time, send, total } = await fixture((host) => async (message, ctx) => {
       if (host === 0) await held.passed
       await add(message, ctx)
     })
@@ -87,7 +87,7 @@ describe('a coordinated agent', () => {
   it('rejects the commit of a node that lost its lock', async () => {
     const held = gate()
     const codes: string[] = []
-    const { time, cut, send, total } = await ground((host) => async (message, ctx) => {
+    const { time, cut, send, total } = await fixture((host) => async (message, ctx) => {
       if (host === 0) await held.passed
       await Promise.resolve(add(message, ctx)).catch((error: { code: string }) => {
         codes.push(error.code)
@@ -109,7 +109,7 @@ describe('a coordinated agent', () => {
   })
 
   it('reruns the handler if another node changed what it read', async () => {
-    const { time, world, send, total } = await ground(() => async (message, ctx) => {
+    const { time, world, send, total } = await fixture(() => async (message, ctx) => {
       const total = (await ctx.state.get('total')) ?? 0
       await world.sleep(3)
       await ctx.commit([{ type: 'put', key: 'total', value: total + message.data }])

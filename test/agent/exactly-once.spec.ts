@@ -16,7 +16,7 @@ async function listOf(entries: AsyncIterable<unknown>): Promise<unknown[]> {
 }
 
 /** A node on a simulated disk, and a producer beside it. */
-async function ground(options: { disk?: (disk: Disk) => Disk; syncLatency?: [number, number] } = {}) {
+async function fixture(options: { disk?: (disk: Disk) => Disk; syncLatency?: [number, number] } = {}) {
   const world = new World({ seed: 3, latency: [1, 1], disks: { syncLatency: options.syncLatency ?? [1, 1] } })
   const { time } = world
   const begin = async (): Promise<{ node: Node; peer: string; address: string }> => {
@@ -37,7 +37,7 @@ async function ground(options: { disk?: (disk: Disk) => Disk; syncLatency?: [num
 
 describe('an exactly-once handler', () => {
   it('changes the state once despite duplicates', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     let runs = 0
     agent.receive(async ({ data }, ctx) => {
@@ -58,7 +58,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('reruns after a conflict without losing updates', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const contexts = new Set<unknown>()
     const attempts = new Set<number>()
@@ -83,7 +83,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('may resolve a conflict itself, and reruns if it does not', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
     let foreign = 0
@@ -108,7 +108,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('has no effect if it throws before committing, and one if it throws after', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async ({ data }, ctx) => {
       if (data === 'before') throw new Error('no')
@@ -123,7 +123,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('records only the delivery if it returns or acknowledges without a commit', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const runs: string[] = []
     const late: string[] = []
@@ -143,7 +143,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('commits once', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
     agent.receive(async (_message, ctx) => {
@@ -158,7 +158,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('cannot commit after its timeout, and the retry takes effect once', async () => {
-    const { world, time, node, producer } = await ground()
+    const { world, time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
     let runs = 0
@@ -176,7 +176,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('keeps the order while commits are being synced', async () => {
-    const { time, node, producer } = await ground({ syncLatency: [50, 50] })
+    const { time, node, producer } = await fixture({ syncLatency: [50, 50] })
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async ({ data }, ctx) => {
       const seen = (await ctx.state.get('seen')) ?? []
@@ -201,7 +201,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('respects its concurrency while committed runs hold their keys', async () => {
-    const { world, time, node, producer } = await ground()
+    const { world, time, node, producer } = await fixture()
     const agent = await time.run(node.agent('worker'), 60_000)
     const held = gate()
     const log: string[] = []
@@ -225,7 +225,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('handles one message per key at a time, including reruns', async () => {
-    const { world, time, node, producer } = await ground()
+    const { world, time, node, producer } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const busy = new Set<string>()
     const order: Record<string, number[]> = { a: [], b: [] }
@@ -262,7 +262,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('counts once when the receiver dies between its commit and the acknowledgement', async () => {
-    const { time, node, producer, restart, conditions } = await ground()
+    const { time, node, producer, restart, conditions } = await fixture()
     const count = (one: Node) =>
       time.run(
         one.agent('counter', {}).then((agent) =>
@@ -291,7 +291,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('acknowledges nothing while the disk fails, has no effect then, and one when it works again', async () => {
-    const { time, node, producer, conditions } = await ground()
+    const { time, node, producer, conditions } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
     agent.receive(async ({ data }, ctx) => {
@@ -322,7 +322,7 @@ describe('an exactly-once handler', () => {
   })
 
   it('accepts every guarantee and applies the weaker one', async () => {
-    const { time, node } = await ground()
+    const { time, node } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async (_message, ctx) => {
       const total = (await ctx.state.get('total')) ?? 0
@@ -338,7 +338,7 @@ describe('an exactly-once handler', () => {
 
 describe('a handler without exactly-once delivery', () => {
   it('gets a numbered message until it has returned once, and never after', async () => {
-    const { time, node, producer, restart } = await ground()
+    const { time, node, producer, restart } = await fixture()
     const runs: number[] = []
     const register = (one: Node) =>
       time.run(
@@ -360,7 +360,7 @@ describe('a handler without exactly-once delivery', () => {
   })
 
   it('may commit, and relies on the sender to retry after a conflict', async () => {
-    const { time, node, producer } = await ground()
+    const { time, node, producer } = await fixture()
     const agent = await time.run(node.agent('worker'), 60_000)
     agent.handle('bump', async (_message, ctx) => ctx.commit([{ type: 'put', key: 'n', value: 100 }]))
     let runs = 0
@@ -377,7 +377,7 @@ describe('a handler without exactly-once delivery', () => {
 
 describe('an agent’s state', () => {
   it('is private to the agent, shared by its instances and survives restarts', async () => {
-    const { time, node, restart } = await ground()
+    const { time, node, restart } = await fixture()
     const [one, two] = [await time.run(node.agent('a/b'), 60_000), await time.run(node.agent('a/b'), 60_000)]
     const other = await time.run(node.agent('a'), 60_000)
     const put = async (_message: unknown, ctx: { commit(changes: unknown): Promise<void> }) => {
@@ -403,7 +403,7 @@ describe('an agent’s state', () => {
   })
 
   it('hides unsynced writes outside receive handlers', async () => {
-    const { time, node, producer, conditions } = await ground({ syncLatency: [50, 50] })
+    const { time, node, producer, conditions } = await fixture({ syncLatency: [50, 50] })
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async ({ data }, ctx) => ctx.commit([{ type: 'put', key: 'x', value: data }]), EXACTLY_ONCE)
     agent.handle('read', async ({ data }, ctx) => ctx.state.get(data))
@@ -430,7 +430,7 @@ describe('an agent’s state', () => {
   })
 
   it('returns independent copies', async () => {
-    const { time, node } = await ground()
+    const { time, node } = await fixture()
     const agent = await time.run(node.agent('a'), 60_000)
     agent.handle('put', async (_message, ctx) => ctx.commit([{ type: 'put', key: 'x', value: Uint8Array.of(1) }]))
     await time.run(agent.request('a', 0, { type: 'put' }), 60_000)
@@ -440,7 +440,7 @@ describe('an agent’s state', () => {
   })
 
   it('conflicts with entries() when a key is added or removed, but not on unrelated changes', async () => {
-    const { time, node } = await ground()
+    const { time, node } = await fixture()
     const agent = await time.run(node.agent('a'), 60_000)
     let next = gate()
     let entered = gate()
@@ -473,7 +473,7 @@ describe('an agent’s state', () => {
   })
 
   it('rejects invalid changes, keys and values', async () => {
-    const { time, node } = await ground()
+    const { time, node } = await fixture()
     const agent = await time.run(node.agent('a'), 60_000)
     const codes: string[] = []
     agent.handle('try', async (_message, ctx) => {
@@ -498,7 +498,7 @@ describe('an agent’s state', () => {
   })
 
   it('cannot be exactly-once in a request handler', async () => {
-    const { time, node } = await ground()
+    const { time, node } = await fixture()
     const agent = await time.run(node.agent('a'), 60_000)
     assert.throws(() => agent.handle('x', () => {}, EXACTLY_ONCE), { code: 'ERR_CONFIG' })
     assert.throws(() => agent.receive(() => {}, { delivery: 'at-least-once' as never }), { code: 'ERR_CONFIG' })

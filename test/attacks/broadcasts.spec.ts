@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Node, NodeEvent } from '../../src/index.ts'
-import { forgeries, grafts, murmurs } from '../kit/floods/gossip.ts'
+import { emptyRpcs, forgeries, grafts } from '../kit/floods/gossip.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { type Recording, record } from '../kit/record.ts'
@@ -46,7 +46,7 @@ describe('a broadcast peer that is not a mesh member', () => {
 
   for (const [what, flood] of [
     ['grafts and announces', grafts],
-    ['says nothing, in words of one byte,', murmurs]
+    ['says nothing, in words of one byte,', emptyRpcs]
   ] as const) {
     it(`${what} endlessly: only its connection closes, before gossipsub reads everything`, async () => {
       await using attack = await flood(String(node.multiaddrs[0]))

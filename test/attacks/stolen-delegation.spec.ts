@@ -8,7 +8,7 @@ import { record } from '../kit/record.ts'
 const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 
 /** `planner` may read and write the ledger, and has let `helper` read it. */
-async function ground() {
+async function fixture() {
   const bank = await openInternals()
   const owner = await openInternals({ bootstrap: bank.node.multiaddrs })
   const friend = await openInternals({ bootstrap: bank.node.multiaddrs })
@@ -33,7 +33,7 @@ async function ground() {
 
 describe('attack: a stolen delegation', () => {
   it('grants the thief nothing', async () => {
-    await using given = await ground()
+    await using given = await fixture()
     const { bank, owner, friend, thief, delegation, ask } = given
     const events = record(bank.node.events())
     await withHonestTraffic(owner.node, bank.node, async () => {
@@ -47,7 +47,7 @@ describe('attack: a stolen delegation', () => {
   })
 
   it('cannot be widened by editing or re-delegating it', async () => {
-    await using given = await ground()
+    await using given = await fixture()
     const { bank, owner, friend, thief, delegation, ask } = given
     const events = record(bank.node.events())
     const grant = readDelegation(delegation).grants[0]!

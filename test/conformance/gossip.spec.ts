@@ -25,23 +25,23 @@ const grounds = Object.entries(meshes).flatMap(([where, lay]) =>
 
 for (const { name, lay, options } of grounds) {
   describe(`gossip over ${name}`, () => {
-    let ground: MeshBackend
+    let fixture: MeshBackend
     let nodes: readonly Node[]
 
     before(async () => {
-      ground = await lay(4, options)
-      nodes = ground.nodes
+      fixture = await lay(4, options)
+      nodes = fixture.nodes
     })
-    after(() => ground.stop())
+    after(() => fixture.stop())
 
     it('delivers matching rumours to every node once, with origin and hop count', async () => {
       const [first] = nodes as [Node]
       const heard = nodes.map((node) => hear(node, 'config.*'))
       const data = { limit: 40, at: new Date(0), of: new Map([['a', Uint8Array.of(1, 2)]]), big: 2n ** 70n }
-      await ground.run(first.gossip.spread('config.changed', data))
-      await ground.run(first.gossip.spread('config.deep.changed', 0))
-      await ground.run(first.gossip.spread('config.ended', 1))
-      await ground.until(() => heard.every((list) => list.length >= 2))
+      await fixture.run(first.gossip.spread('config.changed', data))
+      await fixture.run(first.gossip.spread('config.deep.changed', 0))
+      await fixture.run(first.gossip.spread('config.ended', 1))
+      await fixture.until(() => heard.every((list) => list.length >= 2))
       for (const [i, list] of heard.entries()) {
         const byTopic = list.toSorted((a, b) => String(a.message.subject).localeCompare(String(b.message.subject)))
         assert.deepEqual(
@@ -61,36 +61,36 @@ for (const { name, lay, options } of grounds) {
 
     it('delivers unexpired rumours to a new listener', async () => {
       const [first, , , last] = nodes as [Node, Node, Node, Node]
-      await ground.run(first.gossip.spread('late.news', 'still true'))
-      await ground.run(first.gossip.spread('late.news', 'over soon', { ttl: 1 }))
+      await fixture.run(first.gossip.spread('late.news', 'still true'))
+      await fixture.run(first.gossip.spread('late.news', 'over soon', { ttl: 1 }))
       const early = hear(last, 'late.>')
-      await ground.until(() => early.length > 0)
+      await fixture.until(() => early.length > 0)
       const late = hear(last, 'late.>')
-      await ground.until(() => late.length > 0)
+      await fixture.until(() => late.length > 0)
       assert.equal(late[0]!.message.data, 'still true')
     })
 
     it('replicates maps and sets to all nodes, including late joiners', async () => {
       const maps = nodes.map((node) => node.gossip.map<unknown>('flags'))
       const [a, b, c] = maps as [GossipMap, GossipMap, GossipMap]
-      await ground.run(Promise.all(maps.map(({ ready }) => ready)))
+      await fixture.run(Promise.all(maps.map(({ ready }) => ready)))
       a.set('dark-mode', true)
       b.set('limits', new Map([['max', 40]]))
-      await ground.until(() => maps.every((map) => map.size === 2))
+      await fixture.until(() => maps.every((map) => map.size === 2))
       assert.deepEqual(c.get('limits'), new Map([['max', 40]]))
       const changes = c.watch()
       assert.equal(b.delete('dark-mode'), true)
-      const { value } = await ground.run(changes.next())
+      const { value } = await fixture.run(changes.next())
       assert.deepEqual(value, { key: 'dark-mode', value: undefined, origin: undefined })
-      await ground.until(() => maps.every((map) => map.size === 1))
+      await fixture.until(() => maps.every((map) => map.size === 1))
 
       const kind = 'observed-remove-set'
       const online = nodes.slice(0, 3).map((node) => node.gossip.map('online', { kind }))
       for (const [i, set] of online.entries()) set.add({ node: i })
       for (let i = 0; i < 2_000; i++) online[0]!.add(i)
       const late = nodes[3]!.gossip.map('online', { kind })
-      await ground.run(late.ready)
-      await ground.until(() => late.size === 2_003)
+      await fixture.run(late.ready)
+      await fixture.until(() => late.size === 2_003)
       assert.ok(late.has({ node: 2 }) && late.has(1_999) && !late.has('x'))
     })
   })

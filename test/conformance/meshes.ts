@@ -14,10 +14,10 @@ export interface MeshBackend {
 }
 
 /** `options` are each node's. */
-type Lay = (count: number, options?: SimulatedNodeOptions) => Promise<MeshBackend>
+type CreateBackend = (count: number, options?: SimulatedNodeOptions) => Promise<MeshBackend>
 
 /** Every scenario runs on both: what a program sees of the simulated mesh is what it will see of a real one. */
-export const meshes: Record<string, Lay> = {
+export const meshes: Record<string, CreateBackend> = {
   'the simulated mesh': simulated,
   'nodes on loopback': loopback
 }

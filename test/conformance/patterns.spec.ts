@@ -21,18 +21,18 @@ const grounds: typeof meshes = {
 
 for (const [name, lay] of Object.entries(grounds)) {
   describe(`the patterns on ${name}`, () => {
-    let ground: MeshBackend
+    let fixture: MeshBackend
     let a: Node
     let b: Node
     let c: Node
 
     before(async () => {
-      ground = await lay(3)
-      ;[a, b, c] = ground.nodes as [Node, Node, Node]
+      fixture = await lay(3)
+      ;[a, b, c] = fixture.nodes as [Node, Node, Node]
     })
-    after(() => ground.stop())
+    after(() => fixture.stop())
 
-    const agent = (node: Node, name: string, handlers = {}) => ground.run(node.agent(name, handlers))
+    const agent = (node: Node, name: string, handlers = {}) => fixture.run(node.agent(name, handlers))
 
     it('answers a request, and carries a handler’s own error with its code', async () => {
       await agent(b, 'calculator', {
@@ -44,14 +44,16 @@ for (const [name, lay] of Object.entries(grounds)) {
         }
       })
       const caller = await agent(a, 'calculator-caller')
-      assert.equal((await ground.run(caller.request('calculator', [1, 2, 3], { type: 'add' }))).data, 6)
-      await assert.rejects(ground.run(caller.request('calculator', 0, { type: 'fail' })), {
+      assert.equal((await fixture.run(caller.request('calculator', [1, 2, 3], { type: 'add' }))).data, 6)
+      await assert.rejects(fixture.run(caller.request('calculator', 0, { type: 'fail' })), {
         name: 'RangeError',
         code: 'E_OWN',
         message: 'too large'
       })
-      await assert.rejects(ground.run(caller.request('calculator', 0, { type: 'unknown' })), { code: 'ERR_NO_HANDLER' })
-      await assert.rejects(ground.run(caller.request('nobody', 0)), { code: 'ERR_NO_RESPONDERS', retryable: true })
+      await assert.rejects(fixture.run(caller.request('calculator', 0, { type: 'unknown' })), {
+        code: 'ERR_NO_HANDLER'
+      })
+      await assert.rejects(fixture.run(caller.request('nobody', 0)), { code: 'ERR_NO_RESPONDERS', retryable: true })
     })
 
     it('streams replies in order, and stops the handler when the caller leaves', async () => {
@@ -68,7 +70,7 @@ for (const [name, lay] of Object.entries(grounds)) {
         }
       })
       const caller = await agent(c, 'counter-caller')
-      const all = await ground.run(collect(caller.stream('counter', 100, { type: 'count' })))
+      const all = await fixture.run(collect(caller.stream('counter', 100, { type: 'count' })))
       assert.deepEqual(
         all,
         Array.from({ length: 100 }, (_, i) => i)
@@ -78,8 +80,8 @@ for (const [name, lay] of Object.entries(grounds)) {
         for await (const { data } of caller.stream('counter', 1e9, { type: 'count' })) if (data === 5) return data
         return undefined
       })()
-      assert.equal(await ground.run(some), 5)
-      await ground.until(() => stopped)
+      assert.equal(await fixture.run(some), 5)
+      await fixture.until(() => stopped)
     })
 
     it("balances and acknowledges a group's messages, and retries after handler errors", async () => {
@@ -93,7 +95,7 @@ for (const [name, lay] of Object.entries(grounds)) {
       await agent(c, 'member', { receive: receive('c') })
       const sender = await agent(a, 'member-sender')
       const sends = Array.from({ length: 40 }, (_, i) => sender.send('member', i, { delivery: 'at-least-once' }))
-      const receipts = await ground.run(Promise.all(sends))
+      const receipts = await fixture.run(Promise.all(sends))
       assert.ok(receipts.every(({ status }) => status === 'delivered'))
       assert.equal(receipts[7]!.attempts, 3)
       const numbers = handled.map((entry) => Number(entry.split(' ')[1])).sort((x, y) => x - y)
@@ -102,7 +104,7 @@ for (const [name, lay] of Object.entries(grounds)) {
         Array.from({ length: 40 }, (_, i) => i)
       )
       assert.equal(new Set(handled.map((entry) => entry[0])).size, 2)
-      const everyone = await ground.run(sender.send('member', 100, { to: 'all', delivery: 'at-least-once' }))
+      const everyone = await fixture.run(sender.send('member', 100, { to: 'all', delivery: 'at-least-once' }))
       assert.deepEqual(handled.slice(-2).sort(), ['b 100', 'c 100'])
       assert.equal(everyone.length, 2)
     })
@@ -114,14 +116,14 @@ for (const [name, lay] of Object.entries(grounds)) {
       void (async () => {
         for await (const message of subscription) heard.push(sizeOf(message))
       })()
-      await ground.run(subscription.ready)
+      await fixture.run(subscription.ready)
       const publisher = await agent(c, 'publisher')
       const waitFor = { waitFor: { subscribers: 1 }, timeout: 5_000 }
-      for (const size of [5, 50]) await ground.run(publisher.publish('alerts.eu.high', { size }, waitFor))
-      await ground.run(publisher.publish('alerts.eu.low', { size: 99 }))
-      await ground.until(() => heard.length > 0)
-      await ground.run(publisher.publish('alerts.us.high', { size: 60 }, waitFor))
-      await ground.until(() => heard.length > 1)
+      for (const size of [5, 50]) await fixture.run(publisher.publish('alerts.eu.high', { size }, waitFor))
+      await fixture.run(publisher.publish('alerts.eu.low', { size: 99 }))
+      await fixture.until(() => heard.length > 0)
+      await fixture.run(publisher.publish('alerts.us.high', { size: 60 }, waitFor))
+      await fixture.until(() => heard.length > 1)
       assert.deepEqual(heard, [50, 60])
     })
 
@@ -129,14 +131,14 @@ for (const [name, lay] of Object.entries(grounds)) {
       const listener = await agent(b, 'careful')
       const few = { highWatermark: 10, lowWatermark: 2 }
       const subscription = listener.subscribe('audit.>', { delivery: 'at-least-once', ...few })
-      await ground.run(subscription.ready)
+      await fixture.run(subscription.ready)
       const publisher = await agent(c, 'auditor')
       const filler = randomBytes(2 ** 16)
       let handed = 0
       const all = Array.from({ length: 60 }, (_, i) =>
         publisher.publish('audit.log', { i, filler }).then(() => handed++)
       )
-      await ground.until(() => subscription.stats().queued >= 10)
+      await fixture.until(() => subscription.stats().queued >= 10)
       const heard: number[] = []
       const read = async (until: number) => {
         for await (const { data } of subscription) {
@@ -145,11 +147,11 @@ for (const [name, lay] of Object.entries(grounds)) {
           if (i === until) throw new Error('left')
         }
       }
-      await assert.rejects(ground.run(read(3)), /left/)
+      await assert.rejects(fixture.run(read(3)), /left/)
       assert.ok(handed < 60, `${handed} were handed over while nobody read`)
       void read(-1)
-      await ground.run(Promise.all(all))
-      await ground.until(() => heard.length >= 61)
+      await fixture.run(Promise.all(all))
+      await fixture.until(() => heard.length >= 61)
       assert.deepEqual(heard, [0, 1, 2, 3, ...Array.from({ length: 57 }, (_, i) => i + 3)])
       assert.equal(subscription.stats().dropped, 0)
       await subscription.close()
@@ -162,10 +164,10 @@ for (const [name, lay] of Object.entries(grounds)) {
         { name: 'double', agent: 'doubler', concurrency: 4 },
         { name: 'name', agent: 'namer' }
       ]
-      const pipeline = await ground.run(a.pipeline('names', { stages }))
+      const pipeline = await fixture.run(a.pipeline('names', { stages }))
       const items = Array.from({ length: 50 }, (_, i) => i)
       const results: unknown[] = []
-      await ground.run(
+      await fixture.run(
         (async () => {
           for await (const result of pipeline.process(items)) results.push(result)
         })()

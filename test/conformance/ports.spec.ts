@@ -1,28 +1,28 @@
 import assert from 'node:assert/strict'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Host } from '../../src/base/ports.ts'
-import { type Ear, listen, text } from '../testing/hosts.ts'
+import { type ChannelEnd, listen, text } from '../testing/hosts.ts'
 import { type Backend, backends } from './backends.ts'
 
 for (const [name, lay] of Object.entries(backends)) {
   describe(`the network's ports on ${name}`, () => {
-    let ground: Backend
+    let fixture: Backend
     let a: Host
     let b: Host
-    let accepted: Ear[]
+    let accepted: ChannelEnd[]
 
     beforeEach(async () => {
-      ground = await lay(2)
-      ;[a, b] = ground.networks.map(({ host }) => host) as [Host, Host]
+      fixture = await lay(2)
+      ;[a, b] = fixture.networks.map(({ host }) => host) as [Host, Host]
       accepted = []
       b.handle('/test', (channel) => accepted.push(listen(channel)))
     })
-    afterEach(() => ground.stop())
+    afterEach(() => fixture.stop())
 
-    async function pair(): Promise<[near: Ear, far: Ear]> {
-      const near = listen(await ground.run(a.open(b.peer, '/test')))
+    async function pair(): Promise<[near: ChannelEnd, far: ChannelEnd]> {
+      const near = listen(await fixture.run(a.open(b.peer, '/test')))
       near.channel.write(text('.'))
-      await ground.until(() => accepted[0]?.text() === '.')
+      await fixture.until(() => accepted[0]?.text() === '.')
       accepted[0]!.chunks.length = 0
       return [near, accepted[0]!]
     }
@@ -32,13 +32,13 @@ for (const [name, lay] of Object.entries(backends)) {
       a.onConnect = (peer) => seen.push(`a: ${peer === b.peer}`)
       b.onConnect = (peer) => seen.push(`b: ${peer === a.peer}`)
       await pair()
-      await ground.until(() => seen.length >= 2)
+      await fixture.until(() => seen.length >= 2)
       assert.deepEqual(seen.sort(), ['a: true', 'b: true'])
       assert.deepEqual([a.connected(), b.connected()], [[b.peer], [a.peer]])
     })
 
     it("dials an address and returns the peer's id", async () => {
-      assert.equal(await ground.run(a.dial(b.addresses()[0]!)), b.peer)
+      assert.equal(await fixture.run(a.dial(b.addresses()[0]!)), b.peer)
     })
 
     it('carries bytes both ways, in order and whole', async () => {
@@ -47,7 +47,7 @@ for (const [name, lay] of Object.entries(backends)) {
       for (const bytes of sent) near.channel.write(bytes.slice())
       far.channel.write(text('hello'))
       const total = Buffer.concat(sent)
-      await ground.until(() => Buffer.concat(far.chunks).length === total.length && near.text() === 'hello')
+      await fixture.until(() => Buffer.concat(far.chunks).length === total.length && near.text() === 'hello')
       assert.deepEqual(Buffer.concat(far.chunks), total)
     })
 
@@ -59,21 +59,21 @@ for (const [name, lay] of Object.entries(backends)) {
         written += 64 * 1_024
         if (!near.channel.write(new Uint8Array(64 * 1_024))) break
       }
-      await ground.quiet()
+      await fixture.quiet()
       const before = Buffer.concat(far.chunks).length
       assert.ok(before < written, `${before} of ${written} bytes reached a paused owner`)
       far.channel.resume()
-      await ground.until(() => near.drains > 0 && Buffer.concat(far.chunks).length === written)
+      await fixture.until(() => near.drains > 0 && Buffer.concat(far.chunks).length === written)
       assert.equal(near.channel.write(text('again')), true)
     })
 
     it('flushes before closing and notifies both sides once', async () => {
       const [near, far] = await pair()
       near.channel.write(text('last words'))
-      await ground.run(near.channel.close())
-      await ground.until(() => far.closes.length > 0 && near.closes.length > 0)
+      await fixture.run(near.channel.close())
+      await fixture.until(() => far.closes.length > 0 && near.closes.length > 0)
       near.channel.abort(new Error('too late'))
-      await ground.quiet()
+      await fixture.quiet()
       assert.deepEqual([far.text(), far.closes, near.closes], ['last words', ['good order'], ['good order']])
       assert.equal(near.channel.write(text('too late')), true)
     })
@@ -82,7 +82,7 @@ for (const [name, lay] of Object.entries(backends)) {
       const [near, far] = await pair()
       near.channel.abort(new MeshError('ERR_PROTOCOL', 'enough'))
       assert.deepEqual(near.closes, ['ERR_PROTOCOL'])
-      await ground.until(() => far.closes.length > 0)
+      await fixture.until(() => far.closes.length > 0)
       assert.deepEqual(far.closes, ['ERR_LINK_CLOSED'])
     })
 
@@ -90,21 +90,21 @@ for (const [name, lay] of Object.entries(backends)) {
       const [near, far] = await pair()
       const gone: string[] = []
       a.onDisconnect = (peer) => gone.push(peer)
-      await ground.run(b.hangUp(a.peer))
-      await ground.until(() => near.closes.length > 0 && far.closes.length > 0 && gone.length > 0)
+      await fixture.run(b.hangUp(a.peer))
+      await fixture.until(() => near.closes.length > 0 && far.closes.length > 0 && gone.length > 0)
       assert.deepEqual([gone, a.connected()], [[b.peer], []])
     })
 
     it('reports why a channel cannot be opened', async () => {
-      await assert.rejects(ground.run(a.open(b.peer, '/unknown')), { code: 'ERR_UNSUPPORTED' })
+      await assert.rejects(fixture.run(a.open(b.peer, '/unknown')), { code: 'ERR_UNSUPPORTED' })
       const stranger = '12D3KooWRawPbxPtP1eZaJpumGnyWX2DcUyd3RQnydr3eAto4Az7'
       const aborted = AbortSignal.abort()
-      await assert.rejects(ground.run(a.open(b.peer, '/test', { signal: aborted })), { code: 'ERR_ABORTED' })
-      await assert.rejects(ground.run(a.dial(stranger)), { code: 'ERR_PEER_UNREACHABLE' })
-      await ground.run(b.stop())
-      await ground.quiet()
-      await assert.rejects(ground.run(a.open(b.peer, '/test')), { code: 'ERR_PEER_UNREACHABLE' })
-      await assert.rejects(ground.run(b.open(a.peer, '/test')), { code: 'ERR_STOPPED' })
+      await assert.rejects(fixture.run(a.open(b.peer, '/test', { signal: aborted })), { code: 'ERR_ABORTED' })
+      await assert.rejects(fixture.run(a.dial(stranger)), { code: 'ERR_PEER_UNREACHABLE' })
+      await fixture.run(b.stop())
+      await fixture.quiet()
+      await assert.rejects(fixture.run(a.open(b.peer, '/test')), { code: 'ERR_PEER_UNREACHABLE' })
+      await assert.rejects(fixture.run(b.open(a.peer, '/test')), { code: 'ERR_STOPPED' })
       assert.deepEqual(b.addresses(), [])
     })
 
@@ -116,7 +116,7 @@ for (const [name, lay] of Object.entries(backends)) {
     })
 
     it('broadcasts to connected hosts that have joined, and not to the publisher', async () => {
-      const [one, two] = ground.networks.map(({ broadcast }) => broadcast)
+      const [one, two] = fixture.networks.map(({ broadcast }) => broadcast)
       const heard: string[] = []
       one!.onMessage = (channel) => {
         heard.push(`a ${channel}`)
@@ -128,33 +128,33 @@ for (const [name, lay] of Object.entries(backends)) {
       }
       one!.join('news')
       two!.join('news')
-      await ground.run(a.dial(b.peer))
-      await ground.until(() => one!.subscribers('news').length > 0)
+      await fixture.run(a.dial(b.peer))
+      await fixture.until(() => one!.subscribers('news').length > 0)
       assert.deepEqual(one!.subscribers('news'), [b.peer])
       // Who was met just now may not have a way for it yet: what is broadcast then is lost.
       for (let published = 1; heard.length === 0; published++) {
-        await ground.run(one!.publish('news', new Uint8Array(32).fill(published)))
-        await ground.quiet()
+        await fixture.run(one!.publish('news', new Uint8Array(32).fill(published)))
+        await fixture.quiet()
       }
       assert.deepEqual(new Set(heard), new Set(['b news 32']))
     })
 
     it('finds providers and valid values in the DHT', async () => {
-      const [one, two] = ground.networks.map(({ routing }) => routing)
+      const [one, two] = fixture.networks.map(({ routing }) => routing)
       for (const table of [one!, two!]) {
         table.validate('/phoenix-test/', async (_, value) => value[0] === 1)
         table.select('/phoenix-test/', () => 0)
       }
-      await ground.run(a.dial(b.peer))
-      await ground.eventually(() => one!.provide('/phoenix-test/key'))
+      await fixture.run(a.dial(b.peer))
+      await fixture.eventually(() => one!.provide('/phoenix-test/key'))
       // Whoever was told may not have written it down yet.
-      await ground.eventually(async () => {
+      await fixture.eventually(async () => {
         const found: string[] = []
         for await (const peer of two!.findProviders('/phoenix-test/key')) found.push(peer)
         assert.deepEqual(found, [a.peer])
       })
-      assert.equal(await ground.run(one!.put('/phoenix-test/key', Uint8Array.of(1, 2))), 1)
-      assert.deepEqual(await ground.run(two!.get('/phoenix-test/key')), Uint8Array.of(1, 2))
+      assert.equal(await fixture.run(one!.put('/phoenix-test/key', Uint8Array.of(1, 2))), 1)
+      assert.deepEqual(await fixture.run(two!.get('/phoenix-test/key')), Uint8Array.of(1, 2))
     })
   })
 }

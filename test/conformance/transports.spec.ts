@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict'
 import type { Host } from '../../src/base/ports.ts'
-import { type Ear, listen, text } from '../testing/hosts.ts'
+import { type ChannelEnd, listen, text } from '../testing/hosts.ts'
 import { type Backend, crossings } from './backends.ts'
 
 for (const [name, lay] of Object.entries(crossings)) {
   describe(`two transports between two hosts on ${name}`, () => {
-    let ground: Backend
+    let fixture: Backend
     let a: Host
     let b: Host
-    let accepted: Ear[]
+    let accepted: ChannelEnd[]
 
     beforeEach(async () => {
-      ground = await lay(2)
-      ;[a, b] = ground.networks.map(({ host }) => host) as [Host, Host]
+      fixture = await lay(2)
+      ;[a, b] = fixture.networks.map(({ host }) => host) as [Host, Host]
       accepted = []
       b.handle('/test', (channel) => accepted.push(listen(channel)))
-      await ground.until(() => a.offers(b.peer).length > 0)
+      await fixture.until(() => a.offers(b.peer).length > 0)
     })
-    afterEach(() => ground.stop())
+    afterEach(() => fixture.stop())
 
     /** Hosts of libp2p dial each other unasked, sometimes both at once. */
     const transports = (host: Host, peer: string): string[] =>
@@ -29,16 +29,16 @@ for (const [name, lay] of Object.entries(crossings)) {
     })
 
     it('each keep their own connection once requested', async () => {
-      const near: Ear[] = []
+      const near: ChannelEnd[] = []
       for (const transport of [undefined, 'quic', 'tcp', 'quic'] as const) {
-        near.push(listen(await ground.run(a.open(b.peer, '/test', { transport }))))
+        near.push(listen(await fixture.run(a.open(b.peer, '/test', { transport }))))
       }
-      await ground.until(() => transports(b, a.peer).length === 2)
-      await ground.quiet()
+      await fixture.until(() => transports(b, a.peer).length === 2)
+      await fixture.quiet()
       assert.deepEqual([transports(a, b.peer), transports(b, a.peer)], Array(2).fill(['quic', 'tcp']))
       assert.deepEqual([a.transportTo(b.peer), b.transportTo(a.peer)], ['tcp', 'tcp'])
       for (const [i, { channel }] of near.entries()) channel.write(text(String(i)))
-      await ground.until(() => accepted.length === 4 && accepted.every((ear) => ear.text() !== ''))
+      await fixture.until(() => accepted.length === 4 && accepted.every((ear) => ear.text() !== ''))
       assert.deepEqual(accepted.map((ear) => ear.text()).sort(), ['0', '1', '2', '3'])
     })
 
@@ -46,20 +46,20 @@ for (const [name, lay] of Object.entries(crossings)) {
       const gone: string[] = []
       a.onDisconnect = (peer) => gone.push(peer)
       const near = [
-        listen(await ground.run(a.open(b.peer, '/test', { transport: 'quic' }))),
-        listen(await ground.run(a.open(b.peer, '/test', { transport: 'tcp' })))
+        listen(await fixture.run(a.open(b.peer, '/test', { transport: 'quic' }))),
+        listen(await fixture.run(a.open(b.peer, '/test', { transport: 'tcp' })))
       ]
-      await ground.until(() => transports(b, a.peer).length === 2)
-      await ground.run(b.hangUp(a.peer))
-      await ground.until(() => near.every(({ closes }) => closes.length > 0) && gone.length > 0)
+      await fixture.until(() => transports(b, a.peer).length === 2)
+      await fixture.run(b.hangUp(a.peer))
+      await fixture.until(() => near.every(({ closes }) => closes.length > 0) && gone.length > 0)
       assert.deepEqual(gone, [b.peer])
     })
 
     it('do not fall back when explicitly requested', async () => {
-      await assert.rejects(ground.run(a.open(b.peer, '/test', { transport: 'relay' })), {
+      await assert.rejects(fixture.run(a.open(b.peer, '/test', { transport: 'relay' })), {
         code: 'ERR_PEER_UNREACHABLE'
       })
-      await ground.run(a.open(b.peer, '/test', { transport: 'quic' }))
+      await fixture.run(a.open(b.peer, '/test', { transport: 'quic' }))
       assert.ok(transports(a, b.peer).includes('quic'))
     })
   })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 import { openGroups } from './fixtures.ts'
 
-const PATIENT = { timeout: 30_000 }
+const LONG_WAIT = { timeout: 30_000 }
 
 describe('consensus: members that a host has never heard of', () => {
   it('are accepted by a voter that missed the change once a known member vouches for them', async () => {
@@ -13,13 +13,13 @@ describe('consensus: members that a host has never heard of', () => {
     mesh.partition([2], [0, 1, 3, 4, 5])
     // No link buffers messages for it from now on.
     await mesh.advance(20_000)
-    await groups[5]!.changeVoters([ids[2]!, ids[3]!, ids[4]!], PATIENT)
-    await groups[5]!.propose('x', 2, PATIENT)
+    await groups[5]!.changeVoters([ids[2]!, ids[3]!, ids[4]!], LONG_WAIT)
+    await groups[5]!.propose('x', 2, LONG_WAIT)
     mesh.heal()
     // With one new voter gone, the majority needs the lagging one.
     mesh.crash(3)
-    await groups[5]!.propose('x', 3, PATIENT)
-    assert.equal(await groups[2]!.read('x', PATIENT), 3)
+    await groups[5]!.propose('x', 3, LONG_WAIT)
+    assert.equal(await groups[2]!.read('x', LONG_WAIT), 3)
     assert.deepEqual(
       groups[2]!.status().voters,
       [2, 3, 4].map((i) => String(ids[i]))
@@ -31,9 +31,9 @@ describe('consensus: members that a host has never heard of', () => {
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 2)
     await groups[5]!.propose('x', 1)
-    await groups[5]!.changeVoters([ids[2]!, ids[3]!], PATIENT)
-    await groups[5]!.changeVoters([ids[4]!], PATIENT)
-    assert.equal(await groups[4]!.read('x', PATIENT), 1)
+    await groups[5]!.changeVoters([ids[2]!, ids[3]!], LONG_WAIT)
+    await groups[5]!.changeVoters([ids[4]!], LONG_WAIT)
+    assert.equal(await groups[4]!.read('x', LONG_WAIT), 1)
     assert.equal(groups[4]!.status().role, 'leader')
   })
 })

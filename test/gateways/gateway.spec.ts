@@ -43,7 +43,7 @@ class Shop implements Gateway {
   }
 }
 
-async function withShop(run: (ground: Ground) => Promise<void>): Promise<void> {
+async function withShop(run: (fixture: Fixture) => Promise<void>): Promise<void> {
   const world = new World()
   const shop = new Shop()
   const config = resolveConfig({ name: 'a' })
@@ -58,7 +58,7 @@ async function withShop(run: (ground: Ground) => Promise<void>): Promise<void> {
   }
 }
 
-interface Ground {
+interface Fixture {
   shop: Shop
   node: Awaited<ReturnType<typeof assemble>>
   caller: Awaited<ReturnType<Awaited<ReturnType<typeof assemble>>['agent']>>

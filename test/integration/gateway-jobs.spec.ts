@@ -7,7 +7,7 @@ import { type Answer, Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
 import { until } from '../kit/until.ts'
 
-const PATIENT = { type: 'work', timeout: 60_000 }
+const LONG_WAIT = { type: 'work', timeout: 60_000 }
 const storage = new AsyncLocalStorage<string>()
 
 /** An agent whose jobs ignore their signal and run until the test calls `finish`. */
@@ -122,13 +122,13 @@ describe('long jobs through the gateways', () => {
       await worker.register(gateway)
       const caller = await foreignCaller()
       const controller = new AbortController()
-      const options = { ...PATIENT, signal: controller.signal }
+      const options = { ...LONG_WAIT, signal: controller.signal }
       const ends = Promise.allSettled([1, 2, 3, 4].map((job) => caller.request('worker', job, options)))
       await worker.started(1)
       controller.abort()
       await ends
       await until('the handler to be aborted', () => worker.runs[0]!.signal.aborted)
-      const next = caller.request('worker', 'next', PATIENT)
+      const next = caller.request('worker', 'next', LONG_WAIT)
       await sleep(200)
       assert.equal(worker.runs.length, 1)
       worker.finish()
@@ -162,7 +162,7 @@ describe('long jobs through the gateways', () => {
       it(`finishes calls between meshes when the ${side} node drains`, async () => {
         await worker.register(gateway)
         const caller = await foreignCaller()
-        const ends = Promise.all([caller.request('worker', 1, PATIENT), caller.send('worker', 2, { type: 'work' })])
+        const ends = Promise.all([caller.request('worker', 1, LONG_WAIT), caller.send('worker', 2, { type: 'work' })])
         await worker.started(2)
         const stopped = (side === 'calling' ? nodes[0]! : gateway).stop({ timeout: 60_000 })
         await sleep(1_200)
@@ -183,7 +183,7 @@ describe('long jobs through the gateways', () => {
 
     it("runs a request outside the async context of the slot's previous caller", async () => {
       const agent = await worker.register(gateway)
-      const local = storage.run('tenant', () => agent.request('worker', 'local', PATIENT))
+      const local = storage.run('tenant', () => agent.request('worker', 'local', LONG_WAIT))
       const answer = post('requests', 'http')
       await sleep(200)
       worker.finish()
@@ -244,7 +244,7 @@ describe('long jobs through the gateways', () => {
       await beam.run(`net_adm:ping('${name}'), register(slow, spawn(fun() ->
         receive {'$gen_call', From, _} -> timer:sleep(500), gen_server:reply(From, 7) end end))`)
       const caller = await gateway.agent('caller')
-      const reply = caller.request({ name: 'slow', peer: 'shop@127.0.0.1' }, 1, PATIENT)
+      const reply = caller.request({ name: 'slow', peer: 'shop@127.0.0.1' }, 1, LONG_WAIT)
       const [{ data }] = await Promise.all([reply, gateway.stop({ timeout: 60_000 })])
       assert.equal(data, 7)
     })

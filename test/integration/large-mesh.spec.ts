@@ -12,10 +12,10 @@ const EACH = NODES / PROCESSES
 /** Small enough that the mesh outgrows it soon. ms that a busy machine may take are no failure. */
 const limits = { fullMesh: 8, failureTimeout: 30_000, resolveTimeout: 15_000, requestTimeout: 30_000 }
 /** ms that bound a failure, and nothing else. */
-const PATIENCE = NODES * 10_000
+const TIMEOUT_MS = NODES * 10_000
 
 describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
-  this.timeout(2 * PATIENCE)
+  this.timeout(2 * TIMEOUT_MS)
   let hosts: HostProcess<Scripts>[]
 
   const overlays = async () => (await Promise.all(hosts.map((host) => host.call('overlays')))).flat()
@@ -38,7 +38,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
         ({ members, type, neighbours }) =>
           members === NODES - 1 && type === 'hyparview' && neighbours >= 3 && neighbours <= 8
       )
-    await until('everybody knows everybody and has a few neighbours', settled, PATIENCE)
+    await until('everybody knows everybody and has a few neighbours', settled, TIMEOUT_MS)
   })
 
   it('resolve an agent from every node and receive a publication once each', async () => {
@@ -47,11 +47,11 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
     // A node on a busy machine may refuse a request, which is then asked again.
     for (const host of hosts) {
       const found = async () => (await host.call('ask', 0, 'oracle')) === home[EACH - 1]!.peerId
-      await until('an answer of the oracle', found, PATIENCE)
+      await until('an answer of the oracle', found, TIMEOUT_MS)
     }
     await Promise.all(hosts.map((host) => host.call('listen', 'news')))
     for (let i = 0; i < 10; i++) await hosts[i % PROCESSES]!.call('publish', 'news', i)
-    await until('ten publications everywhere', async () => (await news()).every((all) => all.length >= 10), PATIENCE)
+    await until('ten publications everywhere', async () => (await news()).every((all) => all.length >= 10), TIMEOUT_MS)
     for (const all of await news()) assert.deepEqual(all.toSorted(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
   })
 
@@ -60,8 +60,8 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
     await Promise.all(hosts.map((host) => host.call('leave', leaving)))
     const rest = NODES - PROCESSES * leaving
     const noticed = async () => (await overlays()).every(({ members }) => members === rest - 1)
-    await until('those who stay know that the others have left', noticed, PATIENCE)
+    await until('those who stay know that the others have left', noticed, TIMEOUT_MS)
     await hosts[2]!.call('publish', 'news', 'last')
-    await until('news for all who stay', async () => (await news()).every((all) => all.includes('last')), PATIENCE)
+    await until('news for all who stay', async () => (await news()).every((all) => all.includes('last')), TIMEOUT_MS)
   })
 })

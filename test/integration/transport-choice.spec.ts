@@ -13,7 +13,7 @@ const SCRIPT = new URL('./transport-choice-script.ts', import.meta.url)
  */
 const ROUNDS = Number(process.env['TRANSPORT_ROUNDS'] ?? 9)
 const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 12)
-const ROADS = ['chosen', 'tcp', 'quic'] as const
+const TRANSPORTS = ['chosen', 'tcp', 'quic'] as const
 const WORSE = 1.1
 
 describe('the transport between two hosts', function () {
@@ -29,7 +29,7 @@ describe('the transport between two hosts', function () {
       stack.use(await hostProcess(SCRIPT, {}, undefined, link.namespace(host)))
     const [one, far] = await Promise.all([start(0), start(1)])
     near = one
-    for (const road of [...ROADS, 'another'] as const) {
+    for (const road of [...TRANSPORTS, 'another'] as const) {
       const addresses = await far.call('open', road, link.address(1), [])
       await far.call('serve', road)
       await near.call('open', road, link.address(0), addresses)
@@ -70,11 +70,11 @@ describe('the transport between two hosts', function () {
 
   it('matches the best alternative under packet loss', async () => {
     await link.shape({ delay: 15, loss: 0.03 })
-    const means: Record<(typeof ROADS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
+    const means: Record<(typeof TRANSPORTS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
     for (let round = 0; round < ROUNDS; round++) {
       // Each begins as often as the others.
-      for (const i of ROADS.keys()) {
-        const road = ROADS[(round + i) % ROADS.length]!
+      for (const i of TRANSPORTS.keys()) {
+        const road = TRANSPORTS[(round + i) % TRANSPORTS.length]!
         const taken = await near.call('ask', road, REQUESTS)
         means[road].push(taken.reduce((sum, ms) => sum + ms, 0) / REQUESTS)
       }

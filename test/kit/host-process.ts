@@ -7,7 +7,7 @@ import type { DiskFaults } from './volatile-disk.ts'
 
 const HOST = new URL('./host.ts', import.meta.url)
 
-type Arguments<Deed> = Deed extends (node: Node, ...args: infer Args) => unknown ? Args : never
+type Arguments<Command> = Command extends (node: Node, ...args: infer Args) => unknown ? Args : never
 
 /**
  * A node in a child process that tests can call, suspend, resume and kill.

@@ -6,7 +6,7 @@ import type { FromHost, Script, ToHost } from './script.ts'
 import { VolatileDisk } from './volatile-disk.ts'
 
 const [script = '', options = '{}', faults] = process.argv.slice(2)
-const deeds = (await import(script)) as Script
+const commands = (await import(script)) as Script
 const given = JSON.parse(options) as NodeOptions
 const node = await createNodeOn(given, (disk) =>
   faults === undefined ? disk : new VolatileDisk(disk, JSON.parse(faults))
@@ -15,7 +15,7 @@ const tell = (message: FromHost): void => void process.send?.(message)
 
 process.on('message', async ({ call, name, args }: ToHost) => {
   try {
-    tell({ kind: 'returned', call, value: await deeds[name]!(node, ...args) })
+    tell({ kind: 'returned', call, value: await commands[name]!(node, ...args) })
   } catch (error) {
     const { code, message } = error as Error & { code: unknown }
     tell({ kind: 'threw', call, error: { code, message } })

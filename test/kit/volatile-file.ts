@@ -3,13 +3,13 @@
 import type { DiskFile } from '../../src/base/ports.ts'
 
 /** A write or a truncation. */
-type Deed = { readonly bytes: Uint8Array; readonly at: number } | { readonly size: number }
+type FileChange = { readonly bytes: Uint8Array; readonly at: number } | { readonly size: number }
 
 export class VolatileFile {
   /** The real file. Undefined until its name is synced. */
   #file: DiskFile | undefined
   /** In their order. */
-  #withheld: Deed[] = []
+  #withheld: FileChange[] = []
   /** The number of synced operations that wait for the file's name to be synced. */
   #synced = 0
   #size: number
@@ -74,9 +74,9 @@ export class VolatileFile {
     const file = this.#file
     if (file === undefined) return
     const synced = this.#withheld.slice(0, this.#synced)
-    for (const deed of synced) {
-      if ('size' in deed) await file.truncate(deed.size)
-      else await file.write(deed.bytes, deed.at)
+    for (const change of synced) {
+      if ('size' in change) await file.truncate(change.size)
+      else await file.write(change.bytes, change.at)
     }
     await file.sync()
     this.#withheld.splice(0, synced.length)

@@ -6,7 +6,7 @@ const MESSAGE = 100_000
 const MESSAGES = 40
 
 describe('the bulk lane', () => {
-  async function ground() {
+  async function fixture() {
     const { time, a, b } = await linkHosts(2, { queueBytes: 8 * 2 ** 20, window: { frames: 1024, bytes: 2 ** 23 } })
     const bulk = a.to(b, 'bulk')
     const control = a.to(b, 'control')
@@ -21,7 +21,7 @@ describe('the bulk lane', () => {
   }
 
   it('is paced only while the control lane is active', async () => {
-    const { time, control, fill, arrived } = await ground()
+    const { time, control, fill, arrived } = await fixture()
     fill()
     await time.advance(60)
     assert.equal(arrived(), MESSAGES * MESSAGE, 'nothing is on the control lane')

@@ -6,12 +6,12 @@ import { framed, hello, linkHosts, type Rogue, rogue, SIGN, text, WORD } from '.
 
 /** The outcome for a peer that writes these bytes. */
 async function offend(bytes: readonly Uint8Array[], wait = 100) {
-  const ground = await linkHosts(2)
-  const { world, time, a, b } = ground
+  const fixture = await linkHosts(2)
+  const { world, time, a, b } = fixture
   const peer: Rogue = await rogue(world, a.place, b)
   for (const chunk of bytes) peer.channel.write(chunk)
   await time.advance(wait)
-  return { ...ground, peer }
+  return { ...fixture, peer }
 }
 
 const LONG_FRAME = Uint8Array.of(0xff, 0xff, 0xff, 0x7f, WORD)

@@ -7,7 +7,7 @@ import { until as wait } from '../kit/until.ts'
 export const LOOPBACK = ['/ip4/127.0.0.1/tcp/0']
 
 /** Time in ms for a handshake and a query on a busy machine. */
-const PATIENT = { dialTimeout: 60_000, addressDialTimeout: 30_000, queryTimeout: 60_000 }
+const LONG_WAIT = { dialTimeout: 60_000, addressDialTimeout: 30_000, queryTimeout: 60_000 }
 
 /** Real nodes on loopback, all stopped by `stop()`. */
 export class Loopback {
@@ -21,7 +21,7 @@ export class Loopback {
     const network = await createLibp2pNetwork({
       identity: await loadIdentity(),
       listen,
-      limits: { ...PATIENT, ...limits },
+      limits: { ...LONG_WAIT, ...limits },
       ...options
     })
     this.nodes.push(network)

@@ -11,7 +11,7 @@ const LATE = 700
 /**
  * Two nodes. The receiver's timers fire late while `load.late` is set. With `idle`, the lag comes from other processes.
  */
-async function ground({ idle = false } = {}) {
+async function fixture({ idle = false } = {}) {
   const world = new World({ seed: 7, latency: [1, 1], disks: { syncLatency: [1, 1] } })
   const { time } = world
   const load = { late: 0 }
@@ -35,7 +35,7 @@ async function ground({ idle = false } = {}) {
 
 describe('load shedding', () => {
   it('does not apply to an idle node with late timers', async () => {
-    const { time, receiver, sender, load } = await ground({ idle: true })
+    const { time, receiver, sender, load } = await fixture({ idle: true })
     await time.run(receiver.agent('worker', { handle: { double: ({ data }) => 2 * data } }), 60_000)
     const agent = await time.run(sender.agent('sender'), 60_000)
     load.late = LATE
@@ -46,7 +46,7 @@ describe('load shedding', () => {
   })
 
   it('delays a durable message without using up its retries', async () => {
-    const { time, receiver, sender, load } = await ground()
+    const { time, receiver, sender, load } = await fixture()
     const heard: unknown[] = []
     await time.run(receiver.agent('worker', { receive: ({ data }) => void heard.push(data) }), 60_000)
     const agent = await time.run(sender.agent('sender'), 60_000)

@@ -11,7 +11,7 @@ import { type LinkHost, linkHosts } from '../links/fixtures.ts'
 const TRANSPORTS = ['tcp', 'quic'] as const
 
 /** Two hosts exchanging messages, with the first one's transport choices. */
-async function ground(latency: readonly [number, number], own: readonly ConnectionTransport[] = TRANSPORTS) {
+async function fixture(latency: readonly [number, number], own: readonly ConnectionTransport[] = TRANSPORTS) {
   const { world, time, a, b } = await linkHosts(2, { streamsPerPeer: 64 }, { latency, transports: TRANSPORTS })
   const handler: LinkHandler = {
     protocol: PROTOCOL,
@@ -43,7 +43,7 @@ const opened = ({ place }: LinkHost, peer: string): string[] =>
 
 describe('PathMonitor', () => {
   it('opens no second connection to a nearby peer', async () => {
-    const { a, b, paths, talk } = await ground([0.2, 0.3])
+    const { a, b, paths, talk } = await fixture([0.2, 0.3])
     await talk(20_000)
     assert.deepEqual(opened(a, b.peer), ['tcp'])
     assert.equal(paths.transport(b.peer, 'normal'), undefined)
@@ -51,7 +51,7 @@ describe('PathMonitor', () => {
   })
 
   it('moves nearby peers to the preferred transport', async () => {
-    const { time, a, b, paths, changes, talk } = await ground([0.2, 0.3])
+    const { time, a, b, paths, changes, talk } = await fixture([0.2, 0.3])
     const { host } = a.place.network
     await time.run(host.open(b.peer, `${PROTOCOL}/control`, { transport: 'quic' }), 1_000)
     assert.equal(host.transportTo(b.peer), 'quic')
@@ -61,7 +61,7 @@ describe('PathMonitor', () => {
   })
 
   it('switches to a better transport, and back when it fails', async () => {
-    const { world, a, b, paths, changes, talk } = await ground([20, 25])
+    const { world, a, b, paths, changes, talk } = await fixture([20, 25])
     world.detour('quic', 0.3)
     await talk(20_000)
     assert.equal(paths.transport(b.peer, 'normal'), 'quic')
@@ -79,7 +79,7 @@ describe('PathMonitor', () => {
   })
 
   it('keeps probing a non-default transport while it is in use', async () => {
-    const { world, b, paths, talk } = await ground([1.2, 1.3])
+    const { world, b, paths, talk } = await fixture([1.2, 1.3])
     world.detour('quic', 0.4)
     await talk(20_000)
     assert.equal(paths.transport(b.peer, 'normal'), 'quic')
@@ -92,7 +92,7 @@ describe('PathMonitor', () => {
   })
 
   it('backs off from a broken transport and uses it once it recovers', async () => {
-    const { world, a, b, paths, talk } = await ground([20, 25])
+    const { world, a, b, paths, talk } = await fixture([20, 25])
     const { host } = a.place.network
     const open = host.open.bind(host)
     const tried: number[] = []
@@ -110,7 +110,7 @@ describe('PathMonitor', () => {
   })
 
   it('selects the highest throughput under bulk load', async () => {
-    const { world, time, a, b, paths, changes } = await ground([100, 120])
+    const { world, time, a, b, paths, changes } = await fixture([100, 120])
     world.detour('quic', 0.3)
     const part = new Uint8Array(65_536)
     const way: string[] = []
@@ -127,7 +127,7 @@ describe('PathMonitor', () => {
   })
 
   it('stops probing idle peers', async () => {
-    const { world, time, b, paths, talk } = await ground([20, 25])
+    const { world, time, b, paths, talk } = await fixture([20, 25])
     await talk(5_000)
     await time.advance(65_000)
     const before = world.trace.lines.length
@@ -137,7 +137,7 @@ describe('PathMonitor', () => {
   })
 
   it('does nothing with a single transport', async () => {
-    const { paths, b, talk } = await ground([20, 25], ['tcp'])
+    const { paths, b, talk } = await fixture([20, 25], ['tcp'])
     await talk(5_000)
     assert.equal(paths.explain(b.peer, 'normal'), undefined)
   })

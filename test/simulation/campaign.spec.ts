@@ -8,13 +8,13 @@ const echo = { handle: { echo: ({ data }: { data: unknown }) => data } }
 /** Claims what holds for even seeds only. */
 const evenOnly: Scenario = {
   name: 'even-only',
-  async play(play) {
-    const mesh = await play.mesh({ nodes: 2 })
+  async play(sim) {
+    const mesh = await sim.mesh({ nodes: 2 })
     await mesh.run(mesh.nodes[0]!.agent('echo', echo))
     const caller = await mesh.run(mesh.nodes[1]!.agent('caller'))
-    const call = play.watch(mesh, 'the only call', caller.request('echo', play.seed, { type: 'echo' }))
-    await play.ended(mesh, [call], 'every call settles')
-    play.must(play.seed % 2 === 0, 'seeds are even', { seed: play.seed })
+    const call = sim.watch(mesh, 'the only call', caller.request('echo', sim.seed, { type: 'echo' }))
+    await sim.ended(mesh, [call], 'every call settles')
+    sim.must(sim.seed % 2 === 0, 'seeds are even', { seed: sim.seed })
   }
 }
 

@@ -10,18 +10,18 @@ const SEEDS = 8
 /** Several times what any of those with a seed written down took. */
 const ENOUGH = 1_000
 
-const promises = [...new Set(mutants.map(({ promise }) => promise))]
+const guarantees = [...new Set(mutants.map(({ guarantee }) => guarantee))]
 const writtenDown = mutants.filter(({ seed }) => seed !== undefined)
 /** The first against each promise: `npm run mutants` plays all. */
-const played = promises.flatMap((promise) =>
-  writtenDown.filter((mutant) => mutant.promise === promise).slice(0, OF_EACH)
+const played = guarantees.flatMap((guarantee) =>
+  writtenDown.filter((mutant) => mutant.guarantee === guarantee).slice(0, OF_EACH)
 )
 
 describe('mutants of production code', () => {
   it('number at least five per invariant, and each matches its source once', () => {
-    for (const promise of promises) {
-      const against = mutants.filter((mutant) => mutant.promise === promise)
-      assert.ok(against.length >= 5, promise)
+    for (const guarantee of guarantees) {
+      const against = mutants.filter((mutant) => mutant.guarantee === guarantee)
+      assert.ok(against.length >= 5, guarantee)
       for (const mutant of against) {
         assert.notEqual(patched(mutant), '', mutant.name)
         assert.ok(
@@ -34,14 +34,14 @@ describe('mutants of production code', () => {
   })
 
   it(`are detected, ${OF_EACH} per invariant within ${SEEDS} seeds`, async () => {
-    const soon = promises.flatMap((promise) =>
-      mutants.filter((mutant) => mutant.promise === promise && mutant.soon === true).slice(0, OF_EACH)
+    const soon = guarantees.flatMap((guarantee) =>
+      mutants.filter((mutant) => mutant.guarantee === guarantee && mutant.soon === true).slice(0, OF_EACH)
     )
     const escaped: string[] = []
     await runMutants(soon, SEEDS, ({ mutant, caught }: MutantResult) => {
       if (caught === undefined) escaped.push(mutant.name)
     })
-    const others = promises.filter((promise) => !writtenDown.some((mutant) => mutant.promise === promise))
+    const others = guarantees.filter((guarantee) => !writtenDown.some((mutant) => mutant.guarantee === guarantee))
     assert.equal(soon.length, OF_EACH * others.length)
     assert.deepEqual(escaped, [])
   })

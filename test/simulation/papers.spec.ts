@@ -7,8 +7,8 @@ const NODES = 300
 
 describe(`the experiments of the papers on HyParView and Plumtree, with ${NODES} nodes`, () => {
   it('reach every node without redundancy, and again after 30, 50 and 80 % of nodes fail at once', async () => {
-    const play = new SimulationRun('papers', 1)
-    await compare(play, NODES)
-    assert.equal(play.figures.length, 10)
+    const sim = new SimulationRun('papers', 1)
+    await compare(sim, NODES)
+    assert.equal(sim.figures.length, 10)
   })
 })

@@ -2,7 +2,7 @@ import type { Channel } from '../../src/base/ports.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 /** What happened at one end of a channel. */
-export interface Ear {
+export interface ChannelEnd {
   channel: Channel
   chunks: Uint8Array[]
   text(): string
@@ -11,8 +11,8 @@ export interface Ear {
   closes: string[]
 }
 
-export function listen(channel: Channel): Ear {
-  const ear: Ear = {
+export function listen(channel: Channel): ChannelEnd {
+  const ear: ChannelEnd = {
     channel,
     chunks: [],
     text: () => Buffer.concat(ear.chunks).toString(),
@@ -32,7 +32,7 @@ export const text = (value: string): Uint8Array => new TextEncoder().encode(valu
 export async function hosts(count: number, options: WorldOptions = {}) {
   const world = new World(options)
   const places: HostLocation[] = []
-  const accepted: Ear[][] = []
+  const accepted: ChannelEnd[][] = []
   for (let i = 0; i < count; i++) {
     const place = await world.place('abcdefgh'[i]!)
     await place.network.host.start()
@@ -43,8 +43,8 @@ export async function hosts(count: number, options: WorldOptions = {}) {
   return { world, places, hosts: places.map(({ network }) => network.host), accepted }
 }
 
-export function acceptAll(place: HostLocation): Ear[] {
-  const ears: Ear[] = []
+export function acceptAll(place: HostLocation): ChannelEnd[] {
+  const ears: ChannelEnd[] = []
   place.network.host.handle('/test', (channel) => ears.push(listen(channel)))
   return ears
 }

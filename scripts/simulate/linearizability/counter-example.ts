@@ -25,7 +25,7 @@ export interface CounterExample {
  */
 export function counterExample(steps: readonly Step[], stuck: number): CounterExample {
   const left =
-    window(until(steps, stuck), NEAR) ?? window(shortest(steps), Infinity) ?? thinned(shortest(steps), ABSENT)
+    window(until(steps, stuck), NEAR) ?? window(shortest(steps), Infinity) ?? minimized(shortest(steps), ABSENT)
   return { operations: left.map(({ operation }) => operation), writers: writersOf(left, steps) }
 }
 
@@ -40,7 +40,7 @@ function window(steps: readonly Step[], most: number): readonly Step[] | undefin
   const starts = steps.map(({ start }) => start).reverse()
   const count = Math.min(starts.length, most)
   const first = least(count, (i) => contradicts(from(steps, starts[i]!), ANY))
-  return first < count ? thinned(from(steps, starts[first]!), ANY) : undefined
+  return first < count ? minimized(from(steps, starts[first]!), ANY) : undefined
 }
 
 function writersOf(left: readonly Step[], all: readonly Step[]): Operation[] {
@@ -73,7 +73,7 @@ function opened(step: Step): Step[] {
 }
 
 /** Removes unnecessary steps one at a time. */
-function thinned(steps: readonly Step[], initial: Value): readonly Step[] {
+function minimized(steps: readonly Step[], initial: Value): readonly Step[] {
   if (settled(steps, initial).length > FEW) return settled(steps, initial)
   let left = steps
   for (const step of [...left].reverse()) {

@@ -16,7 +16,7 @@ export interface Found {
 /** Maximum configurations to visit. They take a few hundred MB. */
 const LIMIT = 2_000_000
 /** Configurations per step for the first attempt, which usually suffices. */
-const SOON = 10
+const FIRST_ATTEMPT_BUDGET = 10
 
 /**
  * Searches for a valid order in which each step takes effect between its start and end (Wing & Gong, "Testing and
@@ -24,15 +24,15 @@ const SOON = 10
  * "Testing for Linearizability", 2017). `steps` must be sorted by start time.
  */
 export function search(steps: readonly Step[], initial: Value = ABSENT, limit = LIMIT): Found {
-  const soon = new Search(steps, initial, Math.min(limit, SOON * (steps.length + 100))).run()
+  const soon = new Search(steps, initial, Math.min(limit, FIRST_ATTEMPT_BUDGET * (steps.length + 100))).run()
   if (soon.answer !== 'undecided') return soon
   // If a relaxed history is not linearizable, neither is the original.
-  const relaxed = new Search(blurred(steps), initial, limit).run()
+  const relaxed = new Search(relax(steps), initial, limit).run()
   return relaxed.answer === 'not linearizable' ? relaxed : new Search(steps, initial, limit).run()
 }
 
 /** Marks an unobserved write with an unknown outcome. Once started, such writes are interchangeable. */
-const MEDDLER = -1
+const UNOBSERVED_WRITE = -1
 
 /** A linearized step and the previous state. `free` means that backtracking need not try alternatives. */
 interface Taken {
@@ -65,8 +65,8 @@ class Search {
   #left = 0
 
   constructor(all: readonly Step[], initial: Value, limit: number) {
-    const steps = all.filter((step) => !meddles(step))
-    this.#meddlers = all.filter(meddles).map(({ start }) => start)
+    const steps = all.filter((step) => !isUnobservedWrite(step))
+    this.#meddlers = all.filter(isUnobservedWrite).map(({ start }) => start)
     this.#steps = steps
     this.#limit = limit
     this.#state = initial
@@ -163,7 +163,7 @@ class Search {
     let event = timeline.next(timeline.head)
     while (timeline.isStart(event) && this.#steps[event]!.refuses !== before) event = timeline.next(event)
     if (!timeline.isStart(event)) return false
-    this.#trail.push({ step: MEDDLER, before, free: true })
+    this.#trail.push({ step: UNOBSERVED_WRITE, before, free: true })
     this.#meddled++
     this.#state = OTHER
     if (!this.#lost(before) && this.#isNew()) return true
@@ -200,7 +200,7 @@ class Search {
     for (let taken = this.#trail.pop(); taken !== undefined; taken = this.#trail.pop()) {
       const { step, before, free } = taken
       this.#state = before
-      if (step === MEDDLER) {
+      if (step === UNOBSERVED_WRITE) {
         this.#meddled--
         continue
       }
@@ -220,14 +220,14 @@ class Search {
   }
 }
 
-function meddles({ needs, writes, end }: Step): boolean {
+function isUnobservedWrite({ needs, writes, end }: Step): boolean {
   return end === Infinity && writes === OTHER && needs === undefined
 }
 
 /**
  * Relaxes a history by merging the unobserved values of writes with unknown outcomes, even those that a step excludes.
  */
-function blurred(steps: readonly Step[]): Step[] {
+function relax(steps: readonly Step[]): Step[] {
   const needed = new Set(steps.map(({ needs }) => needs))
   return steps.map((step) => (step.end === Infinity && !needed.has(step.writes) ? { ...step, writes: OTHER } : step))
 }

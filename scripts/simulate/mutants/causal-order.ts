@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'causal order'
+const guarantee = 'causal order'
 const scenario = 'causal'
 
 export const causalOrder: readonly Mutant[] = [
   {
     name: 'messages never wait for their dependencies',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/causality/core/causal-buffer.ts',
@@ -17,7 +17,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'a message does not wait for its predecessor from the same node',
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
     find: "if (stamp.previous > source.passed) return 'wait'",
@@ -25,7 +25,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'the first dependency of a message is not checked',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/causality/core/transitive-dependencies.ts',
@@ -34,7 +34,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'the dependencies of an immediately delivered message are not inherited',
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
     find: 'else if (count > 0) stamp.elsewhere = this.#transitive.inherit(stamp.changes, count, now)',
@@ -42,7 +42,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'the dependencies of a held message are not inherited',
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
     find: 'this.#transitive.inherit(what.told, what.told.length, now)',
@@ -50,7 +50,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: "a publication is missing from its subscriber's causal history",
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/causality/core/transitive-dependencies.ts',
@@ -59,7 +59,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'a held message is released once its first dependency arrives',
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
     find: 'if (unmet !== undefined) this.#enlist(next, unmet, now)\n        else this.#complete(next, now, sink)',
@@ -67,7 +67,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: "a node's own publications are missing from its causal history",
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
     find: 'this.past.hold(own, number, now)',
@@ -75,7 +75,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: "a node's own sends are missing from its causal history",
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
     find: 'this.past.hold(target.own, number, now)',
@@ -83,7 +83,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'a dependency on a publication with two delivery paths waits for only one',
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/transitive-dependencies.ts',
     find: 'if (heard.role === Role.twofold && (this.#neededToo(heard)?.passed ?? heard.number) < heard.number) return false',
@@ -91,7 +91,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: "a publication's stamp omits its second delivery path",
-    promise,
+    guarantee,
     scenario,
     file: 'src/pubsub/publisher.ts',
     find: 'publicationKind(once ? route.wide : undefined, keeps)',
@@ -99,7 +99,7 @@ export const causalOrder: readonly Mutant[] = [
   },
   {
     name: 'a retransmission omits the dependencies of the first attempt',
-    promise,
+    guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
     find: 'stamp.again = [...told, ...others]',

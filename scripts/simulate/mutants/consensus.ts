@@ -1,13 +1,13 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'a consensus group is consistent'
+const guarantee = 'a consensus group is consistent'
 const scenario = 'consensus'
 
 /** Mutants of the Raft driver and its clients. */
 export const consensus: readonly Mutant[] = [
   {
     name: 'Raft messages are sent before their write is durable',
-    promise,
+    guarantee,
     scenario: 'consensus-late-disks',
     seed: 1,
     file: 'src/consensus/replica/persistence.ts',
@@ -17,7 +17,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a write counts as durable before it is synced',
-    promise,
+    guarantee,
     scenario,
     seed: 8,
     file: 'src/consensus/replica/persistence.ts',
@@ -26,7 +26,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'log entries are deleted before their snapshot is durable',
-    promise,
+    guarantee,
     scenario,
     seed: 3,
     file: 'src/consensus/replica/raft-store.ts',
@@ -38,7 +38,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a snapshot omits the outcomes of sessions',
-    promise,
+    guarantee,
     scenario,
     seed: 20,
     file: 'src/consensus/core/state/session.ts',
@@ -47,7 +47,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a retried proposal gets a new sequence number',
-    promise,
+    guarantee,
     scenario,
     seed: 12,
     file: 'src/consensus/client/proposals.ts',
@@ -64,7 +64,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a lock holder times its lease from the grant reply',
-    promise,
+    guarantee,
     scenario,
     seed: 9,
     file: 'src/consensus/lock-lease.ts',
@@ -73,7 +73,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a lock holder times its lease from the renewal reply',
-    promise,
+    guarantee,
     scenario,
     seed: 10,
     file: 'src/consensus/lock-lease.ts',
@@ -82,7 +82,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a strong read does not wait for its index',
-    promise,
+    guarantee,
     scenario,
     seed: 8,
     file: 'src/consensus/client/group-reads.ts',
@@ -91,7 +91,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a strong read reuses a read index that was requested earlier',
-    promise,
+    guarantee,
     scenario,
     seed: 9,
     file: 'src/consensus/client/group-reads.ts',
@@ -100,7 +100,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a cached read result is served despite later commits',
-    promise,
+    guarantee,
     scenario,
     seed: 191,
     file: 'src/consensus/client/leader-reads.ts',
@@ -109,7 +109,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a session read is served by a stale local replica',
-    promise,
+    guarantee,
     scenario,
     seed: 2,
     file: 'src/consensus/client/group-reads.ts',
@@ -118,7 +118,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a watch receives only the first entry of each batch',
-    promise,
+    guarantee,
     scenario,
     seed: 1,
     file: 'src/consensus/client/long-polls.ts',
@@ -127,7 +127,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'the applied history survives the installation of a snapshot',
-    promise,
+    guarantee,
     scenario,
     seed: 12,
     file: 'src/consensus/replica/applier.ts',
@@ -136,7 +136,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'the leader expires locks after half their ttl',
-    promise,
+    guarantee,
     scenario,
     seed: 1,
     file: 'src/consensus/client/lease-expirer.ts',
@@ -145,7 +145,7 @@ export const consensus: readonly Mutant[] = [
   },
   {
     name: 'a vote is not stored unless the write also has entries',
-    promise,
+    guarantee,
     scenario,
     seed: 36,
     file: 'src/consensus/replica/raft-store.ts',

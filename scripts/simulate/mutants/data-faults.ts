@@ -1,6 +1,6 @@
 import type { Mutant } from './types.ts'
 
-const common = { promise: 'data faults lose nothing silently', scenario: 'data-faults' } as const
+const common = { guarantee: 'data faults lose nothing silently', scenario: 'data-faults' } as const
 
 export const dataFaults: readonly Mutant[] = [
   {

@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'dead letters are never lost'
+const guarantee = 'dead letters are never lost'
 const scenario = 'durable'
 
 export const deadLetters: readonly Mutant[] = [
   {
     name: 'dead letters are not loaded after a restart',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/sender/dead-letter-store.ts',
@@ -15,7 +15,7 @@ export const deadLetters: readonly Mutant[] = [
   },
   {
     name: 'a new dead letter overwrites one from before a restart',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/dead-letter-store.ts',
     find: 'this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))',
@@ -23,7 +23,7 @@ export const deadLetters: readonly Mutant[] = [
   },
   {
     name: 'a dead letter is kept only in memory',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/sender/dead-letter-store.ts',
@@ -32,7 +32,7 @@ export const deadLetters: readonly Mutant[] = [
   },
   {
     name: 'a message leaves the outbox before its dead letter is stored',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/dead-letters.ts',
     find: "const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]",
@@ -41,7 +41,7 @@ export const deadLetters: readonly Mutant[] = [
   },
   {
     name: 'a replay deletes the dead letter before the message is stored',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/dead-letters.ts',
     find: 'if (template.durable) {',
@@ -49,7 +49,7 @@ export const deadLetters: readonly Mutant[] = [
   },
   {
     name: 'the sequence number of a dead letter is released',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/sender/dispatcher.ts',

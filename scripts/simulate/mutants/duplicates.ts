@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'no effect is applied twice'
+const guarantee = 'no effect is applied twice'
 const scenario = 'exactly-once'
 
 export const duplicates: readonly Mutant[] = [
   {
     name: 'the delivery record is not loaded after a restart',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/receiver/delivery-record.ts',
@@ -15,7 +15,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a commit stores the state without the delivery record',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/receiver/idempotent-receiver.ts',
@@ -24,7 +24,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a commit writes the state and the delivery record separately',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/receiver/idempotent-receiver.ts',
     find: 'const stored = this.store.write(all)',
@@ -32,7 +32,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a sender picks a new epoch at each restart',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/producer-sequences.ts',
     find: 'if (known === undefined) {',
@@ -40,7 +40,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a restored message gets a new sequence number',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/delivery-service.ts',
     find: 'if (peer !== undefined && number > 0) {',
@@ -48,7 +48,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a message that may have been handled is sent to another instance',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/tracked-send.ts',
     find: "return this.transmitted && this.claim !== undefined && this.template.delivery === 'exactly-once'",
@@ -56,7 +56,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a duplicate is handled while the original is in progress',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/core/dedup-window.ts',
     find: 'if (this.#inProgress.size > 0 && this.#inProgress.get(number) !== undefined) return',
@@ -64,7 +64,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'raising the floor clears the handled numbers above it',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/core/dedup-window.ts',
@@ -73,7 +73,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a commit does not check the versions of its reads',
-    promise,
+    guarantee,
     scenario,
     file: 'src/agent/state-backend.ts',
     find: 'if (this.#store.version(key) !== version)',
@@ -81,7 +81,7 @@ export const duplicates: readonly Mutant[] = [
   },
   {
     name: 'a retransmitted datagram request is handled twice',
-    promise,
+    guarantee,
     scenario: 'real-time',
     soon: true,
     file: 'src/datagram/association.ts',

@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'subscriptions report every gap'
+const guarantee = 'subscriptions report every gap'
 const scenario = 'durable-subscriptions'
 
 export const gaps: readonly Mutant[] = [
   {
     name: 'a cursor advances past unacknowledged entries',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/pubsub/core/log-cursor.ts',
@@ -15,7 +15,7 @@ export const gaps: readonly Mutant[] = [
   },
   {
     name: 'a cursor is stored one entry too far ahead',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/pubsub/log/cursor-store.ts',
@@ -24,7 +24,7 @@ export const gaps: readonly Mutant[] = [
   },
   {
     name: 'the first entry of a fetched batch is skipped',
-    promise,
+    guarantee,
     scenario,
     file: 'src/pubsub/core/log-reader.ts',
     find: 'return { after, entries, missing, restarted }',
@@ -32,7 +32,7 @@ export const gaps: readonly Mutant[] = [
   },
   {
     name: 'a reopened reader restarts from its initial position',
-    promise,
+    guarantee,
     scenario,
     file: 'src/pubsub/core/log-reader.ts',
     find: "this.#fetch(this.#received === undefined ? this.#begin.beginning : 'position')",
@@ -40,7 +40,7 @@ export const gaps: readonly Mutant[] = [
   },
   {
     name: 'stored cursors are not loaded after a restart',
-    promise,
+    guarantee,
     scenario,
     file: 'src/pubsub/log/cursor-store.ts',
     find: 'positions.set(key.slice(below.length), ',
@@ -48,7 +48,7 @@ export const gaps: readonly Mutant[] = [
   },
   {
     name: 'a response to an outdated fetch is accepted',
-    promise,
+    guarantee,
     scenario,
     file: 'src/pubsub/core/log-reader.ts',
     find: 'if (turn !== this.#turn) return undefined',

@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'gossip converges'
+const guarantee = 'gossip converges'
 
 export const gossip: readonly Mutant[] = [
   {
     name: 'anti-entropy never requests missed rumours',
-    promise,
+    guarantee,
     scenario: 'gossip',
     soon: true,
     file: 'src/gossip/core/machine.ts',
@@ -14,7 +14,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'each packet marks all earlier packets as expired',
-    promise,
+    guarantee,
     scenario: 'gossip',
     file: 'src/gossip/outbox.ts',
     find: 'oldest: living(life).oldest ?? number',
@@ -22,7 +22,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'only the latest packet is remembered as received',
-    promise,
+    guarantee,
     scenario: 'gossip',
     file: 'src/gossip/core/rumour-store.ts',
     find: 'state.heard.add(packet.number)',
@@ -30,7 +30,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'a new listener does not receive unexpired rumours',
-    promise,
+    guarantee,
     scenario: 'gossip',
     file: 'src/gossip/gossip.ts',
     find: 'const living = [...this.#machine.unexpired(this.#c.clock.monotonic())]',
@@ -38,7 +38,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'a map keeps entries that other replicas deleted',
-    promise,
+    guarantee,
     scenario: 'gossip-maps',
     file: 'src/gossip/core/observed-remove-map.ts',
     find: '|| !theirs.get(cell.writer)?.has(cell.number)) continue',
@@ -46,7 +46,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'a write fails to supersede one of the previous values',
-    promise,
+    guarantee,
     scenario: 'gossip-maps',
     soon: true,
     file: 'src/gossip/core/observed-remove-map.ts',
@@ -55,7 +55,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'replicas rank concurrent writes by arrival order',
-    promise,
+    guarantee,
     scenario: 'gossip-maps',
     file: 'src/gossip/core/observed-remove-map.ts',
     find: 'new LastWriterWins(outranks)',
@@ -63,7 +63,7 @@ export const gossip: readonly Mutant[] = [
   },
   {
     name: 'a map write is not stored on disk',
-    promise,
+    guarantee,
     scenario: 'gossip-maps',
     file: 'src/gossip/shared-map.ts',
     find: 'this.#store?.touch(key)',

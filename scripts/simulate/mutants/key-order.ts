@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'messages with one key stay in order'
+const guarantee = 'messages with one key stay in order'
 const scenario = 'key-order'
 
 export const keyOrder: readonly Mutant[] = [
   {
     name: 'the scheduler ignores keys',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/core/key-order.ts',
@@ -15,7 +15,7 @@ export const keyOrder: readonly Mutant[] = [
   },
   {
     name: 'messages with one key are sent in reverse order',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/core/key-order.ts',
     find: 'lane.line.push(item)',
@@ -23,7 +23,7 @@ export const keyOrder: readonly Mutant[] = [
   },
   {
     name: 'the outbox is restored in reverse order',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/delivery-service.ts',
     find: 'trackedSends.push(trackedSend)',
@@ -31,7 +31,7 @@ export const keyOrder: readonly Mutant[] = [
   },
   {
     name: 'outbox keys are not padded, so they sort incorrectly',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/outbox-store.ts',
     find: "n.toString(16).padStart(2, '0')",
@@ -39,7 +39,7 @@ export const keyOrder: readonly Mutant[] = [
   },
   {
     name: 'a restored message loses its key',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/sender/tracked-send-factory.ts',
@@ -48,7 +48,7 @@ export const keyOrder: readonly Mutant[] = [
   },
   {
     name: 'a message that waits for its receiver is overtaken by the next',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/core/send-scheduler.ts',
     find: 'const former = this.#leave(item)',
@@ -57,7 +57,7 @@ export const keyOrder: readonly Mutant[] = [
   },
   {
     name: 'a receiver handles two messages with one key concurrently',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/core/keyed-serial-queue.ts',

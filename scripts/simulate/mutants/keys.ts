@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'revocations are permanent'
+const guarantee = 'revocations are permanent'
 const scenario = 'revocations'
 
 export const keys: readonly Mutant[] = [
   {
     name: 'a returning peer is not sent the revocations',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/security/keys/exchange.ts',
@@ -15,7 +15,7 @@ export const keys: readonly Mutant[] = [
   },
   {
     name: 'only the first revocation of each batch is sent',
-    promise,
+    guarantee,
     scenario,
     file: 'src/security/keys/exchange.ts',
     find: 'blobs.slice(i, i + MAX_REVOCATIONS)',
@@ -23,7 +23,7 @@ export const keys: readonly Mutant[] = [
   },
   {
     name: 'a node keeps using its revoked key',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/security/keys/driver.ts',
@@ -32,7 +32,7 @@ export const keys: readonly Mutant[] = [
   },
   {
     name: 'each revocation evicts the previous one',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/security/keys/core/revocations.ts',
@@ -41,7 +41,7 @@ export const keys: readonly Mutant[] = [
   },
   {
     name: 'revocations are not loaded after a restart',
-    promise,
+    guarantee,
     scenario,
     file: 'src/security/keys/revocations.ts',
     find: 'this.#list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})',

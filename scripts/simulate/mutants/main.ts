@@ -19,7 +19,7 @@ const { values: options } = argumentsOf(import.meta.url, {
   }
 })
 
-const chosen = mutants.filter(({ name, promise }) => `${promise}: ${name}`.includes(options.only))
+const chosen = mutants.filter(({ name, guarantee }) => `${guarantee}: ${name}`.includes(options.only))
 if (chosen.length === 0) {
   console.error(`No mutant matches "${options.only}". The mutants are:\n${mutants.map(({ name }) => name).join('\n')}`)
   process.exit(2)
@@ -33,8 +33,8 @@ if (!options.json) console.log(`${chosen.length - escaped} of ${chosen.length} c
 if (escaped > 0) process.exitCode = 1
 
 function object({ mutant, caught }: MutantResult): object {
-  const { name, promise, scenario } = mutant
-  return { kind: 'mutant', name, promise, scenario, seeds: caught?.seed, invariant: caught?.invariant }
+  const { name, guarantee, scenario } = mutant
+  return { kind: 'mutant', name, promise: guarantee, scenario, seeds: caught?.seed, invariant: caught?.invariant }
 }
 
 function text({ mutant, caught }: MutantResult): string {
@@ -42,5 +42,5 @@ function text({ mutant, caught }: MutantResult): string {
     caught === undefined
       ? `ESCAPED ${options.seeds} seeds of ${mutant.scenario}`
       : `${caught.seed} seeds of ${mutant.scenario}, ${(caught.took / 1_000).toFixed(1)} s: ${caught.invariant}`
-  return `${mutant.promise}: ${mutant.name}\n    ${end}`
+  return `${mutant.guarantee}: ${mutant.name}\n    ${end}`
 }

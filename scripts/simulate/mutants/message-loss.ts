@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'acknowledged messages are never lost'
+const guarantee = 'acknowledged messages are never lost'
 
 export const messageLoss: readonly Mutant[] = [
   {
     name: 'the log does not wait for its fdatasync',
-    promise,
+    guarantee,
     scenario: 'durable',
     soon: true,
     file: 'src/storage/segment-log.ts',
@@ -14,7 +14,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'a failed fdatasync counts as successful',
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/storage/segment-log.ts',
     find: 'await file.write(bytes, at)\n  await file.sync()',
@@ -22,7 +22,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'the directory is not synced after a segment is created',
-    promise,
+    guarantee,
     scenario: 'durable',
     soon: true,
     file: 'src/storage/segment.ts',
@@ -31,7 +31,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'recovery drops the records that no later record confirms as synced',
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/storage/recovery.ts',
     find: 'return { synced: this.#synced, tail, doubtful }',
@@ -39,7 +39,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'a message is reported as stored before it is written',
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/delivery/sender/write-ahead.ts',
     find: 'trackedSend.writing = true\n    trackedSend.writes++\n',
@@ -47,7 +47,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'a message leaves the outbox when it is sent',
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/delivery/sender/attempt-runner.ts',
     find: 'trackedSend.transmitted = true\n      const sendable',
@@ -56,7 +56,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'the outbox is not resumed after a restart',
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/delivery/sender/delivery-service.ts',
     find: 'this.#dispatcher.resume(trackedSends)',
@@ -64,7 +64,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'the outbox reuses its keys after a restart',
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/delivery/sender/outbox-store.ts',
     find: 'this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))',
@@ -72,7 +72,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'a receiver acknowledges before its record is on disk',
-    promise,
+    guarantee,
     scenario: 'exactly-once',
     file: 'src/delivery/receiver/idempotent-receiver.ts',
     find: 'await stored\n',
@@ -80,7 +80,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'a delivery stays marked as done after its record failed to write',
-    promise,
+    guarantee,
     scenario: 'exactly-once',
     file: 'src/delivery/receiver/producer.ts',
     find: 'this.#deliveries!.undone(delivery)',
@@ -88,7 +88,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: 'sequence numbers are reused after a restart',
-    promise,
+    guarantee,
     scenario: 'durable',
     soon: true,
     file: 'src/delivery/sender/producer-sequences.ts',
@@ -97,7 +97,7 @@ export const messageLoss: readonly Mutant[] = [
   },
   {
     name: "the sender's floor advances past unsettled messages",
-    promise,
+    guarantee,
     scenario: 'durable',
     file: 'src/delivery/core/sequence-allocator.ts',
     find: 'return Math.min(this.#restored.next, this.#taken[this.#first]?.at ?? this.#next)',

@@ -1,6 +1,6 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'the overlay stays connected'
+const guarantee = 'the overlay stays connected'
 const scenario = 'hyparview'
 const hyparview = 'src/overlay/core/hyparview/hyparview.ts'
 const plumtree = 'src/overlay/core/plumtree/plumtree.ts'
@@ -8,7 +8,7 @@ const plumtree = 'src/overlay/core/plumtree/plumtree.ts'
 export const overlay: readonly Mutant[] = [
   {
     name: 'a displaced node does not connect to the suggested replacement',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: hyparview,
@@ -17,7 +17,7 @@ export const overlay: readonly Mutant[] = [
   },
   {
     name: 'the sides of a healed partition never reconnect',
-    promise,
+    guarantee,
     scenario,
     file: hyparview,
     find: 'this.#reunite(input.peer)',
@@ -25,7 +25,7 @@ export const overlay: readonly Mutant[] = [
   },
   {
     name: 'an unreachable neighbour stays in the active view',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: hyparview,
@@ -34,7 +34,7 @@ export const overlay: readonly Mutant[] = [
   },
   {
     name: 'an announced payload that does not arrive is never requested',
-    promise,
+    guarantee,
     scenario,
     file: plumtree,
     find: "this.#sink.push({ kind: 'graft', to: peer, id })",
@@ -42,7 +42,7 @@ export const overlay: readonly Mutant[] = [
   },
   {
     name: 'a displaced neighbour is given no replacement, as in the paper',
-    promise,
+    guarantee,
     scenario,
     file: 'src/overlay/core/hyparview/views.ts',
     find: 'this.#disconnect(peer, true, heir)',
@@ -50,7 +50,7 @@ export const overlay: readonly Mutant[] = [
   },
   {
     name: 'a graft is not answered with its payload',
-    promise,
+    guarantee,
     scenario,
     file: plumtree,
     find: "this.#sink.push({ kind: 'push', to: [from], id, hops: kept.hops + 1, payload: kept.payload })",

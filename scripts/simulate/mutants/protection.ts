@@ -1,11 +1,11 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'protected messages stay protected'
+const guarantee = 'protected messages stay protected'
 
 export const protection: readonly Mutant[] = [
   {
     name: 'the group key is not rotated when a reader leaves',
-    promise,
+    guarantee,
     scenario: 'group-keys',
     soon: true,
     file: 'src/security/sealed/core/group-keys.ts',
@@ -14,7 +14,7 @@ export const protection: readonly Mutant[] = [
   },
   {
     name: 'a key request is never retried',
-    promise,
+    guarantee,
     scenario: 'group-keys',
     soon: true,
     file: 'src/security/sealed/core/retrying-calls.ts',
@@ -23,7 +23,7 @@ export const protection: readonly Mutant[] = [
   },
   {
     name: 'only the first reader of a group key is recorded',
-    promise,
+    guarantee,
     scenario: 'group-keys',
     file: 'src/security/sealed/core/group-keys.ts',
     find: 'if (current?.id === id) current.readers.set(nameOf(reader), reader)',
@@ -31,7 +31,7 @@ export const protection: readonly Mutant[] = [
   },
   {
     name: 'a signed packet is accepted regardless of its age',
-    promise,
+    guarantee,
     scenario: 'protected-topics',
     soon: true,
     file: 'src/pubsub/core/replay-window.ts',
@@ -40,7 +40,7 @@ export const protection: readonly Mutant[] = [
   },
   {
     name: "the replay window ignores publishers' clock lead after a restart",
-    promise,
+    guarantee,
     scenario: 'protected-topics',
     file: 'src/pubsub/core/replay-window.ts',
     find: 'this.#floor = Math.max(this.#floor, now + lead)',
@@ -48,7 +48,7 @@ export const protection: readonly Mutant[] = [
   },
   {
     name: 'two agents keep their shared secret after their keys change',
-    promise,
+    guarantee,
     scenario: 'protected-messages',
     file: 'src/security/channel/shared-secrets.ts',
     find: 'return this.#cached(this.#made, pair,',
@@ -56,7 +56,7 @@ export const protection: readonly Mutant[] = [
   },
   {
     name: 'a secure channel outlives its keys',
-    promise,
+    guarantee,
     scenario: 'protected-messages',
     file: 'src/security/channel/secured-link.ts',
     find: "if (session === undefined) return 'good'",

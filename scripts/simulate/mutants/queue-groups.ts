@@ -1,6 +1,6 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'a queue group shares its publications'
+const guarantee = 'a queue group shares its publications'
 const scenario = 'queue-groups'
 const file = 'src/pubsub/core/queue-group.ts'
 const reclaim = "if (member.delivery === 'at-least-once') this.#requeue(jobs)"
@@ -8,7 +8,7 @@ const reclaim = "if (member.delivery === 'at-least-once') this.#requeue(jobs)"
 export const queueGroups: readonly Mutant[] = [
   {
     name: 'the jobs of a dead queue member are dropped',
-    promise,
+    guarantee,
     scenario,
     file,
     find: reclaim,
@@ -16,7 +16,7 @@ export const queueGroups: readonly Mutant[] = [
   },
   {
     name: 'at-most-once queue jobs are redelivered',
-    promise,
+    guarantee,
     scenario,
     file,
     find: reclaim,
@@ -24,7 +24,7 @@ export const queueGroups: readonly Mutant[] = [
   },
   {
     name: 'a busy queue member keeps unstarted jobs',
-    promise,
+    guarantee,
     scenario,
     file: 'src/pubsub/core/queue-worker.ts',
     find: "if (this.#canReturn(task)) this.settle(task, 'returned')",
@@ -32,7 +32,7 @@ export const queueGroups: readonly Mutant[] = [
   },
   {
     name: 'a poison publication is redelivered for ever',
-    promise,
+    guarantee,
     scenario,
     file,
     find: 'job.crashed.length < this.#limits.maxCrashes ||',
@@ -40,7 +40,7 @@ export const queueGroups: readonly Mutant[] = [
   },
   {
     name: 'a poison publication is dropped silently',
-    promise,
+    guarantee,
     scenario,
     file,
     find: 'this.#ports.poisoned(job)',
@@ -48,7 +48,7 @@ export const queueGroups: readonly Mutant[] = [
   },
   {
     name: 'a queue job is given up one crash early',
-    promise,
+    guarantee,
     scenario,
     file,
     find: 'job.crashed.length < this.#limits.maxCrashes ||',
@@ -56,7 +56,7 @@ export const queueGroups: readonly Mutant[] = [
   },
   {
     name: 'a returned queue job is forgotten',
-    promise,
+    guarantee,
     scenario,
     file,
     find: "if (outcome !== 'done') returned",

@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'committed entries are never lost'
+const guarantee = 'committed entries are never lost'
 const scenario = 'raft'
 
 export const raft: readonly Mutant[] = [
   {
     name: 'a vote is answered before it is on disk',
-    promise,
+    guarantee,
     scenario,
     seed: 457,
     file: 'src/consensus/core/raft/election.ts',
@@ -15,7 +15,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a vote is forgotten after a restart',
-    promise,
+    guarantee,
     scenario,
     seed: 65,
     file: 'src/consensus/core/raft/state.ts',
@@ -24,7 +24,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a candidate counts its own vote before it is on disk',
-    promise,
+    guarantee,
     scenario,
     seed: 72,
     file: 'src/consensus/core/raft/election.ts',
@@ -33,7 +33,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'an entry of an earlier term is committed by counting',
-    promise,
+    guarantee,
     scenario,
     seed: 107,
     file: 'src/consensus/core/raft/commit.ts',
@@ -42,7 +42,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'an append is accepted without checking the previous entry',
-    promise,
+    guarantee,
     scenario,
     seed: 2,
     file: 'src/consensus/core/raft/replication.ts',
@@ -51,7 +51,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a delayed append truncates later entries',
-    promise,
+    guarantee,
     scenario,
     seed: 2,
     file: 'src/consensus/core/raft/log.ts',
@@ -60,7 +60,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a delayed snapshot replaces committed entries',
-    promise,
+    guarantee,
     scenario,
     seed: 19,
     file: 'src/consensus/core/raft/snapshot.ts',
@@ -69,7 +69,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'an append is answered before it is on disk',
-    promise,
+    guarantee,
     scenario,
     seed: 16,
     file: 'src/consensus/core/raft/replication.ts',
@@ -78,7 +78,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a leader counts its own unsynced entries towards a quorum',
-    promise,
+    guarantee,
     scenario,
     seed: 25,
     file: 'src/consensus/core/raft/state.ts',
@@ -87,7 +87,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a joint configuration commits with only the new majority',
-    promise,
+    guarantee,
     scenario,
     seed: 121,
     file: 'src/consensus/core/raft/quorum.ts',
@@ -96,7 +96,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a joint configuration elects a leader with only the new majority',
-    promise,
+    guarantee,
     scenario,
     seed: 832,
     file: 'src/consensus/core/raft/quorum.ts',
@@ -105,7 +105,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a membership change skips joint consensus',
-    promise,
+    guarantee,
     scenario,
     seed: 34,
     file: 'src/consensus/core/raft/configuration.ts',
@@ -114,7 +114,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'learners count towards a quorum',
-    promise,
+    guarantee,
     scenario,
     seed: 7,
     file: 'src/consensus/core/raft/quorum.ts',
@@ -123,7 +123,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'truncating the log keeps the truncated configurations',
-    promise,
+    guarantee,
     scenario,
     seed: 3,
     file: 'src/consensus/core/raft/log.ts',
@@ -132,7 +132,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a read is served without confirming leadership',
-    promise,
+    guarantee,
     scenario,
     seed: 8,
     file: 'src/consensus/core/raft/read-index.ts',
@@ -141,7 +141,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a new leader serves reads before it knows the commit index',
-    promise,
+    guarantee,
     scenario,
     seed: 2,
     file: 'src/consensus/core/raft/read-index.ts',
@@ -150,7 +150,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a read lease outlives a leadership transfer',
-    promise,
+    guarantee,
     scenario,
     seed: 8,
     file: 'src/consensus/core/raft/transfer.ts',
@@ -159,7 +159,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a leader does not step down for a later term',
-    promise,
+    guarantee,
     scenario,
     seed: 8,
     file: 'src/consensus/core/raft/raft.ts',
@@ -168,7 +168,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a candidate with an outdated log gets a vote',
-    promise,
+    guarantee,
     scenario,
     seed: 2,
     file: 'src/consensus/core/raft/log.ts',
@@ -177,7 +177,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'snapshot chunks are accepted at any offset',
-    promise,
+    guarantee,
     scenario,
     seed: 2,
     file: 'src/consensus/core/raft/snapshot.ts',
@@ -186,7 +186,7 @@ export const raft: readonly Mutant[] = [
   },
   {
     name: 'a write of truncated entries counts as durable',
-    promise,
+    guarantee,
     scenario,
     seed: 194,
     file: 'src/consensus/core/raft/write-tracker.ts',

@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'a group survives restores'
+const guarantee = 'a group survives restores'
 const scenario = 'consensus-recovery'
 
 export const recovery: readonly Mutant[] = [
   {
     name: 'a restored voter votes at once',
-    promise,
+    guarantee,
     scenario,
     seed: 1,
     file: 'src/consensus/core/raft/recovery-guard.ts',
@@ -16,7 +16,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: "a restart ends a restored voter's abstention",
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/replica/load.ts',
     find: 'restored: record.restored || newlyRestored',
@@ -24,7 +24,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'a restored voter trusts a leader elected before the restore',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'term > (this.#challenged.get(from) ?? Infinity)',
@@ -32,7 +32,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'a copied-back folder is not noticed',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'return message.commit > log.last',
@@ -40,7 +40,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'restored voters continue from the oldest backup',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'id < peer : lead > 0',
@@ -48,7 +48,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'a former member ignores the fence',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'if (known || isRival) this.#enterEpoch(epoch, from)',
@@ -56,7 +56,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'a fence is not stored',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/replica/recovery.ts',
     find: 'this.#save().catch(',
@@ -64,7 +64,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'one backup restored twice gives the same epoch',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/core/raft/epoch.ts',
     find: 'usable ? fromClock : highest + EPOCH_STEP',
@@ -72,7 +72,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'sequence numbers are reused in a new epoch',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/replica/raft-driver.ts',
     find: 'state.startEpoch?.(epoch)',
@@ -80,7 +80,7 @@ export const recovery: readonly Mutant[] = [
   },
   {
     name: 'the last commit index is not stored',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/replica/raft-driver.ts',
     find: 'if (write?.sync === false) this.#saveCommitSoon()',

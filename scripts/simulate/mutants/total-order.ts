@@ -1,12 +1,12 @@
 import type { Mutant } from './types.ts'
 
-const promise = 'total order'
+const guarantee = 'total order'
 const scenario = 'total-order'
 
 export const totalOrder: readonly Mutant[] = [
   {
     name: 'an idle sequence delivers any number, even out of order',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/consensus/total-order/core/hold-back.ts',
@@ -15,7 +15,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'the next message is delivered while the previous one is running',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/total-order/core/hold-back.ts',
     find: 'while (queue.running === 0 && queue.held[0]?.number === queue.next) {',
@@ -23,7 +23,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a failed message is skipped instead of retried',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/consensus/total-order/core/hold-back.ts',
@@ -32,7 +32,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a message with a skipped number is still delivered',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/total-order/core/hold-back.ts',
     find: "else if (item.number < queue.next) sink.push({ kind: 'refuse', item, reason: 'void' })",
@@ -40,7 +40,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a sender claims that all earlier numbers are settled',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/delivery/sender/sequencer-client.ts',
@@ -49,7 +49,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a sender requests the same number again after it was skipped',
-    promise,
+    guarantee,
     scenario,
     file: 'src/delivery/sender/sequencer-client.ts',
     find: "voids === 0 ? ''",
@@ -57,7 +57,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a retried publication gets a second number',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/core/state/sequences.ts',
     find: 'if (known !== undefined) return { again: known }',
@@ -65,7 +65,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a reader skips one entry after each batch',
-    promise,
+    guarantee,
     scenario,
     soon: true,
     file: 'src/consensus/total-order/sequence-reader.ts',
@@ -74,7 +74,7 @@ export const totalOrder: readonly Mutant[] = [
   },
   {
     name: 'a subscription starts one entry too late',
-    promise,
+    guarantee,
     scenario,
     file: 'src/consensus/total-order/sequence-reader.ts',
     find: 'return new SequenceCursor(last + 1, true)',

@@ -26,7 +26,7 @@ export type Invariant =
 export interface Mutant {
   /** A short description of the bug. */
   readonly name: string
-  readonly promise: Invariant
+  readonly guarantee: Invariant
   /** The scenario that must detect it. */
   readonly scenario: string
   /** Detected within a dozen seeds. The test suite runs some of these even without a `seed`. */

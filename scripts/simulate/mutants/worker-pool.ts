@@ -1,6 +1,6 @@
 import type { Mutant } from './types.ts'
 
-const POOL = { promise: 'a pool shares and finishes its jobs', scenario: 'worker-pool' } as const
+const POOL = { guarantee: 'a pool shares and finishes its jobs', scenario: 'worker-pool' } as const
 
 export const workerPool: readonly Mutant[] = [
   {

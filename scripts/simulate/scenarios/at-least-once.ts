@@ -30,20 +30,20 @@ type Handled = Map<number, Set<string>>
 
 export const atLeastOnce: Scenario = {
   name: 'at-least-once',
-  play: (play) => deliver(play, {}, {})
+  play: (sim) => deliver(sim, {}, {})
 }
 
 /** The same scenario, using datagrams where possible. */
 export const atLeastOnceInTime: Scenario = {
   name: 'at-least-once-in-real-time',
-  play: (play) => deliver(play, { datagrams: true }, { latency: 'realtime' })
+  play: (sim) => deliver(sim, { datagrams: true }, { latency: 'realtime' })
 }
 
 /** `common` holds the send options for all messages. */
-async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: SendOptions): Promise<void> {
-  const { chance } = play
+async function deliver(sim: SimulationRun, more: Partial<MeshOptions>, common: SendOptions): Promise<void> {
+  const { chance } = sim
   const nodes = 4 + chance.below(3)
-  const mesh = await play.mesh({ nodes, ...play.network(), ...more })
+  const mesh = await sim.mesh({ nodes, ...sim.network(), ...more })
   const handled: Handled = new Map()
   let failing = chance.pick([0, 0.1, 0.3])
   const host = (i: number): Promise<unknown> => {
@@ -59,7 +59,7 @@ async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: 
     return node.agent('worker', { receive })
   }
   const members = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
-  const storm = new FaultInjector(play, mesh, { nodes, victims: members.slice(1), together: [0, 1], revive: host })
+  const storm = new FaultInjector(sim, mesh, { nodes, victims: members.slice(1), together: [0, 1], revive: host })
   await mesh.run(Promise.all(members.map(host)))
 
   const sender = await mesh.run(mesh.nodes[0]!.agent('sender'))
@@ -67,7 +67,7 @@ async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: 
   const send = (options: SendOptions, late = false): void => {
     const number = sends.length
     const sending = sender.send('worker', number, { delivery: 'at-least-once', ...common, ...options })
-    const watched = play.watch(mesh, `send ${number} ${JSON.stringify(options)}`, sending)
+    const watched = sim.watch(mesh, `send ${number} ${JSON.stringify(options)}`, sending)
     sends.push({ number, options, watched, late })
   }
   await storm.rage(chance.between(5_000, 25_000), () => send(anyOptions(chance)))
@@ -75,10 +75,10 @@ async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: 
   await mesh.advance(ROUTING_DEFAULTS.circuit.maxCoolDown)
   for (let i = 0; i < 10; i++) send({}, true)
   const all = sends.map(({ watched }) => watched)
-  await play.ended(mesh, all, 'every send settles after the faults end')
+  await sim.ended(mesh, all, 'every send settles after the faults end')
   for (const one of sends) {
-    if (one.watched.resolved) judgeReceipt(play, one, handled)
-    else judgeRefusal(play, one)
+    if (one.watched.resolved) checkReceipt(sim, one, handled)
+    else checkRefusal(sim, one)
   }
 }
 
@@ -92,24 +92,24 @@ function anyOptions(chance: SeededRandom): SendOptions {
   }
 }
 
-function judgeReceipt(play: SimulationRun, { number, watched }: Send, handled: Handled): void {
+function checkReceipt(sim: SimulationRun, { number, watched }: Send, handled: Handled): void {
   const { what, value } = watched
   const { status, peer } = value!
-  play.must(status === 'delivered', 'a receipt has the status delivered', { what, status })
-  play.must(handled.has(number), 'a send that resolved was handled', { what })
-  play.must(handled.get(number)!.has(peer), 'a receipt names the node that handled the message', { what, peer })
+  sim.must(status === 'delivered', 'a receipt has the status delivered', { what, status })
+  sim.must(handled.has(number), 'a send that resolved was handled', { what })
+  sim.must(handled.get(number)!.has(peer), 'a receipt names the node that handled the message', { what, peer })
 }
 
-function judgeRefusal(play: SimulationRun, { options, watched, late }: Send): void {
+function checkRefusal(sim: SimulationRun, { options, watched, late }: Send): void {
   const { what, error, took } = watched
   const { code = '', message, cause } = error!
   const why = { what, code, message, cause }
-  play.must(REASONS.has(code), 'a rejected send has an expected error', why)
-  play.must(code !== 'ERR_MAX_RETRIES' || cause instanceof Error, 'a rejected send has an expected error', why)
+  sim.must(REASONS.has(code), 'a rejected send has an expected error', why)
+  sim.must(code !== 'ERR_MAX_RETRIES' || cause instanceof Error, 'a rejected send has an expected error', why)
   const { ttl = Number.POSITIVE_INFINITY, timeout = Number.POSITIVE_INFINITY, maxRetries } = options
   const limit = Math.min(ttl, timeout)
   const patient = maxRetries === MANY_RETRIES && limit === Number.POSITIVE_INFINITY
-  play.must(!patient, 'the remaining instances take over', why)
-  play.must(!late, 'every message is delivered after the faults end', why)
-  play.must(took <= limit + 1, 'no send exceeds its time limit', { ...why, took })
+  sim.must(!patient, 'the remaining instances take over', why)
+  sim.must(!late, 'every message is delivered after the faults end', why)
+  sim.must(took <= limit + 1, 'no send exceeds its time limit', { ...why, took })
 }

@@ -1,24 +1,24 @@
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
-import { RARE, type SimulationRun } from '../simulation-run.ts'
+import { HEALTHY_LOSS, type SimulationRun } from '../simulation-run.ts'
 import { OneWayWorkload } from './one-way-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** Checks that no message is duplicated, none is lost without a fault, and every loss is counted. */
 export const atMostOnce: Scenario = {
   name: 'at-most-once',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const fair = chance.happens(0.5)
     const nodes = 2 + chance.below(4)
     const limits = { mailbox: { messages: chance.pick([8, 40, 2_000]) } }
-    const mesh = await play.mesh({
+    const mesh = await sim.mesh({
       nodes: Array.from({ length: nodes }, () => ({ limits })),
-      ...play.network(fair ? RARE : 0.1)
+      ...sim.network(fair ? HEALTHY_LOSS : 0.1)
     })
     const slow = chance.pick([0, 0, 5, 30])
     const talks = [0, 1, 2].map((i) => {
-      return new OneWayWorkload(play, mesh, i, { from: chance.below(nodes), to: chance.below(nodes), slow })
+      return new OneWayWorkload(sim, mesh, i, { from: chance.below(nodes), to: chance.below(nodes), slow })
     })
     await mesh.run(Promise.all(talks.map((talk) => talk.begin())))
     const dropped = countDropped(mesh)
@@ -29,26 +29,26 @@ export const atMostOnce: Scenario = {
         work()
         await mesh.advance(chance.between(0, 200))
       }
-    } else await storm(play, mesh, nodes, talks).rage(chance.between(3_000, 15_000), work)
+    } else await storm(sim, mesh, nodes, talks).rage(chance.between(3_000, 15_000), work)
     const sends = talks.flatMap((talk) => talk.sends)
-    await play.ended(mesh, sends, 'every send settles')
+    await sim.ended(mesh, sends, 'every send settles')
     await mesh.advance(60_000)
 
-    const ends = talks.map((talk) => talk.judge())
+    const ends = talks.map((talk) => talk.checkInvariants())
     const lost = ends.reduce((sum, end) => sum + end.lost, 0)
     const refused = ends.reduce((sum, end) => sum + end.refused, 0)
     const figures = { lost, refused, dropped: dropped() }
-    if (!fair) play.must(dropped() <= lost + refused, 'a message counted as lost was not handled', figures)
-    else play.must(lost === dropped(), 'without faults, every unhandled message is counted as lost', figures)
-    if (fair) for (const talk of talks) talk.judgeOrder()
+    if (!fair) sim.must(dropped() <= lost + refused, 'a message counted as lost was not handled', figures)
+    else sim.must(lost === dropped(), 'without faults, every unhandled message is counted as lost', figures)
+    if (fair) for (const talk of talks) talk.checkOrder()
   }
 }
 
 /** Only receivers crash. */
-function storm(play: SimulationRun, mesh: Mesh, nodes: number, talks: readonly OneWayWorkload[]): FaultInjector {
+function storm(sim: SimulationRun, mesh: Mesh, nodes: number, talks: readonly OneWayWorkload[]): FaultInjector {
   const victims = talks.map(({ to }) => to).filter((i) => talks.every(({ from }) => from !== i))
   const revive = (i: number) => Promise.all(talks.filter(({ to }) => to === i).map((talk) => talk.host()))
-  return new FaultInjector(play, mesh, { nodes, victims, together: [], revive })
+  return new FaultInjector(sim, mesh, { nodes, victims, together: [], revive })
 }
 
 /** Counts the dropped messages that nodes report. */

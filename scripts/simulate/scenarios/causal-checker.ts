@@ -7,24 +7,24 @@
 import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
-import { type Delivery, DeliveryChecker, type Saying } from './delivery-checker.ts'
+import { type Delivery, DeliveryChecker, type TrackedMessage } from './delivery-checker.ts'
 
 /** How a message reached the application. Arrival order is observable only within one path. */
-export type Door = 'handler' | 'subscription'
+export type DeliveryPath = 'handler' | 'subscription'
 
 /** One incarnation of a node: its causal history, its received messages and the peers that it considers gone. */
-interface Life {
+interface Incarnation {
   readonly past: Set<Delivery>
-  readonly heard: Map<number, { at: number; door: Door }>
+  readonly heard: Map<number, { at: number; path: DeliveryPath }>
   readonly gone: Set<number>
 }
 
 export class CausalChecker {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #deliveries: DeliveryChecker
-  readonly #sayings: Saying[] = []
-  readonly #lives = new Map<Node, Life>()
+  readonly #trackedMessages: TrackedMessage[] = []
+  readonly #incarnations = new Map<Node, Incarnation>()
   readonly #indexes = new Map<string, number>()
   /** Deliveries that later messages no longer have to wait for. */
   readonly #void = new Set<Delivery>()
@@ -33,15 +33,15 @@ export class CausalChecker {
   readonly #calm: boolean
 
   /** `calm` means that no faults are injected, so no causal gap is allowed. */
-  constructor(play: SimulationRun, mesh: Mesh, calm: boolean) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, calm: boolean) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#calm = calm
-    this.#deliveries = new DeliveryChecker(mesh.nodes.length, this.#sayings)
+    this.#deliveries = new DeliveryChecker(mesh.nodes.length, this.#trackedMessages)
   }
 
   get said(): number {
-    return this.#sayings.length
+    return this.#trackedMessages.length
   }
 
   /** Tracks a node's membership and causal gap events. */
@@ -51,7 +51,7 @@ export class CausalChecker {
     void (async () => {
       for await (const event of node.events()) {
         if (event.kind === 'causal-gap') {
-          this.#play.must(!this.#calm, 'without faults there is no gap', { node: node.name, event })
+          this.#sim.must(!this.#calm, 'without faults there is no gap', { node: node.name, event })
           this.#unawaited(this.#indexes.get(event.producer), i)
         } else if (event.kind === 'peer-left') this.#left(node, i, this.#indexes.get(event.peer))
         else if (event.kind === 'peer-joined') this.#lifeOf(node).gone.delete(this.#indexes.get(event.peer) ?? -1)
@@ -61,65 +61,67 @@ export class CausalChecker {
 
   /** A node is about to send a message. Returns its number. */
   say(node: Node, to: number | undefined): number {
-    this.judge(this.#mesh.now)
-    const id = this.#sayings.length
+    this.checkInvariants(this.#mesh.now)
+    const id = this.#trackedMessages.length
     const by = this.#mesh.nodes.indexOf(node)
-    const saying = { id, node, by, to, past: new Set(this.#lifeOf(node).past), placed: false }
-    this.#sayings.push(saying)
-    this.#unpromised(saying)
+    const tracked = { id, node, by, to, past: new Set(this.#lifeOf(node).past), placed: false }
+    this.#trackedMessages.push(tracked)
+    this.#unpromised(tracked)
     return id
   }
 
   /** Adds a message to its sender's history, so that later messages depend on it. */
   placed(id: number): void {
-    const saying = this.#sayings[id]!
-    if (saying.placed) return
-    saying.placed = true
-    this.#learn(this.#lifeOf(saying.node), this.#deliveries.of(saying))
+    const tracked = this.#trackedMessages[id]!
+    if (tracked.placed) return
+    tracked.placed = true
+    this.#learn(this.#lifeOf(tracked.node), this.#deliveries.of(tracked))
   }
 
   /** Records a delivery and checks that no causal successor arrived before it. */
-  hear(node: Node, id: number, door: Door): void {
+  hear(node: Node, id: number, path: DeliveryPath): void {
     const life = this.#lifeOf(node)
     const { heard } = life
     // Ignore duplicates.
     if (heard.has(id)) return
-    const saying = this.#sayings[id]!
+    const tracked = this.#trackedMessages[id]!
     const here = this.#deliveries.at(id, this.#mesh.nodes.indexOf(node))
     const at = this.#mesh.now
-    this.judge(at)
+    this.checkInvariants(at)
     const followers = [...heard].filter(([later, end]) => {
-      const sameMoment = end.at === at && end.door !== door
-      return !sameMoment && this.#sayings[later]!.past.has(here)
+      const sameMoment = end.at === at && end.path !== path
+      return !sameMoment && this.#trackedMessages[later]!.past.has(here)
     })
-    heard.set(id, { at, door })
-    this.#learn(life, saying.past)
-    this.#learn(life, this.#deliveries.of(saying))
+    heard.set(id, { at, path })
+    this.#learn(life, tracked.past)
+    this.#learn(life, this.#deliveries.of(tracked))
     if (followers.length === 0) return
-    const after = followers.map(([later]) => ({ message: later, from: this.#sayings[later]!.node.name }))
-    const details = { node: node.name, message: id, from: saying.node.name, to: saying.to ?? 'all', after }
+    const after = followers.map(([later]) => ({ message: later, from: this.#trackedMessages[later]!.node.name }))
+    const details = { node: node.name, message: id, from: tracked.node.name, to: tracked.to ?? 'all', after }
     this.#suspects.push({ here, at, details })
   }
 
   /** Checks the out-of-order deliveries that happened before the given time. */
-  judge(before = Number.POSITIVE_INFINITY): void {
+  checkInvariants(before = Number.POSITIVE_INFINITY): void {
     if (this.#suspects.length === 0) return
     const due = this.#suspects.filter(({ at }) => at < before)
     this.#suspects = this.#suspects.filter(({ at }) => at >= before)
     for (const { here, details } of due) {
-      this.#play.must(this.#void.has(here), 'no message is delivered before its dependencies', details)
+      this.#sim.must(this.#void.has(here), 'no message is delivered before its dependencies', details)
     }
   }
 
   /** Returns the messages that were sent to a node but not received. */
   missing(i: number): number[] {
     const { heard } = this.#lifeOf(this.#mesh.nodes[i]!)
-    return this.#sayings.filter(({ id, to }) => (to === undefined || to === i) && !heard.has(id)).map(({ id }) => id)
+    return this.#trackedMessages
+      .filter(({ id, to }) => (to === undefined || to === i) && !heard.has(id))
+      .map(({ id }) => id)
   }
 
   /** Records a crash, which cancels dependencies on messages from and to the node. */
   died(i: number): void {
-    for (const { by, to } of this.#sayings) {
+    for (const { by, to } of this.#trackedMessages) {
       if (by === i) for (let receiver = 0; receiver < this.#mesh.nodes.length; receiver++) this.#unawaited(i, receiver)
       else if (to === undefined || to === i) this.#unawaited(by, i)
     }
@@ -134,13 +136,13 @@ export class CausalChecker {
     this.#unawaited(other, i)
     this.#deliveries.forget(life.past, other)
     // Messages that are not yet ordered lose these dependencies too.
-    for (const saying of this.#sayings) {
-      if (saying.node === node && !saying.placed) this.#deliveries.forget(saying.past, other)
+    for (const tracked of this.#trackedMessages) {
+      if (tracked.node === node && !tracked.placed) this.#deliveries.forget(tracked.past, other)
     }
   }
 
   /** Exempts a message and its dependencies at receivers that consider its sender gone. */
-  #unpromised({ id, by, past }: Saying): void {
+  #unpromised({ id, by, past }: TrackedMessage): void {
     for (const [at, node] of this.#mesh.nodes.entries()) {
       if (!this.#lifeOf(node).gone.has(by)) continue
       this.#void.add(this.#deliveries.at(id, at))
@@ -150,23 +152,23 @@ export class CausalChecker {
 
   /** Exempts all messages sent so far by node `by` to node `at`, and their dependencies there. */
   #unawaited(by: number | undefined, at: number): void {
-    for (const saying of this.#sayings) {
-      if (saying.by !== by || (saying.to !== undefined && saying.to !== at)) continue
-      this.#void.add(this.#deliveries.at(saying.id, at))
-      for (const before of saying.past) if (this.#deliveries.receiver(before) === at) this.#void.add(before)
+    for (const tracked of this.#trackedMessages) {
+      if (tracked.by !== by || (tracked.to !== undefined && tracked.to !== at)) continue
+      this.#void.add(this.#deliveries.at(tracked.id, at))
+      for (const before of tracked.past) if (this.#deliveries.receiver(before) === at) this.#void.add(before)
     }
   }
 
-  #learn({ past, gone }: Life, deliveries: Iterable<Delivery>): void {
+  #learn({ past, gone }: Incarnation, deliveries: Iterable<Delivery>): void {
     for (const delivery of deliveries) past.add(delivery)
     for (const other of gone) this.#deliveries.forget(past, other)
   }
 
-  #lifeOf(node: Node): Life {
-    let life = this.#lives.get(node)
+  #lifeOf(node: Node): Incarnation {
+    let life = this.#incarnations.get(node)
     if (life === undefined) {
       life = { past: new Set(), heard: new Map(), gone: new Set() }
-      this.#lives.set(node, life)
+      this.#incarnations.set(node, life)
     }
     return life
   }

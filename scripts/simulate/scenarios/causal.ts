@@ -10,8 +10,8 @@ import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SeededRandom } from '../seeded-random.ts'
-import { RARE, type SimulationRun } from '../simulation-run.ts'
-import { CausalChecker, type Door } from './causal-checker.ts'
+import { HEALTHY_LOSS, type SimulationRun } from '../simulation-run.ts'
+import { CausalChecker, type DeliveryPath } from './causal-checker.ts'
 import type { Scenario } from './types.ts'
 
 /** Maximum messages per run, and the reply probability. These give long but finite causal chains. */
@@ -25,41 +25,41 @@ const STALLED = 0.15
 /** Messages that a node sends per step during faults, so that some are queued. */
 const BURST = 3
 /** Time for in-flight messages to arrive after the faults, in ms. It exceeds any retry delay. */
-const AFTERMATH = 30_000
+const DRAIN_MS = 30_000
 
 export const causal: Scenario = {
   name: 'causal',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const calm = chance.happens(0.5)
     const nodes = 3 + chance.below(4)
-    const mesh = await play.mesh({ nodes, ...play.network(calm ? RARE : 0.1) })
-    const parley = new Parley(play, mesh, calm)
-    await mesh.run(Promise.all(mesh.nodes.map((_, i) => parley.host(i))))
-    if (calm) await delays(play, mesh, parley)
-    else await faults(play, mesh, parley)
-    parley.chronicle.judge()
+    const mesh = await sim.mesh({ nodes, ...sim.network(calm ? HEALTHY_LOSS : 0.1) })
+    const workload = new CausalWorkload(sim, mesh, calm)
+    await mesh.run(Promise.all(mesh.nodes.map((_, i) => workload.host(i))))
+    if (calm) await delays(sim, mesh, workload)
+    else await faults(sim, mesh, workload)
+    workload.chronicle.checkInvariants()
   }
 }
 
-async function delays(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<void> {
-  const { chance } = play
+async function delays(sim: SimulationRun, mesh: Mesh, workload: CausalWorkload): Promise<void> {
+  const { chance } = sim
   const all = [...mesh.nodes.keys()]
   for (let i = 0; i < 60; i++) {
-    parley.speak(chance.pick(all))
+    workload.speak(chance.pick(all))
     if (i > WARM && chance.happens(STALLED)) {
       // The partition is shorter than the failure timeout, so it only delays messages.
       const [a, b] = chance.shuffled(all)
-      play.faults++
+      sim.faults++
       mesh.partition([a!], [b!])
-      parley.speak(chance.pick(all))
+      workload.speak(chance.pick(all))
       await mesh.advance(chance.between(0, 1_000))
       mesh.heal()
     }
     await mesh.advance(chance.between(0, 100))
   }
-  const missing = () => all.flatMap((i) => parley.chronicle.missing(i).map((id) => `${id} at node-${i}`))
-  await play.until(
+  const missing = () => all.flatMap((i) => workload.chronicle.missing(i).map((id) => `${id} at node-${i}`))
+  await sim.until(
     mesh,
     'every message is received',
     () => missing().length === 0,
@@ -67,51 +67,51 @@ async function delays(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<
   )
 }
 
-async function faults(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<void> {
-  const { chance } = play
+async function faults(sim: SimulationRun, mesh: Mesh, workload: CausalWorkload): Promise<void> {
+  const { chance } = sim
   const all = [...mesh.nodes.keys()]
-  const storm = new FaultInjector(play, mesh, {
+  const storm = new FaultInjector(sim, mesh, {
     nodes: all.length,
     victims: chance.happens(0.5) ? all : [],
     together: [],
-    prepare: (i) => parley.chronicle.died(i),
-    revive: (i) => parley.host(i)
+    prepare: (i) => workload.chronicle.died(i),
+    revive: (i) => workload.host(i)
   })
   await storm.rage(chance.between(3_000, 12_000), () => {
     const i = chance.pick(all)
-    for (let said = 0; said < BURST && storm.isUp(i); said++) parley.speak(i)
+    for (let said = 0; said < BURST && storm.isUp(i); said++) workload.speak(i)
   })
-  await mesh.advance(AFTERMATH)
+  await mesh.advance(DRAIN_MS)
 }
 
 /** Workload in which nodes send, publish and sometimes reply. */
-class Parley {
+class CausalWorkload {
   readonly chronicle: CausalChecker
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #agents = new Map<Node, Agent>()
   /** Whether a message is ordered at the send call. Under faults, it is ordered when the send resolves. */
   readonly #atOnce: boolean
   readonly #answered: number
 
-  constructor(play: SimulationRun, mesh: Mesh, calm: boolean) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, calm: boolean) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#atOnce = calm
     this.#answered = calm ? ANSWERED : ANSWERED_AMONG_FAULTS
-    this.chronicle = new CausalChecker(play, mesh, calm)
+    this.chronicle = new CausalChecker(sim, mesh, calm)
   }
 
   async host(i: number): Promise<void> {
     const node = this.#mesh.nodes[i]!
     this.chronicle.follow(node)
-    const hear = (id: number, door: Door): void => {
+    const hear = (id: number, path: DeliveryPath): void => {
       if (this.#mesh.nodes[i] !== node) return
-      this.chronicle.hear(node, id, door)
-      if (this.#play.chance.happens(this.#answered)) this.speak(i)
+      this.chronicle.hear(node, id, path)
+      if (this.#sim.chance.happens(this.#answered)) this.speak(i)
     }
     const agent = await node.agent(`node-${i}`, { receive: ({ data }: { data: number }) => hear(data, 'handler') })
-    const delivery = this.#play.chance.pick(['at-most-once', 'at-least-once'] as const)
+    const delivery = this.#sim.chance.pick(['at-most-once', 'at-least-once'] as const)
     const subscription = agent.subscribe('news.>', { delivery, overflow: 'reject' })
     void (async () => {
       for await (const { data } of subscription) hear(data as number, 'subscription')
@@ -121,7 +121,7 @@ class Parley {
   }
 
   speak(i: number): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const node = this.#mesh.nodes[i]!
     const agent = this.#agents.get(node)
     if (agent === undefined || this.chronicle.said >= MAX) return
@@ -134,7 +134,7 @@ class Parley {
         ? agent.publish(`news.${chance.pick(['a', 'b'])}`, id, { ordering: 'causal' })
         : agent.send(`node-${to}`, id, anyOptions(chance))
     const placed = sending.then(() => this.chronicle.placed(id))
-    this.#play.watch(this.#mesh, `${id} from node-${i} to ${to === undefined ? 'all' : `node-${to}`}`, placed)
+    this.#sim.watch(this.#mesh, `${id} from node-${i} to ${to === undefined ? 'all' : `node-${to}`}`, placed)
   }
 }
 

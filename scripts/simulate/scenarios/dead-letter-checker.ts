@@ -2,18 +2,18 @@
 
 import type { Node } from '../../../src/node/node.ts'
 import type { SimulationRun } from '../simulation-run.ts'
-import type { DurableWorkload, Note, Posting } from './durable-workload.ts'
+import type { DurableWorkload, Note, SentMessage } from './durable-workload.ts'
 
 /** Error codes that turn a durable message into a dead letter. */
 const GIVEN_UP = new Set(['ERR_MAX_RETRIES', 'ERR_TTL', 'ERR_TERMINATED'])
 /** Virtual time limit in ms, well above every timeout. */
-const PATIENCE = 300_000
+const SETTLE_LIMIT_MS = 300_000
 /** Probability of replaying a dead letter at each opportunity during faults. */
-const IMPATIENT = 0.3
+const EARLY_REPLAY = 0.3
 
 /** Sometimes replays one of a node's dead letters, ignoring the outcome. */
 export async function replayAny({ chance }: SimulationRun, node: Node): Promise<void> {
-  if (!chance.happens(IMPATIENT)) return
+  if (!chance.happens(EARLY_REPLAY)) return
   const ids: string[] = []
   for await (const { id } of node.deadLetters.list()) ids.push(id)
   if (ids.length === 0) return
@@ -23,12 +23,12 @@ export async function replayAny({ chance }: SimulationRun, node: Node): Promise<
 
 /** Tracks a workload's dead letters by message number. */
 export class DeadLetterChecker {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #exchange: DurableWorkload
   #known = new Map<number, { id: string; from: number }>()
 
-  constructor(play: SimulationRun, exchange: DurableWorkload) {
-    this.#play = play
+  constructor(sim: SimulationRun, exchange: DurableWorkload) {
+    this.#sim = sim
     this.#exchange = exchange
   }
 
@@ -50,25 +50,25 @@ export class DeadLetterChecker {
     look: () => Promise<void> = async () => {}
   ): Promise<void> {
     const { mesh } = this.#exchange
-    const end = mesh.now + PATIENCE
+    const end = mesh.now + SETTLE_LIMIT_MS
     for (;;) {
       await this.#read()
       await look()
       if (holds()) return
-      this.#play.must(mesh.now < end, invariant, { waited: PATIENCE, ...details() })
+      this.#sim.must(mesh.now < end, invariant, { waited: SETTLE_LIMIT_MS, ...details() })
       await mesh.advance(1_000)
     }
   }
 
   /** Checks that every reported dead letter is listed, unless a replay has delivered it. */
-  async judge(handled: (number: number) => boolean): Promise<void> {
-    const toldOf = (posting: Posting): boolean => {
-      const { sent, settled, options } = posting
+  async checkInvariants(handled: (number: number) => boolean): Promise<void> {
+    const wasReported = (sentMessage: SentMessage): boolean => {
+      const { sent, settled, options } = sentMessage
       const code = settled?.error?.code ?? sent.error?.code ?? ''
       return options.durable === true && GIVEN_UP.has(code)
     }
-    const told = this.#exchange.postings.filter(toldOf)
-    const missing = (): Posting[] => told.filter(({ note }) => !this.has(note.number) && !handled(note.number))
+    const told = this.#exchange.sentMessages.filter(wasReported)
+    const missing = (): SentMessage[] => told.filter(({ note }) => !this.has(note.number) && !handled(note.number))
     await this.until(
       'a dead letter is never lost',
       () => missing().length === 0,

@@ -5,7 +5,7 @@ import type { Node } from '../../../src/node/node.ts'
 /** A pair of message and receiver, encoded as one number. */
 export type Delivery = number
 
-export interface Saying {
+export interface TrackedMessage {
   readonly id: number
   /** The sending incarnation and its node index. */
   readonly node: Node
@@ -20,11 +20,11 @@ export interface Saying {
 /** Indexes deliveries. Causal order is guaranteed, and waived, separately for each receiver. */
 export class DeliveryChecker {
   readonly #nodes: number
-  readonly #sayings: readonly Saying[]
+  readonly #trackedMessages: readonly TrackedMessage[]
 
-  constructor(nodes: number, sayings: readonly Saying[]) {
+  constructor(nodes: number, trackedMessages: readonly TrackedMessage[]) {
     this.#nodes = nodes
-    this.#sayings = sayings
+    this.#trackedMessages = trackedMessages
   }
 
   at(id: number, receiver: number): Delivery {
@@ -35,7 +35,7 @@ export class DeliveryChecker {
     return delivery % this.#nodes
   }
 
-  of({ id, to }: Saying): Delivery[] {
+  of({ id, to }: TrackedMessage): Delivery[] {
     const receivers = to === undefined ? Array.from({ length: this.#nodes }, (_, i) => i) : [to]
     return receivers.map((receiver) => this.at(id, receiver))
   }
@@ -43,7 +43,7 @@ export class DeliveryChecker {
   /** Removes deliveries from or to a node, and their dependencies at the same receivers. */
   forget(past: Set<Delivery>, node: number): void {
     for (const delivery of [...past]) {
-      const { by, past: before } = this.#sayings[Math.floor(delivery / this.#nodes)]!
+      const { by, past: before } = this.#trackedMessages[Math.floor(delivery / this.#nodes)]!
       const receiver = this.receiver(delivery)
       if (by !== node && receiver !== node) continue
       past.delete(delivery)

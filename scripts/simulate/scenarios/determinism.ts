@@ -5,9 +5,9 @@ import type { Scenario } from './types.ts'
 export function determinism(others: readonly Scenario[]): Scenario {
   return {
     name: 'determinism',
-    async play(play) {
-      const scenario = play.chance.pick(others)
-      const [first, again] = [await rehearse(scenario, play), await rehearse(scenario, play)]
+    async play(sim) {
+      const scenario = sim.chance.pick(others)
+      const [first, again] = [await traceOf(scenario, sim), await traceOf(scenario, sim)]
       const line = first.findIndex((text, i) => text !== again[i])
       const story = {
         scenario: scenario.name,
@@ -15,20 +15,20 @@ export function determinism(others: readonly Scenario[]): Scenario {
         first: first.slice(line - 2, line + 1),
         again: again.slice(line - 2, line + 1)
       }
-      play.must(line < 0 && first.length === again.length, 'the same seed gives the same trace', story)
+      sim.must(line < 0 && first.length === again.length, 'the same seed gives the same trace', story)
     }
   }
 }
 
 /** Runs a scenario and returns its trace, ignoring the scenario's own violations. */
-async function rehearse(scenario: Scenario, main: SimulationRun): Promise<string[]> {
-  const play = new SimulationRun(scenario.name, main.seed)
+async function traceOf(scenario: Scenario, main: SimulationRun): Promise<string[]> {
+  const sim = new SimulationRun(scenario.name, main.seed)
   try {
-    await scenario.play(play)
-    await play.stop()
+    await scenario.play(sim)
+    await sim.stop()
   } catch (error) {
-    if (play.violation === undefined) throw error
+    if (sim.violation === undefined) throw error
   }
-  main.include(play)
-  return play.trace
+  main.include(sim)
+  return sim.trace
 }

@@ -12,7 +12,7 @@ export interface Entry {
 }
 
 export class DurableSubscriber {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #node: number
   readonly #heard = new Map<number, Set<number>>()
@@ -21,8 +21,8 @@ export class DurableSubscriber {
   #subscription: Subscription | undefined
   #life = 0
 
-  constructor(play: SimulationRun, mesh: Mesh, node: number) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, node: number) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#node = node
   }
@@ -56,7 +56,7 @@ export class DurableSubscriber {
     )
     if (!lives()) return
     if (recorded) for (const [publisher, number] of acknowledged) this.#settled.set(publisher, number)
-    this.#play.note(this.#mesh, `auditor ${this.#node} reopens its subscription`)
+    this.#sim.note(this.#mesh, `auditor ${this.#node} reopens its subscription`)
     await this.subscribe(lives)
   }
 
@@ -72,9 +72,9 @@ export class DurableSubscriber {
         const { publisher, number } = data as Entry
         const before = last.get(publisher) ?? -1
         const details = { auditor: this.#node, publisher, number, before }
-        this.#play.must(number > before, 'publications arrive in order, once per incarnation', details)
+        this.#sim.must(number > before, 'publications arrive in order, once per incarnation', details)
         const settled = this.#settled.get(publisher) ?? -1
-        this.#play.must(number > settled, 'an acknowledged and recorded publication is never redelivered', {
+        this.#sim.must(number > settled, 'an acknowledged and recorded publication is never redelivered', {
           ...details,
           settled
         })
@@ -83,12 +83,12 @@ export class DurableSubscriber {
         held = { publisher, number }
         const heard = this.#heard.get(publisher) ?? new Set()
         this.#heard.set(publisher, heard.add(number))
-        if (this.#play.chance.happens(0.1)) await this.#mesh.sleep(this.#play.chance.between(0, 100))
+        if (this.#sim.chance.happens(0.1)) await this.#mesh.sleep(this.#sim.chance.between(0, 100))
       }
     } catch (error) {
       const { code } = error as MeshError
       if (lives())
-        this.#play.must(false, 'no gap is reported while the log retains everything', {
+        this.#sim.must(false, 'no gap is reported while the log retains everything', {
           auditor: this.#node,
           code,
           error

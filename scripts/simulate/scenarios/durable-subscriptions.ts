@@ -1,6 +1,6 @@
 import type { PublishResult } from '../../../src/messaging/types.ts'
 import { FaultInjector } from '../fault-injector.ts'
-import { RARE } from '../simulation-run.ts'
+import { HEALTHY_LOSS } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 import { DurableSubscriber, type Entry } from './durable-subscriber.ts'
 import type { Scenario } from './types.ts'
@@ -11,13 +11,13 @@ import type { Scenario } from './types.ts'
  */
 export const durableSubscriptions: Scenario = {
   name: 'durable-subscriptions',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 2 + chance.below(3)
     // With slow disks, a crash exposes publications that were delivered before they were synced.
     const disks = { syncLatency: [0.2, chance.pick([2, 50, 500])] as const }
-    const mesh = await play.mesh({ nodes, disks, ...play.network(RARE) })
-    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(play, mesh, i))
+    const mesh = await sim.mesh({ nodes, disks, ...sim.network(HEALTHY_LOSS) })
+    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(sim, mesh, i))
     const published: { entry: Entry; durable: boolean; watched: TrackedPromise<PublishResult> }[] = []
     const counts = new Map<number, number>()
     const all = Array.from({ length: nodes }, (_, i) => i)
@@ -27,7 +27,7 @@ export const durableSubscriptions: Scenario = {
       mesh.disk(i).syncFailure = share
     }
     const revive = (i: number) => auditors[i]!.subscribe(storm.lifeOf(i))
-    const storm = new FaultInjector(play, mesh, {
+    const storm = new FaultInjector(sim, mesh, {
       nodes,
       victims: all,
       together: [],
@@ -53,12 +53,12 @@ export const durableSubscriptions: Scenario = {
           counts.set(publisher, number + 1)
           const entry = { publisher, number }
           const publishing = agent.publish(`node.${publisher}`, entry, { durable })
-          published.push({ entry, durable, watched: play.watch(mesh, `publish ${publisher}/${number}`, publishing) })
+          published.push({ entry, durable, watched: sim.watch(mesh, `publish ${publisher}/${number}`, publishing) })
         }
       })
       if (chance.happens(0.1)) {
         const i = chance.pick(living)
-        void auditors[i]!.reopen(storm.lifeOf(i)).catch((error) => play.note(mesh, `reopen ${i}: ${error}`))
+        void auditors[i]!.reopen(storm.lifeOf(i)).catch((error) => sim.note(mesh, `reopen ${i}: ${error}`))
       }
     }
     await storm.rage(chance.between(5_000, 20_000), publish)
@@ -68,7 +68,7 @@ export const durableSubscriptions: Scenario = {
     for (const [i, auditor] of auditors.entries()) {
       const missing = () => stored.filter(({ entry }) => !auditor.has(entry)).map(({ watched }) => watched.what)
       const details = () => ({ auditor: i, missing: missing().slice(0, 5) })
-      await play.until(mesh, 'every stored publication reaches every subscriber', () => missing().length === 0, details)
+      await sim.until(mesh, 'every stored publication reaches every subscriber', () => missing().length === 0, details)
     }
   }
 }

@@ -17,7 +17,7 @@ export interface Note {
 }
 
 /** A message and the outcome that its sender observed. */
-export interface Posting {
+export interface SentMessage {
   readonly note: Note
   readonly from: number
   readonly life: Node
@@ -36,13 +36,13 @@ export interface DurableWorkloadOptions {
   host(i: number, node: Node, lives: () => boolean): Promise<Agent>
   options(): SendOptions
   /** Called when a live sender receives a final receipt. */
-  heard?(posting: Posting, receipt: Receipt): void
+  heard?(sentMessage: SentMessage, receipt: Receipt): void
   /** Called with a live sender on each burst. */
   meanwhile?(sender: Node): void
 }
 
 /** Probabilities of a disk fault and a crash per burst, and of a poison message. */
-const ILL = 0.2
+const DISK_FAULT = 0.2
 const CRASH = 0.35
 const POISON = 0.03
 /** Maximum messages per burst. */
@@ -50,33 +50,27 @@ const BURST = 12
 
 export class DurableWorkload {
   readonly mesh: Mesh
-  readonly postings: Posting[] = []
+  readonly sentMessages: SentMessage[] = []
   readonly senders: readonly number[]
   readonly members: readonly number[]
   readonly workers: (Agent | undefined)[] = []
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #options: DurableWorkloadOptions
   readonly #storm: FaultInjector
   readonly #agents: (Agent | undefined)[] = []
 
-  private constructor(
-    play: SimulationRun,
-    mesh: Mesh,
-    senders: number,
-    nodes: number,
-    options: DurableWorkloadOptions
-  ) {
-    this.#play = play
+  private constructor(sim: SimulationRun, mesh: Mesh, senders: number, nodes: number, options: DurableWorkloadOptions) {
+    this.#sim = sim
     this.mesh = mesh
     this.#options = options
     const all = Array.from({ length: nodes }, (_, i) => i)
     this.senders = all.slice(0, senders)
     this.members = all.slice(senders)
-    this.#storm = new FaultInjector(play, mesh, { nodes, victims: all, together: [], revive: (i) => this.#people(i) })
+    this.#storm = new FaultInjector(sim, mesh, { nodes, victims: all, together: [], revive: (i) => this.#people(i) })
   }
 
-  static async open(play: SimulationRun, options: DurableWorkloadOptions): Promise<DurableWorkload> {
-    const { chance } = play
+  static async open(sim: SimulationRun, options: DurableWorkloadOptions): Promise<DurableWorkload> {
+    const { chance } = sim
     const senders = 1 + chance.below(2)
     const nodes = senders + 1 + chance.below(3)
     const syncLatency = chance.pick([
@@ -85,8 +79,8 @@ export class DurableWorkload {
     ] as const)
     const { settings = {}, conditions } = options
     const told = Array.from({ length: nodes }, () => settings)
-    const mesh = await play.mesh({ nodes: told, ...play.network(), ...conditions, disks: { syncLatency } })
-    const exchange = new DurableWorkload(play, mesh, senders, nodes, options)
+    const mesh = await sim.mesh({ nodes: told, ...sim.network(), ...conditions, disks: { syncLatency } })
+    const exchange = new DurableWorkload(sim, mesh, senders, nodes, options)
     await mesh.run(Promise.all(mesh.nodes.map((_, i) => exchange.#people(i))))
     return exchange
   }
@@ -97,35 +91,35 @@ export class DurableWorkload {
   }
 
   post(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const from = chance.pick(this.senders)
     const agent = this.#agents[from]
     if (!this.#storm.isUp(from) || agent === undefined) return
     const options = this.#options.options()
-    const note: Note = { number: this.postings.length, poison: chance.happens(POISON) }
+    const note: Note = { number: this.sentMessages.length, poison: chance.happens(POISON) }
     const what = `send ${note.number} from node-${from} ${JSON.stringify(options)}`
     const sending = agent.send('worker', note, options)
-    const sent = this.#play.watch(this.mesh, what, sending)
+    const sent = this.#sim.watch(this.mesh, what, sending)
     const life = this.mesh.nodes[from]!
-    const posting: Posting = { note, from, life, options, sent, receipt: undefined, settled: undefined }
-    this.postings.push(posting)
+    const sentMessage: SentMessage = { note, from, life, options, sent, receipt: undefined, settled: undefined }
+    this.sentMessages.push(sentMessage)
     const lives = this.#storm.lifeOf(from)
     const hear = (receipt: Receipt): void => {
       if (!lives()) return
-      posting.receipt ??= receipt
-      if (receipt.status !== 'stored') this.#options.heard?.(posting, receipt)
+      sentMessage.receipt ??= receipt
+      if (receipt.status !== 'stored') this.#options.heard?.(sentMessage, receipt)
     }
     const follow = (receipt: Receipt): void => {
       hear(receipt)
       if (receipt.status !== 'stored') return
-      posting.settled = this.#play.watch(this.mesh, `end of ${note.number}`, receipt.settled)
+      sentMessage.settled = this.#sim.watch(this.mesh, `end of ${note.number}`, receipt.settled)
       receipt.settled.then(hear).catch(() => {})
     }
     sending.then(follow).catch(() => {})
   }
 
   /** Whether the incarnation that sent the message is still up. */
-  hears({ from, life }: Posting): boolean {
+  hears({ from, life }: SentMessage): boolean {
     return this.mesh.nodes[from] === life && this.#storm.isUp(from)
   }
 
@@ -143,15 +137,15 @@ export class DurableWorkload {
   }
 
   async #burst(): Promise<void> {
-    const { chance } = this.#play
-    const cure = chance.happens(ILL) ? this.#sicken(chance.below(this.mesh.nodes.length)) : undefined
+    const { chance } = this.#sim
+    const cure = chance.happens(DISK_FAULT) ? this.#sicken(chance.below(this.mesh.nodes.length)) : undefined
     for (let i = chance.below(BURST); i >= 0; i--) this.post()
     const sender = chance.pick(this.senders)
     if (this.#storm.isUp(sender)) this.#options.meanwhile?.(this.mesh.nodes[sender]!)
     if (chance.happens(CRASH)) {
       // Crash during a write or send, when guarantees are most likely to break.
       await this.mesh.advance(chance.between(0, chance.pick([2, 20, 100])))
-      this.#play.faults++
+      this.#sim.faults++
       const victims = chance.happens(0.1) ? this.mesh.nodes.keys() : [chance.below(this.mesh.nodes.length)]
       for (const victim of victims) this.#storm.crash(victim)
     } else await this.mesh.advance(chance.between(0, 100))
@@ -160,22 +154,22 @@ export class DurableWorkload {
 
   /** Makes a disk full, read-only, or fail its syncs or writes. Returns a function that repairs it. */
   #sicken(i: number): () => void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const disk = this.mesh.disk(i)
     const well = { ...disk }
     const share = chance.pick([0.1, 0.5, 1])
-    const illness = chance.pick<Partial<DiskConditions>>([
+    const diskFault = chance.pick<Partial<DiskConditions>>([
       { syncFailure: share },
       { syncFailure: share },
       { writeFailure: share },
       { capacity: 0 },
       { readOnly: true }
     ])
-    this.#play.faults++
-    this.#play.note(this.mesh, `the disk of node-${i}: ${JSON.stringify(illness)}`)
-    Object.assign(disk, illness)
+    this.#sim.faults++
+    this.#sim.note(this.mesh, `the disk of node-${i}: ${JSON.stringify(diskFault)}`)
+    Object.assign(disk, diskFault)
     return () => {
-      this.#play.note(this.mesh, `the disk of node-${i} works again`)
+      this.#sim.note(this.mesh, `the disk of node-${i} works again`)
       Object.assign(disk, well)
     }
   }

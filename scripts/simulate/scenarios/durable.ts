@@ -5,7 +5,7 @@
 import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'
-import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
+import { DurableWorkload, type Note, type SentMessage } from './durable-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** With this many retries, only the handler can cause a message to be abandoned. */
@@ -13,12 +13,12 @@ const MANY_RETRIES = 1_000
 
 export const durable: Scenario = {
   name: 'durable',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const handled = new Set<number>()
     let failing = chance.pick([0, 0.1, 0.3])
     let poisonous = true
-    const exchange = await DurableWorkload.open(play, {
+    const exchange = await DurableWorkload.open(sim, {
       host: (_, node, lives) => {
         const receive = async ({ data }: { data: Note }, ctx: { term(reason: string): void }): Promise<void> => {
           await mesh.sleep(chance.between(0, 60))
@@ -31,16 +31,16 @@ export const durable: Scenario = {
       },
       options: () => anyOptions(chance),
       heard: ({ note }, { status }) =>
-        play.must(handled.has(note.number), 'a message reported as delivered was handled', { ...note, status }),
-      meanwhile: (sender) => void replayAny(play, sender).catch(() => {})
+        sim.must(handled.has(note.number), 'a message reported as delivered was handled', { ...note, status }),
+      meanwhile: (sender) => void replayAny(sim, sender).catch(() => {})
     })
     const { mesh } = exchange
-    const letters = new DeadLetterChecker(play, exchange)
+    const letters = new DeadLetterChecker(sim, exchange)
     await exchange.trouble(chance.between(2_000, 10_000))
     failing = 0
     for (let i = 0; i < 5; i++) exchange.post()
-    const lost = (): Posting[] =>
-      exchange.postings.filter(
+    const lost = (): SentMessage[] =>
+      exchange.sentMessages.filter(
         (one) => isAccepted(one) && !handled.has(one.note.number) && !letters.has(one.note.number)
       )
     await letters.until(
@@ -50,7 +50,7 @@ export const durable: Scenario = {
         lost: lost().map(({ note, from, receipt, options }) => ({ ...note, from, status: receipt?.status, ...options }))
       })
     )
-    await letters.judge((number) => handled.has(number))
+    await letters.checkInvariants((number) => handled.has(number))
     poisonous = false
     await letters.replay((number) => handled.has(number))
   }
@@ -68,6 +68,6 @@ function anyOptions(chance: SeededRandom): SendOptions {
 }
 
 /** Whether the sender was told that the message is stored. */
-export function isAccepted({ receipt, options }: Posting): boolean {
+export function isAccepted({ receipt, options }: SentMessage): boolean {
   return receipt !== undefined && (options.durable === true || receipt.status !== 'stored')
 }

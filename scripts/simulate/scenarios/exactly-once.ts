@@ -17,12 +17,12 @@ type Effects = Map<number, number>
 
 export const exactlyOnce: Scenario = {
   name: 'exactly-once',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     let failing = chance.pick([0, 0.1, 0.3])
     let poisonous = true
     const concurrency = chance.pick([1, 1, 4])
-    const exchange = await DurableWorkload.open(play, {
+    const exchange = await DurableWorkload.open(sim, {
       host: async (_, node, lives) => {
         const agent = await node.agent('worker')
         agent.receive(
@@ -45,20 +45,20 @@ export const exactlyOnce: Scenario = {
         return agent
       },
       options: () => anyOptions(chance),
-      meanwhile: (sender) => void replayAny(play, sender).catch(() => {})
+      meanwhile: (sender) => void replayAny(sim, sender).catch(() => {})
     })
     const { mesh } = exchange
-    const letters = new DeadLetterChecker(play, exchange)
+    const letters = new DeadLetterChecker(sim, exchange)
     await exchange.trouble(chance.between(2_000, 10_000))
     failing = 0
     for (let i = 0; i < 5; i++) exchange.post()
-    let effects = await judge(play, exchange)
+    let effects = await checkInvariants(sim, exchange)
     const lost = (): number[] =>
-      exchange.postings
+      exchange.sentMessages
         .filter((one) => isAccepted(one) && !effects.has(one.note.number) && !letters.has(one.note.number))
         .map(({ note }) => note.number)
     const look = async (): Promise<void> => {
-      effects = await judge(play, exchange)
+      effects = await checkInvariants(sim, exchange)
     }
     await letters.until(
       'an acknowledged message took effect',
@@ -66,14 +66,14 @@ export const exactlyOnce: Scenario = {
       () => ({ lost: lost() }),
       look
     )
-    await letters.judge((number) => effects.has(number))
-    for (const { note, receipt } of exchange.postings) {
+    await letters.checkInvariants((number) => effects.has(number))
+    for (const { note, receipt } of exchange.sentMessages) {
       if (receipt === undefined || receipt.status === 'stored') continue
-      play.must(effects.has(note.number), 'a message reported as delivered took effect', { ...note, receipt })
+      sim.must(effects.has(note.number), 'a message reported as delivered took effect', { ...note, receipt })
     }
     poisonous = false
     await letters.replay((number) => effects.has(number), look)
-    await judge(play, exchange)
+    await checkInvariants(sim, exchange)
   }
 }
 
@@ -92,17 +92,17 @@ interface State {
 }
 
 /** Checks that no message took effect twice and that the stored sum matches the effects. */
-async function judge(play: SimulationRun, exchange: DurableWorkload): Promise<Effects> {
+async function checkInvariants(sim: SimulationRun, exchange: DurableWorkload): Promise<Effects> {
   const effects: Effects = new Map()
   for (const i of exchange.members) {
     const { sum, counts } = await exchange.mesh.run(settled(exchange.workers[i]!))
     const here = counts.reduce((total, [, count]) => total + count, 0)
-    play.must(sum === here, 'a commit is atomic', { node: i, sum, effects: here })
+    sim.must(sum === here, 'a commit is atomic', { node: i, sum, effects: here })
     for (const [number, count] of counts) effects.set(number, (effects.get(number) ?? 0) + count)
   }
   for (const [number, count] of effects) {
-    const { from, options } = exchange.postings[number]!
-    play.must(count === 1, 'no message takes effect twice', { number, count, from, options })
+    const { from, options } = exchange.sentMessages[number]!
+    sim.must(count === 1, 'no message takes effect twice', { number, count, from, options })
   }
   return effects
 }

@@ -20,13 +20,13 @@ interface Own {
 
 export const gossipMaps: Scenario = {
   name: 'gossip-maps',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 3 + chance.below(5)
     const durable = chance.happens(0.3)
     const overlay = chance.pick(OVERLAYS)
     const settings = Array.from({ length: nodes }, () => ({ overlay }))
-    const mesh = await play.mesh({ nodes: settings, ...play.network(), disks: durable })
+    const mesh = await sim.mesh({ nodes: settings, ...sim.network(), disks: durable })
     const everybody = Array.from({ length: nodes }, (_, i) => i)
     const maps: GossipMap<number>[] = []
     const open = async (i: number): Promise<void> => {
@@ -35,7 +35,7 @@ export const gossipMaps: Scenario = {
     }
     // The other nodes never crash, and write throughout.
     const victims = everybody.slice(Math.ceil(nodes / 2))
-    const storm = new FaultInjector(play, mesh, { nodes, victims, together: [], revive: open })
+    const storm = new FaultInjector(sim, mesh, { nodes, victims, together: [], revive: open })
     await mesh.run(Promise.all(everybody.map(open)))
 
     const own = everybody.map((): Own => ({ last: undefined, saved: 0 }))
@@ -43,8 +43,8 @@ export const gossipMaps: Scenario = {
     const write = (): void => {
       const i = chance.pick(everybody.filter((i) => storm.isUp(i)))
       for (let burst = chance.pick([1, 1, 5, 50]); burst > 0; burst--) {
-        play.messages++
-        change(play, maps[i]!, `own-${i}`, own[i]!, ++written, !victims.includes(i))
+        sim.messages++
+        change(sim, maps[i]!, `own-${i}`, own[i]!, ++written, !victims.includes(i))
         const shared = chance.pick(SHARED)
         if (chance.happens(0.3)) maps[i]!.delete(shared)
         else maps[i]!.set(shared, written)
@@ -57,20 +57,20 @@ export const gossipMaps: Scenario = {
         )
     }
     await storm.rage(chance.between(5_000, 40_000), write)
-    await agree(play, mesh, maps)
+    await agree(sim, mesh, maps)
     for (const i of everybody) {
       const value = maps[0]!.get(`own-${i}`)
       const details = { i, value, ...own[i] }
-      if (victims.includes(i)) play.must((value ?? 0) >= own[i]!.saved, 'a flushed write survives a crash', details)
-      else play.must(value === own[i]!.last, "a key with a single writer has that writer's last value", details)
+      if (victims.includes(i)) sim.must((value ?? 0) >= own[i]!.saved, 'a flushed write survives a crash', details)
+      else sim.must(value === own[i]!.last, "a key with a single writer has that writer's last value", details)
     }
     if (!durable) return
     const before = stateOf(maps[0]!)
     await mesh.run(Promise.all(maps.map((map) => map.flush())))
     for (const i of everybody) storm.crash(i)
     for (const i of everybody) await storm.restart(i)
-    await agree(play, mesh, maps)
-    play.must(stateOf(maps[0]!) === before, 'a map survives a restart of all its hosts', {
+    await agree(sim, mesh, maps)
+    sim.must(stateOf(maps[0]!) === before, 'a map survives a restart of all its hosts', {
       before,
       after: stateOf(maps[0]!)
     })
@@ -79,14 +79,14 @@ export const gossipMaps: Scenario = {
 
 /** Nodes that may crash never delete, because a key deleted before a restart may reappear. */
 function change(
-  play: SimulationRun,
+  sim: SimulationRun,
   map: GossipMap<number>,
   key: string,
   own: Own,
   number: number,
   mayDelete: boolean
 ): void {
-  own.last = mayDelete && play.chance.happens(0.3) ? undefined : number
+  own.last = mayDelete && sim.chance.happens(0.3) ? undefined : number
   if (own.last === undefined) map.delete(key)
   else map.set(key, number)
 }
@@ -95,8 +95,8 @@ function stateOf(map: GossipMap<number>): string {
   return JSON.stringify([...map].sort())
 }
 
-async function agree(play: SimulationRun, mesh: Mesh, maps: readonly GossipMap<number>[]): Promise<void> {
+async function agree(sim: SimulationRun, mesh: Mesh, maps: readonly GossipMap<number>[]): Promise<void> {
   const states = () => maps.map(stateOf)
   const same = () => new Set(states()).size === 1
-  await play.until(mesh, 'all replicas converge', same, () => ({ states: states() }), CONVERGENCE)
+  await sim.until(mesh, 'all replicas converge', same, () => ({ states: states() }), CONVERGENCE)
 }

@@ -15,12 +15,12 @@ const CONVERGENCE = 90_000
 export const OVERLAYS = [{ type: 'full-mesh' }, { type: 'hyparview', activeView: 3 }] as const
 
 /** The rumours that one incarnation of a node received, by number. */
-class Ear {
+class RumourLog {
   readonly node: number
   readonly lives: () => boolean
   readonly heard = new Map<number, Rumour<number>>()
 
-  constructor(play: SimulationRun, mesh: Mesh, node: number, lives: () => boolean, origins: readonly string[]) {
+  constructor(sim: SimulationRun, mesh: Mesh, node: number, lives: () => boolean, origins: readonly string[]) {
     this.node = node
     this.lives = lives
     const self = mesh.nodes[node]!.peerId.toString()
@@ -28,9 +28,9 @@ class Ear {
       for await (const rumour of mesh.nodes[node]!.gossip.listen('news.>') as AsyncIterable<Rumour<number>>) {
         const { message, hops, origin } = rumour
         const details = { node, number: message.data, hops, origin, spreadBy: origins[message.data] }
-        play.must(!this.heard.has(message.data), 'each rumour is received once', details)
-        play.must(origin === origins[message.data], 'a rumour names the node that spread it', details)
-        play.must(hops > 0 || origin === self, 'only a local rumour has zero hops', details)
+        sim.must(!this.heard.has(message.data), 'each rumour is received once', details)
+        sim.must(origin === origins[message.data], 'a rumour names the node that spread it', details)
+        sim.must(hops > 0 || origin === self, 'only a local rumour has zero hops', details)
         this.heard.set(message.data, rumour)
       }
     })().catch(() => {})
@@ -39,19 +39,19 @@ class Ear {
 
 export const gossip: Scenario = {
   name: 'gossip',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 3 + chance.below(6)
     const overlay = chance.pick(OVERLAYS)
     const settings = Array.from({ length: nodes }, () => ({ overlay }))
-    const mesh = await play.mesh({ nodes: settings, ...play.network() })
+    const mesh = await sim.mesh({ nodes: settings, ...sim.network() })
     const everybody = Array.from({ length: nodes }, (_, i) => i)
     const origins: string[] = []
-    const ears: Ear[] = []
+    const rumourLogs: RumourLog[] = []
     const listen = async (i: number): Promise<void> => {
-      ears.push(new Ear(play, mesh, i, storm.lifeOf(i), origins))
+      rumourLogs.push(new RumourLog(sim, mesh, i, storm.lifeOf(i), origins))
     }
-    const storm = new FaultInjector(play, mesh, { nodes, victims: everybody.slice(1), together: [], revive: listen })
+    const storm = new FaultInjector(sim, mesh, { nodes, victims: everybody.slice(1), together: [], revive: listen })
     for (const i of everybody) await listen(i)
 
     const spread = (): void => {
@@ -59,12 +59,12 @@ export const gossip: Scenario = {
       for (let burst = chance.pick([1, 1, 3, 30]); burst > 0; burst--) {
         const number = origins.push(mesh.nodes[i]!.peerId.toString()) - 1
         const told = mesh.nodes[i]!.gossip.spread(`news.${chance.pick(['a', 'b'])}`, number, { ttl: TTL })
-        play.watch(mesh, `node-${i} spreads ${number}`, told)
+        sim.watch(mesh, `node-${i} spreads ${number}`, told)
       }
     }
     await storm.rage(chance.between(5_000, 40_000), spread)
     spread()
-    const living = ears.filter((ear) => ear.lives())
+    const living = rumourLogs.filter((rumourLog) => rumourLog.lives())
     const known = (): Set<number> => new Set(living.flatMap(({ heard }) => [...heard.keys()]))
     const missing = () => {
       const all = [...known()]
@@ -75,18 +75,18 @@ export const gossip: Scenario = {
     }
     await mesh.advance(5_000)
     const invariant = 'every running node has every unexpired rumour'
-    await play.until(
+    await sim.until(
       mesh,
       invariant,
       () => missing().length === 0,
       () => ({ missing: missing() }),
       CONVERGENCE
     )
-    play.must(known().has(origins.length - 1), 'a rumour spread in a connected mesh is received')
+    sim.must(known().has(origins.length - 1), 'a rumour spread in a connected mesh is received')
     const i = chance.pick(everybody)
-    const late = new Ear(play, mesh, i, storm.lifeOf(i), origins)
+    const late = new RumourLog(sim, mesh, i, storm.lifeOf(i), origins)
     await mesh.advance(1)
-    play.must(late.heard.size === known().size, 'a new listener receives the unexpired rumours', {
+    sim.must(late.heard.size === known().size, 'a new listener receives the unexpired rumours', {
       heard: late.heard.size
     })
   }

@@ -14,19 +14,19 @@ const KEYS = ['a', 'b', 'c']
  */
 export const keyOrder: Scenario = {
   name: 'key-order',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const first = new Map<number, number>()
     let failing = chance.pick([0.1, 0.3])
     const concurrency = chance.pick([1, 4, 4])
-    const exchange = await DurableWorkload.open(play, {
+    const exchange = await DurableWorkload.open(sim, {
       host: async (_, node, lives) => {
         const agent = await node.agent('worker')
         const running = new Map<string, number>()
         agent.receive(
           async ({ data }: { data: Note }) => {
-            const key = String(exchange.postings[data.number]!.options.key)
-            play.must(!running.has(key), 'messages with one key are handled one at a time', {
+            const key = String(exchange.sentMessages[data.number]!.options.key)
+            sim.must(!running.has(key), 'messages with one key are handled one at a time', {
               key,
               number: data.number,
               beside: running.get(key)
@@ -45,12 +45,12 @@ export const keyOrder: Scenario = {
       options: () => anyOptions(chance)
     })
     const { mesh } = exchange
-    const letters = new DeadLetterChecker(play, exchange)
+    const letters = new DeadLetterChecker(sim, exchange)
     await exchange.trouble(chance.between(2_000, 10_000))
     failing = 0
     for (let i = 0; i < 5; i++) exchange.post()
     const left = (): number[] =>
-      exchange.postings
+      exchange.sentMessages
         .filter((one) => isAccepted(one) && !first.has(one.note.number) && !letters.has(one.note.number))
         .map(({ note }) => note.number)
     await letters.until(
@@ -58,7 +58,7 @@ export const keyOrder: Scenario = {
       () => left().length === 0,
       () => ({ left: left() })
     )
-    judge(play, exchange, first, letters.numbers)
+    checkInvariants(sim, exchange, first, letters.numbers)
   }
 }
 
@@ -72,7 +72,7 @@ function anyOptions(chance: SeededRandom): SendOptions {
 }
 
 function keyOf(exchange: DurableWorkload, number: number): string {
-  const { from, options } = exchange.postings[number]!
+  const { from, options } = exchange.sentMessages[number]!
   return `${options.key} of node-${from}`
 }
 
@@ -80,21 +80,21 @@ function keyOf(exchange: DurableWorkload, number: number): string {
  * Durable messages stay ordered across sender restarts. Other messages still in flight at a restart lose that
  * guarantee.
  */
-function judge(
-  play: SimulationRun,
+function checkInvariants(
+  sim: SimulationRun,
   exchange: DurableWorkload,
   first: Map<number, number>,
   letters: ReadonlySet<number>
 ): void {
   const last = new Map<string, { number: number; at: number }>()
-  for (const one of exchange.postings) {
+  for (const one of exchange.sentMessages) {
     const { note, options, life, sent } = one
     const at = first.get(note.number)
     if (at === undefined || letters.has(note.number) || sent.error !== undefined) continue
     if (options.durable !== true && life !== exchange.mesh.nodes[one.from]) continue
     const key = keyOf(exchange, note.number)
     const before = last.get(key)
-    play.must(before === undefined || before.at < at, 'messages with one key stay in order', {
+    sim.must(before === undefined || before.at < at, 'messages with one key stay in order', {
       key,
       number: note.number,
       before: before?.number

@@ -9,25 +9,25 @@ import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { Publication, Publisher } from './publisher.ts'
 
-interface Wish {
+interface SubscriptionPlan {
   pattern: string
   filtered: boolean
   reliable: boolean
 }
 
-interface Said {
+interface Published {
   publisher: string
   number: number
 }
 
-interface Heard extends Said {
+interface Received extends Published {
   security: SecurityContext | undefined
 }
 
 /**
  * How long a publisher may resend publications that predate a subscription, in ms. It covers delays caused by faults.
  */
-const OLD = 30_000
+const MAX_RESEND_AGE_MS = 30_000
 
 /** A simple reference implementation of pattern matching. */
 function matches(pattern: string, topic: string): boolean {
@@ -35,58 +35,52 @@ function matches(pattern: string, topic: string): boolean {
   return new RegExp(`^${text}$`).test(topic)
 }
 
-const isEven = ({ data }: { data: unknown }): boolean => (data as Said).number % 2 === 0
+const isEven = ({ data }: { data: unknown }): boolean => (data as Published).number % 2 === 0
 
 export class Listener {
   readonly what: string
   /** The node incarnation that hosts the listener. */
   readonly node: Node
   readonly lives: () => boolean
-  readonly #play: SimulationRun
-  readonly #constraints: Wish
+  readonly #sim: SimulationRun
+  readonly #constraints: SubscriptionPlan
   readonly #subscription: Subscription
-  readonly #heard: Heard[] = []
+  readonly #heard: Received[] = []
   /** PeerIds of the publishers for which a gap was reported. */
   readonly #gaps = new Set<string>()
   /** Incarnations in the membership view when `ready` resolved. They know of the subscription. */
-  #told = new Set<Node>()
+  #informed = new Set<Node>()
   readonly #since: number
   #readyAt = Number.POSITIVE_INFINITY
 
   private constructor(
-    play: SimulationRun,
+    sim: SimulationRun,
     mesh: Mesh,
     node: Node,
     what: string,
-    constraints: Wish,
+    constraints: SubscriptionPlan,
     subscription: Subscription,
     lives: () => boolean
   ) {
-    this.#play = play
+    this.#sim = sim
     this.#since = mesh.now
     this.#constraints = constraints
     this.#subscription = subscription
     this.what = what
     this.node = node
     this.lives = lives
-    play.note(mesh, `subscribe ${what}`)
+    sim.note(mesh, `subscribe ${what}`)
     const ready = (): void => {
       this.#readyAt = mesh.now
       const view = new Set([node, ...node.peers()].map(({ peerId }) => peerId.toString()))
-      this.#told = new Set(mesh.nodes.filter(({ peerId }) => view.has(peerId.toString())))
-      play.note(mesh, `ready ${what}`)
+      this.#informed = new Set(mesh.nodes.filter(({ peerId }) => view.has(peerId.toString())))
+      sim.note(mesh, `ready ${what}`)
     }
-    subscription.ready.then(ready, () => play.note(mesh, `closed ${what}`))
+    subscription.ready.then(ready, () => sim.note(mesh, `closed ${what}`))
   }
 
-  static async on(
-    play: SimulationRun,
-    mesh: Mesh,
-    i: number,
-    pattern: string,
-    lives: () => boolean
-  ): Promise<Listener> {
-    const { chance } = play
+  static async on(sim: SimulationRun, mesh: Mesh, i: number, pattern: string, lives: () => boolean): Promise<Listener> {
+    const { chance } = sim
     const node = mesh.nodes[i]!
     const agent = await node.agent('listener')
     const filtered = chance.happens(0.3)
@@ -98,7 +92,7 @@ export class Listener {
     const options = { delivery, ...(filtered && { filter: isEven }), ...(slow && small) } as const
     const subscription = agent.subscribe(pattern, options)
     const what = `node-${i} ${pattern}, ${delivery}${filtered ? ', filtered' : ''}${slow ? `, slow, ${overflow}` : ''}`
-    const listener = new Listener(play, mesh, node, what, { pattern, filtered, reliable }, subscription, lives)
+    const listener = new Listener(sim, mesh, node, what, { pattern, filtered, reliable }, subscription, lives)
     void listener.#read(slow ? () => mesh.sleep(chance.between(0, 50)) : undefined)
     return listener
   }
@@ -120,13 +114,13 @@ export class Listener {
     while (this.lives()) {
       try {
         for await (const { data, security } of this.#subscription) {
-          this.#heard.push({ ...(data as Said), security })
+          this.#heard.push({ ...(data as Published), security })
           if (rest !== undefined) await rest()
         }
         return
       } catch (error) {
         const { code, details } = error as MeshError
-        this.#play.must(code === 'ERR_GAP', 'a subscription fails only with a gap error', {
+        this.#sim.must(code === 'ERR_GAP', 'a subscription fails only with a gap error', {
           listener: this.what,
           error
         })
@@ -136,22 +130,26 @@ export class Listener {
   }
 
   /** Checks that no publication is duplicated, unsolicited, reordered or stale, and that each kept its protection. */
-  judge({ name, publications }: Publisher): void {
+  checkInvariants({ name, publications }: Publisher): void {
     const last = new Map<string, number>()
     for (const { publisher, number, security } of this.#heard) {
       if (publisher !== name) continue
       const { topic, at, protection } = publications[number]!
       const details = { listener: this.what, publisher, number, topic }
-      this.#play.must(this.#wants(publications[number]!), 'a subscription receives only matching publications', details)
+      this.#sim.must(this.#wants(publications[number]!), 'a subscription receives only matching publications', details)
       const before = last.get(topic) ?? -1
-      this.#play.must(number !== before, 'each publication is received at most once', details)
-      this.#play.must(number > before, "publications arrive in the publisher's order", { ...details, before })
-      this.#play.must(at > this.#since - OLD, 'a subscription receives no publication that long predates it', {
-        ...details,
-        at
-      })
+      this.#sim.must(number !== before, 'each publication is received at most once', details)
+      this.#sim.must(number > before, "publications arrive in the publisher's order", { ...details, before })
+      this.#sim.must(
+        at > this.#since - MAX_RESEND_AGE_MS,
+        'a subscription receives no publication that long predates it',
+        {
+          ...details,
+          at
+        }
+      )
       const found = declaredProtection(security ?? {})
-      this.#play.must(found === protectionOf(protection), 'a publication keeps its protection', {
+      this.#sim.must(found === protectionOf(protection), 'a publication keeps its protection', {
         ...details,
         security
       })
@@ -163,26 +161,26 @@ export class Listener {
    * Checks that everything a live publisher sent after `ready` arrived, or that a gap was reported. A publisher that
    * started behind a partition is checked only from `since`, when the faults ended.
    */
-  judgeReliable({ name, node, publications }: Publisher, since: number): void {
+  checkReliable({ name, node, publications }: Publisher, since: number): void {
     if (!this.#constraints.reliable || this.#gaps.has(node.peerId.toString())) return
-    const from = Math.max(this.#readyAt, this.#told.has(node) ? 0 : since)
+    const from = Math.max(this.#readyAt, this.#informed.has(node) ? 0 : since)
     const heard = new Set(this.#heard.filter(({ publisher }) => publisher === name).map(({ number }) => number))
     for (const { at, watched, number, topic } of publications) {
       if (at <= from || !watched.resolved || !this.#wants({ topic, number })) continue
       const details = { listener: this.what, publisher: name, number, topic }
-      this.#play.must(heard.has(number), 'an at-least-once subscription receives everything or reports a gap', details)
+      this.#sim.must(heard.has(number), 'an at-least-once subscription receives everything or reports a gap', details)
     }
   }
 
   /** Checks that every publication after `ready` was received, or counted as dropped or lost. */
-  judgeLosses(publications: readonly Publication[], lostOnTheWay: number): void {
+  checkLosses(publications: readonly Publication[], lostOnTheWay: number): void {
     const heard = new Set(this.heard)
     const missed = publications.filter(
       ({ at, watched, publisher, number, topic }) =>
         at > this.#readyAt && watched.resolved && this.#wants({ topic, number }) && !heard.has(`${publisher} ${number}`)
     )
     const stats = this.#subscription.stats()
-    this.#play.must(
+    this.#sim.must(
       missed.length <= stats.dropped + lostOnTheWay,
       'without faults, every missed publication is counted',
       {

@@ -15,62 +15,62 @@ const CONVERGENCE = 60_000
 
 export const membership: Scenario = {
   name: 'membership',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 3 + chance.below(6)
     const limits = { failureTimeout: FAILURE_TIMEOUT }
-    const mesh = await play.mesh({ nodes: Array.from({ length: nodes }, () => ({ limits })), ...play.network() })
+    const mesh = await sim.mesh({ nodes: Array.from({ length: nodes }, () => ({ limits })), ...sim.network() })
     const everybody = Array.from({ length: nodes }, (_, i) => i)
-    const truth = new Map<number, Map<string, string>>()
+    const reference = new Map<number, Map<string, string>>()
     let names = 0
     /** Registers a node's agents and records their instance ids and names as the expected state. */
     const host = async (i: number): Promise<void> => {
       const hosted = new Map<string, string>()
-      truth.set(i, hosted)
+      reference.set(i, hosted)
       const name = `agent-${names++ % 5}`
       const agent = await mesh.nodes[i]!.agent(name)
       hosted.set(agent.instance, name)
     }
-    const storm = new FaultInjector(play, mesh, { nodes, victims: everybody.slice(1), together: [], revive: host })
+    const storm = new FaultInjector(sim, mesh, { nodes, victims: everybody.slice(1), together: [], revive: host })
     await mesh.run(Promise.all(everybody.map(host)))
 
-    await storm.rage(chance.between(5_000, 30_000), () => play.messages++)
-    await agree(play, mesh, everybody, truth, 'views agree once the faults have ended')
+    await storm.rage(chance.between(5_000, 30_000), () => sim.messages++)
+    await agree(sim, mesh, everybody, reference, 'views agree once the faults have ended')
 
-    await oneDies(play, mesh, storm, everybody, truth)
+    await oneDies(sim, mesh, storm, everybody, reference)
   }
 }
 
 /** Crashes and restarts one node in an otherwise healthy mesh. */
 async function oneDies(
-  play: SimulationRun,
+  sim: SimulationRun,
   mesh: Mesh,
   storm: FaultInjector,
   everybody: number[],
-  truth: Map<number, Map<string, string>>
+  reference: Map<number, Map<string, string>>
 ): Promise<void> {
-  const victim = play.chance.pick(everybody.slice(1))
+  const victim = sim.chance.pick(everybody.slice(1))
   const others = everybody.filter((i) => i !== victim)
   const peer = mesh.nodes[victim]!.peerId.toString()
   const seen = others.map((i) => follow(mesh, i, peer))
-  const wasHosted = new Set(truth.get(victim)!.keys())
+  const wasHosted = new Set(reference.get(victim)!.keys())
   storm.crash(victim)
-  truth.delete(victim)
+  reference.delete(victim)
   await mesh.advance(FAILURE_TIMEOUT + GRACE)
   for (const [k, events] of seen.entries())
-    play.must(events.includes('peer-left'), 'a dead node is detected in time', { observer: others[k], victim, events })
-  await agree(play, mesh, others, truth, 'a dead node is removed from every view')
+    sim.must(events.includes('peer-left'), 'a dead node is detected in time', { observer: others[k], victim, events })
+  await agree(sim, mesh, others, reference, 'a dead node is removed from every view')
 
   await storm.restart(victim)
-  await agree(play, mesh, everybody, truth, 'views agree after a restart')
+  await agree(sim, mesh, everybody, reference, 'views agree after a restart')
   await mesh.advance(2 * FAILURE_TIMEOUT)
   for (const [k, events] of seen.entries()) {
     const lives = { observer: others[k], victim, events }
-    play.must(events.join() === 'peer-left,peer-joined', 'a crash and a restart are each reported once', lives)
+    sim.must(events.join() === 'peer-left,peer-joined', 'a crash and a restart are each reported once', lives)
   }
   for (const i of others) {
     const stale = mesh.nodes[i]!.agents().find(({ instance }) => wasHosted.has(instance))
-    play.must(stale === undefined, 'no entry of an earlier incarnation remains', { observer: i, victim, stale })
+    sim.must(stale === undefined, 'no entry of an earlier incarnation remains', { observer: i, victim, stale })
   }
 }
 
@@ -87,14 +87,14 @@ function follow(mesh: Mesh, i: number, peer: string): string[] {
 
 /** Checks that each live node sees exactly the other live nodes and their agents. */
 async function agree(
-  play: SimulationRun,
+  sim: SimulationRun,
   mesh: Mesh,
   living: number[],
-  truth: Map<number, Map<string, string>>,
+  reference: Map<number, Map<string, string>>,
   invariant: string
 ): Promise<void> {
   const names = living.map((i) => mesh.nodes[i]!.name)
-  const agents = () => living.flatMap((i) => [...truth.get(i)!.keys()]).sort()
+  const agents = () => living.flatMap((i) => [...reference.get(i)!.keys()]).sort()
   const viewOf = (i: number): { peers: string[]; agents: string[] } => ({
     peers: mesh.nodes[i]!.peers()
       .map(({ name }) => name)
@@ -109,8 +109,8 @@ async function agree(
     return view.peers.join() === others.join() && view.agents.join() === agents().join()
   }
   const wrong = () => ({
-    truth: { names, agents: agents() },
+    reference: { names, agents: agents() },
     wrong: living.filter((i) => !right(i)).map((i) => ({ i, ...viewOf(i) }))
   })
-  await play.until(mesh, invariant, () => living.every(right), wrong, CONVERGENCE)
+  await sim.until(mesh, invariant, () => living.every(right), wrong, CONVERGENCE)
 }

@@ -11,7 +11,7 @@ export class OneWayWorkload {
   readonly from: number
   readonly to: number
   readonly sends: TrackedPromise<unknown>[] = []
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #listener: string
   /** Maximum handler duration in ms. 0 makes the handler synchronous. */
@@ -19,8 +19,8 @@ export class OneWayWorkload {
   readonly #handled: number[] = []
   #sender: Agent | undefined
 
-  constructor(play: SimulationRun, mesh: Mesh, i: number, ends: { from: number; to: number; slow: number }) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, i: number, ends: { from: number; to: number; slow: number }) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#listener = `listener-${i}`
     this.#slow = ends.slow
@@ -39,7 +39,7 @@ export class OneWayWorkload {
     const take = ({ data }: { data: number }): void => void this.#handled.push(data)
     const takeSlowly = async (message: { data: number }): Promise<void> => {
       take(message)
-      await this.#mesh.sleep(this.#play.chance.between(0, this.#slow))
+      await this.#mesh.sleep(this.#sim.chance.between(0, this.#slow))
     }
     return this.#mesh.nodes[this.to]!.agent(this.#listener, { receive: this.#slow === 0 ? take : takeSlowly })
   }
@@ -48,24 +48,24 @@ export class OneWayWorkload {
     for (let i = 0; i < count; i++) {
       const number = this.sends.length
       const sending = this.#sender!.send(this.#listener, number, { delivery: 'at-most-once' })
-      this.sends.push(this.#play.watch(this.#mesh, `${this.what} ${number}`, sending))
+      this.sends.push(this.#sim.watch(this.#mesh, `${this.what} ${number}`, sending))
     }
   }
 
   /** Returns how many were sent and not handled, and how many were refused. */
-  judge(): { lost: number; refused: number } {
+  checkInvariants(): { lost: number; refused: number } {
     const once = new Set(this.#handled)
     const twice = this.#handled.filter((n, i) => this.#handled.indexOf(n) !== i)
-    this.#play.must(twice.length === 0, 'never twice', { what: this.what, twice })
+    this.#sim.must(twice.length === 0, 'never twice', { what: this.what, twice })
     const refused = this.sends.filter(({ error }) => error !== undefined)
     for (const { what, error } of refused)
-      this.#play.must(REASONS.includes(error!.code ?? ''), 'a rejected send has an expected error', { what, error })
+      this.#sim.must(REASONS.includes(error!.code ?? ''), 'a rejected send has an expected error', { what, error })
     return { lost: this.sends.filter((send, n) => send.resolved && !once.has(n)).length, refused: refused.length }
   }
 
-  judgeOrder(): void {
+  checkOrder(): void {
     const disorder = this.#handled.findIndex((n, i) => i > 0 && n < this.#handled[i - 1]!)
     const around = this.#handled.slice(disorder - 2, disorder + 2)
-    this.#play.must(disorder < 0, 'without faults, all messages arrive in order', { what: this.what, around })
+    this.#sim.must(disorder < 0, 'without faults, all messages arrive in order', { what: this.what, around })
   }
 }

@@ -3,7 +3,7 @@
 import type { Receipt } from '../../../src/messaging/types.ts'
 import type { OverlayOptions } from '../../../src/overlay/core/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import { RARE, type SimulationRun } from '../simulation-run.ts'
+import { HEALTHY_LOSS, type SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
 import { countLost } from './publish-subscribe.ts'
 import { PubsubWorkload } from './pubsub-workload.ts'
@@ -23,13 +23,13 @@ const ROLLOUT = 5_000
 
 export const overlays: Scenario = {
   name: 'overlays',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 3 + chance.below(4)
     let overlay = chance.pick(OVERLAYS)
     const options = Array.from({ length: nodes }, (_, i) => ({ overlay: overlay(i) }))
-    const mesh = await play.mesh({ nodes: options, ...play.network(RARE) })
-    const room = new PubsubWorkload(play, mesh, nodes)
+    const mesh = await sim.mesh({ nodes: options, ...sim.network(HEALTHY_LOSS) })
+    const room = new PubsubWorkload(sim, mesh, nodes)
     for (let i = 0; i < 3; i++) await mesh.run(room.hire(chance.below(nodes)))
     for (let i = 0; i < 3; i++) {
       const { ready } = await mesh.run(room.listen(chance.below(nodes)))
@@ -47,30 +47,30 @@ export const overlays: Scenario = {
       const next = chance.pick(OVERLAYS.filter((other) => other !== overlay))
       const moments = Array.from({ length: nodes }, () => mesh.now + chance.between(0, ROLLOUT))
       for (let i = 0; i < 12; i++) {
-        for (const node of moments.keys()) if (moments[node]! <= mesh.now) change(play, mesh, moments, node, next)
+        for (const node of moments.keys()) if (moments[node]! <= mesh.now) change(sim, mesh, moments, node, next)
         room.publish()
         const number = sends.length
         const sending = sender.send(name, number, { delivery: 'at-least-once' })
-        sends.push(play.watch(mesh, `send ${number} to ${name}`, sending))
+        sends.push(sim.watch(mesh, `send ${number} to ${name}`, sending))
         await mesh.advance(chance.between(0, 600))
       }
-      for (const node of moments.keys()) change(play, mesh, moments, node, next)
+      for (const node of moments.keys()) change(sim, mesh, moments, node, next)
       overlay = next
     }
-    await play.ended(mesh, sends, 'every send settles while overlays change')
+    await sim.ended(mesh, sends, 'every send settles while overlays change')
     for (const [number, { what, error }] of sends.entries()) {
-      play.must(error === undefined, 'an agent is found while overlays change', { what, error })
-      play.must(handled.has(number), 'an acknowledged message was handled', { what })
+      sim.must(error === undefined, 'an agent is found while overlays change', { what, error })
+      sim.must(handled.has(number), 'an acknowledged message was handled', { what })
     }
-    await room.judge(since, lost)
+    await room.checkInvariants(since, lost)
   }
 }
 
-function change(play: SimulationRun, mesh: Mesh, moments: number[], i: number, next: OverlayFor): void {
+function change(sim: SimulationRun, mesh: Mesh, moments: number[], i: number, next: OverlayFor): void {
   if (moments[i] === Number.POSITIVE_INFINITY) return
   moments[i] = Number.POSITIVE_INFINITY
-  play.faults++
+  sim.faults++
   const options = next(i)
-  play.note(mesh, `node-${i} changes to ${options.type}`)
+  sim.note(mesh, `node-${i} changes to ${options.type}`)
   mesh.nodes[i]!.overlay.use(options)
 }

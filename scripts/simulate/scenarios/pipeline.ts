@@ -27,15 +27,15 @@ const POISON = 7
 
 export const pipeline: Scenario = {
   name: 'pipeline',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 4 + chance.below(3)
-    const mesh = await play.mesh({ nodes, ...play.network() })
+    const mesh = await sim.mesh({ nodes, ...sim.network() })
     const policy = chance.pick<OnError>(['retry', 'retry', 'skip', 'stop'])
-    const host = (i: number) => hostStages(play, mesh, i, policy)
+    const host = (i: number) => hostStages(sim, mesh, i, policy)
     const workers = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
     // The coordinator and one worker never crash, so unfinished items can always be processed.
-    const storm = new FaultInjector(play, mesh, { nodes, victims: workers.slice(1), together: [0, 1], revive: host })
+    const storm = new FaultInjector(sim, mesh, { nodes, victims: workers.slice(1), together: [0, 1], revive: host })
     await mesh.run(Promise.all(workers.map(host)))
 
     const highWatermark = chance.pick([1, 5, 50])
@@ -58,26 +58,26 @@ export const pipeline: Scenario = {
         results.push(result)
         const held = pulled - results.length
         if (policy === 'retry')
-          play.must(held <= highWatermark + 1, 'a pipeline stays within its capacity', { held, highWatermark })
+          sim.must(held <= highWatermark + 1, 'a pipeline stays within its capacity', { held, highWatermark })
         if (chance.happens(0.1)) await mesh.sleep(chance.between(0, 200))
       }
     }
-    const running = play.watch(mesh, `${policy}, ${count} items`, run())
-    play.messages += count
+    const running = sim.watch(mesh, `${policy}, ${count} items`, run())
+    sim.messages += count
     const changes: TrackedPromise<void>[] = []
     const reconfigure = (): void => {
       if (policy !== 'retry' || !chance.happens(0.1)) return
       const names = chance.pick(PATHS)
       changes.push(
-        play.watch(mesh, `reconfigure ${names}`, line.reconfigure({ stages: anyStages(chance, names, policy) }))
+        sim.watch(mesh, `reconfigure ${names}`, line.reconfigure({ stages: anyStages(chance, names, policy) }))
       )
     }
     if (policy === 'retry') await storm.rage(chance.between(3_000, 20_000), reconfigure)
-    await play.ended(mesh, [running, ...changes], 'the run and every reconfiguration finish')
-    judge(play, policy, count, results, running.error as MeshError | undefined)
+    await sim.ended(mesh, [running, ...changes], 'the run and every reconfiguration finish')
+    checkInvariants(sim, policy, count, results, running.error as MeshError | undefined)
     for (const { item, path } of results) {
       const known = PATHS.some((names) => names.join() === path.join())
-      play.must(known, 'an item stays on the stages that it entered', { item, path })
+      sim.must(known, 'an item stays on the stages that it entered', { item, path })
     }
   }
 }
@@ -87,8 +87,8 @@ function anyStages(chance: SeededRandom, names: readonly string[], onError: OnEr
   return names.map((name) => ({ name, agent: name, concurrency: 1 + chance.below(8), onError, ...patient }))
 }
 
-function judge(
-  play: SimulationRun,
+function checkInvariants(
+  sim: SimulationRun,
   policy: OnError,
   count: number,
   results: Trip[],
@@ -97,7 +97,7 @@ function judge(
   const items = results.map(({ item }) => item)
   const unfinished = (error?.details?.['unfinished'] ?? []) as number[]
   const story = { policy, items, code: error?.code, unfinished, cause: error?.cause }
-  play.must(
+  sim.must(
     items.every((item, i) => i === 0 || item > items[i - 1]!),
     'results leave in order',
     story
@@ -107,13 +107,13 @@ function judge(
   // Before the item that triggered 'stop', only items reported as cancelled may be missing.
   const ended = policy === 'stop' ? [...items, ...unfinished.filter((i) => i < POISON - 1)] : items
   const expected = policy === 'stop' ? good.filter((i) => i < POISON) : good
-  play.must(ended.join() === expected.join(), 'results are complete', story)
+  sim.must(ended.join() === expected.join(), 'results are complete', story)
   const code = policy === 'stop' ? 'ERR_PIPELINE' : undefined
-  play.must(error?.code === code, 'a run ends according to its error policy', story)
+  sim.must(error?.code === code, 'a run ends according to its error policy', story)
 }
 
-async function hostStages(play: SimulationRun, mesh: Mesh, i: number, policy: OnError): Promise<void> {
-  const { chance } = play
+async function hostStages(sim: SimulationRun, mesh: Mesh, i: number, policy: OnError): Promise<void> {
+  const { chance } = sim
   const node = mesh.nodes[i]!
   const stage =
     (name: string) =>

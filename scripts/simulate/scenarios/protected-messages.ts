@@ -6,7 +6,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
 import { isAccepted } from './durable.ts'
-import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
+import { DurableWorkload, type Note, type SentMessage } from './durable-workload.ts'
 import { anyProtection } from './protected-topics.ts'
 import type { Scenario } from './types.ts'
 
@@ -19,30 +19,30 @@ const MANY_RETRIES = 1_000
 
 export const protectedMessages: Scenario = {
   name: 'protected-messages',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const handled = new Set<number>()
     /** The arrival time of the first message under each key. */
     const keys = new Map<string, number>()
     const clockSkew = chance.pick([0, 500])
-    const mostOfKey = SECURITY.rotateAfter + SECURITY.overlap + 2 * clockSkew + SWEEP
-    const exchange = await DurableWorkload.open(play, {
+    const maxKeyAge = SECURITY.rotateAfter + SECURITY.overlap + 2 * clockSkew + SWEEP
+    const exchange = await DurableWorkload.open(sim, {
       settings: { security: SECURITY },
       conditions: { clockSkew },
       host: (_, node, lives) => {
         const receive = ({ data, security }: Message<Note>): void => {
           if (!lives()) return
-          const protection = protectionOf(exchange.postings[data.number]!.options)
+          const protection = protectionOf(exchange.sentMessages[data.number]!.options)
           const isAsAsked = declaredProtection(security ?? {}) === protection
-          play.must(isAsAsked, 'a message keeps its protection', { ...data, security })
+          sim.must(isAsAsked, 'a message keeps its protection', { ...data, security })
           const isProven = protection === 0 || security?.agent === 'sender'
-          play.must(isProven, 'a protected message is attributed to its sender', { ...data, security })
+          sim.must(isProven, 'a protected message is attributed to its sender', { ...data, security })
           handled.add(data.number)
           if (security?.key === undefined) return
           const { now } = exchange.mesh
           const age = now - (keys.get(security.key) ?? now)
           keys.set(security.key, now - age)
-          play.must(age < mostOfKey, 'a key that is no longer valid is never accepted', { ...data, age })
+          sim.must(age < maxKeyAge, 'a key that is no longer valid is never accepted', { ...data, age })
         }
         return node.agent('worker', { receive })
       },
@@ -53,7 +53,7 @@ export const protectedMessages: Scenario = {
         ...anyProtection(chance)
       }),
       heard: ({ note }) =>
-        play.must(handled.has(note.number), 'a message reported as delivered was handled', { ...note })
+        sim.must(handled.has(note.number), 'a message reported as delivered was handled', { ...note })
     })
     await exchange.trouble(chance.between(5_000, 30_000))
     // Rotate keys while connections stay open.
@@ -61,8 +61,9 @@ export const protectedMessages: Scenario = {
       exchange.post()
       await exchange.mesh.advance(SECURITY.rotateAfter / 4)
     }
-    const lost = (): Posting[] => exchange.postings.filter((one) => isAccepted(one) && !handled.has(one.note.number))
-    await play.until(
+    const lost = (): SentMessage[] =>
+      exchange.sentMessages.filter((one) => isAccepted(one) && !handled.has(one.note.number))
+    await sim.until(
       exchange.mesh,
       'an accepted message arrives despite key changes',
       () => lost().length === 0,

@@ -1,18 +1,21 @@
 import type { Mesh } from '../../../src/testing/index.ts'
-import { RARE } from '../simulation-run.ts'
+import { HEALTHY_LOSS } from '../simulation-run.ts'
 import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** Checks that subscribers receive only matching publications, once and in order, and miss none without a fault. */
 export const publishSubscribe: Scenario = {
   name: 'publish-subscribe',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 2 + chance.below(5)
     // A fanout of 0 uses gossip whenever possible.
     const limits = { directFanout: chance.pick([0, 1, 32]) }
-    const mesh = await play.mesh({ nodes: Array.from({ length: nodes }, () => ({ limits })), ...play.network(RARE) })
-    const room = new PubsubWorkload(play, mesh, nodes)
+    const mesh = await sim.mesh({
+      nodes: Array.from({ length: nodes }, () => ({ limits })),
+      ...sim.network(HEALTHY_LOSS)
+    })
+    const room = new PubsubWorkload(sim, mesh, nodes)
     for (let i = 0; i < 3; i++) await mesh.run(room.hire(chance.below(nodes)))
     for (let i = 0; i < 5; i++) await mesh.run(room.listen(chance.below(nodes)))
 
@@ -27,7 +30,7 @@ export const publishSubscribe: Scenario = {
       room.publish()
       await mesh.advance(chance.between(0, 300))
     }
-    await room.judge(since, lost)
+    await room.checkInvariants(since, lost)
   }
 }
 

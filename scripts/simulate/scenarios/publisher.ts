@@ -22,12 +22,12 @@ export class Publisher {
   readonly node: Node
   /** False once its node has crashed. Pending publications may then never settle. */
   readonly lives: () => boolean
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #agent: Agent
 
-  constructor(play: SimulationRun, mesh: Mesh, agent: Agent, node: Node, lives: () => boolean) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, agent: Agent, node: Node, lives: () => boolean) {
+    this.#sim = sim
     this.#mesh = mesh
     this.name = agent.name
     this.node = node
@@ -38,7 +38,7 @@ export class Publisher {
   publish(topic: string, protection: ProtectionOptions): void {
     const number = this.publications.length
     const publishing = this.#agent.publish(topic, { publisher: this.name, number }, protection)
-    const watched = this.#play.watch(this.#mesh, `${this.name} ${number} ${topic}`, publishing)
+    const watched = this.#sim.watch(this.#mesh, `${this.name} ${number} ${topic}`, publishing)
     this.publications.push({ publisher: this.name, number, topic, protection, at: this.#mesh.now, watched })
   }
 }

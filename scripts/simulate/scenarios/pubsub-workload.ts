@@ -8,7 +8,7 @@ import { Listener } from './listener.ts'
 import { Publisher } from './publisher.ts'
 
 /** The topics and protection of generated publications. */
-export interface Beat {
+export interface PublicationMix {
   /** Returns the protection for the next burst. */
   protection(): ProtectionOptions
   /** Topics consist of at most `depth` of these tokens. */
@@ -16,47 +16,47 @@ export interface Beat {
   readonly depth: number
 }
 
-const ANYTHING: Beat = { protection: () => ({}), tokens: ['a', 'b', 'c'], depth: 4 }
+const ANYTHING: PublicationMix = { protection: () => ({}), tokens: ['a', 'b', 'c'], depth: 4 }
 /** Time for announcements, repairs and routes to recover after faults, in ms. */
 const RECOVERY = 30_000
 
 export class PubsubWorkload {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #storm: FaultInjector
   readonly #nodes: number
-  readonly #beat: Beat
+  readonly #beat: PublicationMix
   readonly #publishers: Publisher[] = []
   readonly #listeners: Listener[] = []
   #hired = 0
 
-  constructor(play: SimulationRun, mesh: Mesh, nodes: number, beat: Beat = ANYTHING) {
+  constructor(sim: SimulationRun, mesh: Mesh, nodes: number, beat: PublicationMix = ANYTHING) {
     this.#beat = beat
-    this.#play = play
+    this.#sim = sim
     this.#mesh = mesh
     this.#nodes = nodes
     const victims = Array.from({ length: nodes }, (_, i) => i)
     const revive = (i: number) => Promise.all([this.hire(i), this.listen(i)])
-    this.#storm = new FaultInjector(play, mesh, { nodes, victims, together: [], revive })
+    this.#storm = new FaultInjector(sim, mesh, { nodes, victims, together: [], revive })
   }
 
   async hire(i: number): Promise<void> {
     const lives = this.#storm.lifeOf(i)
     const node = this.#mesh.nodes[i]!
     const agent = await node.agent(`publisher-${this.#hired++}`)
-    this.#publishers.push(new Publisher(this.#play, this.#mesh, agent, node, lives))
+    this.#publishers.push(new Publisher(this.#sim, this.#mesh, agent, node, lives))
   }
 
   async listen(i: number): Promise<Listener> {
     const lives = this.#storm.lifeOf(i)
-    const listener = await Listener.on(this.#play, this.#mesh, i, this.#anyPattern(), lives)
+    const listener = await Listener.on(this.#sim, this.#mesh, i, this.#anyPattern(), lives)
     this.#listeners.push(listener)
     return listener
   }
 
   /** Publishes one message or a burst to one topic. */
   publish(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const living = this.#publishers.filter(({ lives }) => lives())
     if (living.length === 0) return
     const publisher = chance.pick(living)
@@ -69,33 +69,33 @@ export class PubsubWorkload {
   async survive(ms: number): Promise<void> {
     await this.#storm.rage(ms, () => this.publish())
     const whole = () => this.#mesh.nodes.every((node) => node.peers().length === this.#nodes - 1)
-    await this.#play.until(this.#mesh, 'views agree once the faults have ended', whole)
+    await this.#sim.until(this.#mesh, 'views agree once the faults have ended', whole)
     await this.#mesh.advance(RECOVERY)
   }
 
   /** `since` is the virtual time at which the faults ended. `lost` counts the losses reported since then. */
-  async judge(since: number, lost: () => number): Promise<void> {
+  async checkInvariants(since: number, lost: () => number): Promise<void> {
     const living = this.#publishers.filter(({ lives }) => lives())
     const publications = living.flatMap((publisher) => publisher.publications)
     const all = publications.map(({ watched }) => watched)
-    await this.#play.ended(this.#mesh, all, 'every publish settles')
+    await this.#sim.ended(this.#mesh, all, 'every publish settles')
     await this.#mesh.advance(RECOVERY)
     // Pending key requests end when their node crashes.
     const isDone = ({ idle, lives }: Listener): boolean => idle || !lives()
-    await this.#play.until(this.#mesh, 'every reader catches up', () => this.#listeners.every(isDone))
+    await this.#sim.until(this.#mesh, 'every reader catches up', () => this.#listeners.every(isDone))
     await this.#mesh.advance(1_000)
-    this.#judgeLives()
+    this.#checkIncarnations()
     const recent = publications.filter(({ at }) => at > since)
     for (const listener of this.#listeners) {
-      for (const publisher of this.#publishers) listener.judge(publisher)
+      for (const publisher of this.#publishers) listener.checkInvariants(publisher)
       if (!listener.lives()) continue
-      listener.judgeLosses(recent, lost())
-      for (const publisher of living) listener.judgeReliable(publisher, since)
+      listener.checkLosses(recent, lost())
+      for (const publisher of living) listener.checkReliable(publisher, since)
     }
   }
 
   /** This must hold regardless of retained messages and clock skew. */
-  #judgeLives(): void {
+  #checkIncarnations(): void {
     const lives = new Map<string, Listener>()
     for (const listener of this.#listeners) {
       for (const heard of listener.heard) {
@@ -103,20 +103,20 @@ export class PubsubWorkload {
         const former = lives.get(key)
         const details = { heard, listener: listener.what, former: former?.what }
         const isNew = former === undefined || former.node === listener.node
-        this.#play.must(isNew, 'a restarted node does not receive a publication again', details)
+        this.#sim.must(isNew, 'a restarted node does not receive a publication again', details)
         lives.set(key, listener)
       }
     }
   }
 
   #anyTopic(): string {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const { tokens, depth } = this.#beat
     return Array.from({ length: 1 + chance.below(depth) }, () => chance.pick(tokens)).join('.')
   }
 
   #anyPattern(): string {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const tokens = this.#anyTopic()
       .split('.')
       .map((token) => (chance.happens(0.3) ? '*' : token))

@@ -1,7 +1,7 @@
 import type { Subscription } from '../../../src/pubsub/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
-import { RARE, type SimulationRun } from '../simulation-run.ts'
+import { HEALTHY_LOSS, type SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
 interface Job {
@@ -20,12 +20,15 @@ const LONG_JOB_MS = 600_000
  */
 export const queueGroups: Scenario = {
   name: 'queue-groups',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 4 + chance.below(2)
     const overlay = { type: chance.pick(['full-mesh', 'hyparview', 'tree'] as const) }
     const delivery = chance.pick(['at-most-once', 'at-least-once'] as const)
-    const mesh = await play.mesh({ nodes: Array.from({ length: nodes }, () => ({ overlay })), ...play.network(RARE) })
+    const mesh = await sim.mesh({
+      nodes: Array.from({ length: nodes }, () => ({ overlay })),
+      ...sim.network(HEALTHY_LOSS)
+    })
     const members = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
     const victims = members.slice(1)
     const jobs: Job[] = []
@@ -49,13 +52,13 @@ export const queueGroups: Scenario = {
       subscriptions.set(i, subscription)
       void work(subscription, () => lives() && subscriptions.get(i) === subscription)
     }
-    const storm = new FaultInjector(play, mesh, { nodes, victims, together: [], revive: join })
+    const storm = new FaultInjector(sim, mesh, { nodes, victims, together: [], revive: join })
     await mesh.run(Promise.all(members.map(join)))
     await mesh.run(Promise.all(Array.from(subscriptions.values(), ({ ready }) => ready)))
     const planners = await mesh.run(Promise.all(PUBLISHERS.map((i) => mesh.nodes[i]!.agent('planner'))))
     const publish = (duration: number): Job => {
       const id = jobs.push({ duration, starts: 0, finished: false }) - 1
-      play.watch(mesh, `publish ${id}`, chance.pick(planners).publish('jobs', id))
+      sim.watch(mesh, `publish ${id}`, chance.pick(planners).publish('jobs', id))
       return jobs[id]!
     }
     const ids = (test: (job: Job) => boolean): number[] => jobs.flatMap((job, id) => (test(job) ? [id] : []))
@@ -63,12 +66,12 @@ export const queueGroups: Scenario = {
     await storm.rage(chance.between(5_000, 20_000), () => {
       for (let left = chance.pick([1, 1, 8]); left > 0; left--) publish(chance.pick([0, 0, 0, 20, 1_500]))
       const i = chance.pick(victims)
-      if (storm.isUp(i) && chance.happens(0.1)) play.watch(mesh, `resubscribe ${i}`, join(i))
+      if (storm.isUp(i) && chance.happens(0.1)) sim.watch(mesh, `resubscribe ${i}`, join(i))
     })
     await mesh.advance(60_000)
     if (delivery === 'at-least-once') {
       const unfinished = (): number[] => ids(({ finished }) => !finished)
-      await play.until(
+      await sim.until(
         mesh,
         'every job finishes',
         () => unfinished().length === 0,
@@ -76,11 +79,11 @@ export const queueGroups: Scenario = {
       )
     } else {
       const repeated = ids(({ starts }) => starts > 1)
-      play.must(repeated.length === 0, 'no job starts twice', { repeated })
+      sim.must(repeated.length === 0, 'no job starts twice', { repeated })
     }
 
     const calm = Array.from({ length: 80 }, (_, i) => publish(i === 40 ? LONG_JOB_MS : 0))
-    await play.until(
+    await sim.until(
       mesh,
       'no job waits while a member is idle',
       () => calm.every(({ starts }) => starts > 0),
@@ -88,18 +91,18 @@ export const queueGroups: Scenario = {
       15_000
     )
     await mesh.advance(12_000)
-    play.must(
+    sim.must(
       calm.every(({ starts }) => starts === 1),
       'without faults each job starts once'
     )
-    await checkPoison(play, mesh)
+    await checkPoison(sim, mesh)
   }
 }
 
 /** One job in a burst ends every loop that reads it. */
-async function checkPoison(play: SimulationRun, mesh: Mesh): Promise<void> {
+async function checkPoison(sim: SimulationRun, mesh: Mesh): Promise<void> {
   const [total, maxCrashes] = [60, 3]
-  const poison = play.chance.below(total)
+  const poison = sim.chance.below(total)
   const seen = { finished: 0, crashes: 0, reports: 0 }
   const work = async (subscription: Subscription): Promise<void> => {
     for await (const { data } of subscription) {
@@ -122,7 +125,7 @@ async function checkPoison(play: SimulationRun, mesh: Mesh): Promise<void> {
   const agent = await mesh.run(mesh.nodes[0]!.agent('risky-planner'))
   await mesh.run(Promise.all(Array.from({ length: total }, (_, id) => agent.publish('risky', id))))
   const isDone = (): boolean => seen.finished === total - 1 && seen.reports > 0
-  await play.until(mesh, 'a poison job is reported and the others finish', isDone, () => seen, 30_000)
+  await sim.until(mesh, 'a poison job is reported and the others finish', isDone, () => seen, 30_000)
   await mesh.advance(2_000)
-  play.must(seen.crashes === maxCrashes && seen.reports === 1, 'a poison job ends maxCrashes loops', seen)
+  sim.must(seen.crashes === maxCrashes && seen.reports === 1, 'a poison job ends maxCrashes loops', seen)
 }

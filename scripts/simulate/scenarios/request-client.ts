@@ -24,15 +24,15 @@ interface Stream {
 }
 
 export class RequestClient {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #agent: Agent
   readonly #latency: Latency | undefined
   readonly #calls: Call[] = []
   readonly #streams: Stream[] = []
 
-  constructor(play: SimulationRun, mesh: Mesh, agent: Agent, latency?: Latency) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, agent: Agent, latency?: Latency) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#agent = agent
     this.#latency = latency
@@ -40,7 +40,7 @@ export class RequestClient {
 
   /** Starts a random request or stream with a random timeout. Hanging calls are eventually cancelled. */
   askAnything(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const type = chance.pick(['echo', 'echo', 'slow', 'fail', 'hang', 'count'])
     if (type === 'count') {
       this.#stream(chance.pick([0, 1, 10, 200]))
@@ -59,7 +59,7 @@ export class RequestClient {
     const { type, timeout, idempotent } = options
     const told = this.#latency === undefined ? options : { ...options, latency: this.#latency }
     const asking = this.#agent.request({ name: 'server', ...target }, { number, idempotent }, told)
-    const watched = this.#play.watch(this.#mesh, `${type} ${number}, ${timeout} ms`, asking)
+    const watched = this.#sim.watch(this.#mesh, `${type} ${number}, ${timeout} ms`, asking)
     const call = { number, watched, due: this.#mesh.now + life }
     this.#calls.push(call)
     return call
@@ -70,33 +70,33 @@ export class RequestClient {
     const read = async (): Promise<void> => {
       for await (const { data } of this.#agent.stream('server', asked, { type: 'count' })) parts.push(data)
     }
-    const watched = this.#play.watch(this.#mesh, `stream ${this.#streams.length} of ${asked}`, read())
+    const watched = this.#sim.watch(this.#mesh, `stream ${this.#streams.length} of ${asked}`, read())
     this.#streams.push({ asked, parts, watched })
   }
 
   async ended(): Promise<void> {
     const all = [...this.#calls, ...this.#streams].map(({ watched }) => watched)
-    await this.#play.ended(this.#mesh, all, 'every call settles')
-    for (const call of this.#calls) this.#judgeCall(call)
-    for (const stream of this.#streams) this.#judgeStream(stream)
+    await this.#sim.ended(this.#mesh, all, 'every call settles')
+    for (const call of this.#calls) this.#checkCall(call)
+    for (const stream of this.#streams) this.#checkStream(stream)
   }
 
-  #judgeCall({ number, watched, due }: Call): void {
+  #checkCall({ number, watched, due }: Call): void {
     const { what, value, error, ended } = watched
     const end = { what, late: ended! - due, code: error?.code, data: value?.data }
-    this.#play.must(ended! <= due + SLACK, 'a call settles within its timeout', end)
-    if (error === undefined) this.#play.must(value!.data === number, 'a reply matches its request', end)
-    else this.#play.must(error.code !== undefined, 'a failed call has an expected error', { ...end, error })
+    this.#sim.must(ended! <= due + SLACK, 'a call settles within its timeout', end)
+    if (error === undefined) this.#sim.must(value!.data === number, 'a reply matches its request', end)
+    else this.#sim.must(error.code !== undefined, 'a failed call has an expected error', { ...end, error })
   }
 
-  #judgeStream({ asked, parts, watched }: Stream): void {
+  #checkStream({ asked, parts, watched }: Stream): void {
     const { what, error } = watched
     const gap = parts.findIndex((part, i) => part !== i)
     const around = parts.slice(gap - 1, gap + 2)
-    this.#play.must(gap < 0, 'a stream has no gap and keeps its order', { what, around })
+    this.#sim.must(gap < 0, 'a stream has no gap and keeps its order', { what, around })
     const whole = parts.length === asked
-    this.#play.must(whole || error !== undefined, 'a stream is complete or ends with an error', { what, parts })
-    this.#play.must(error === undefined || error.code !== undefined, 'a failed call has an expected error', {
+    this.#sim.must(whole || error !== undefined, 'a stream is complete or ends with an error', { what, parts })
+    this.#sim.must(error === undefined || error.code !== undefined, 'a failed call has an expected error', {
       what,
       error
     })

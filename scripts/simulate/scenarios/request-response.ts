@@ -13,41 +13,41 @@ import type { Scenario } from './types.ts'
  */
 export const requestResponse: Scenario = {
   name: 'request-response',
-  play: (play) => converse(play, {})
+  play: (sim) => converse(sim, {})
 }
 
 /** The same scenario, using datagrams where possible. */
 export const realTime: Scenario = {
   name: 'real-time',
-  play: (play) => converse(play, { datagrams: true, duplication: play.chance.pick([0, 0.1]) }, 'realtime')
+  play: (sim) => converse(sim, { datagrams: true, duplication: sim.chance.pick([0, 0.1]) }, 'realtime')
 }
 
-async function converse(play: SimulationRun, more: Partial<MeshOptions>, latency?: Latency): Promise<void> {
-  const { chance } = play
+async function converse(sim: SimulationRun, more: Partial<MeshOptions>, latency?: Latency): Promise<void> {
+  const { chance } = sim
   const nodes = 3 + chance.below(3)
-  const mesh = await play.mesh({ nodes, ...play.network(), ...more })
+  const mesh = await sim.mesh({ nodes, ...sim.network(), ...more })
   const servers = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
-  const responders = new Responders(play, mesh, (i) => storm.lifeOf(i))
+  const responders = new Responders(sim, mesh, (i) => storm.lifeOf(i))
   const revive = (i: number) => responders.host(i)
-  const storm = new FaultInjector(play, mesh, { nodes, victims: servers, together: [], revive })
+  const storm = new FaultInjector(sim, mesh, { nodes, victims: servers, together: [], revive })
   await mesh.run(Promise.all(servers.map(revive)))
-  const asker = new RequestClient(play, mesh, await mesh.run(mesh.nodes[0]!.agent('asker')), latency)
+  const asker = new RequestClient(sim, mesh, await mesh.run(mesh.nodes[0]!.agent('asker')), latency)
 
   await storm.rage(chance.between(5_000, 20_000), () => asker.askAnything())
   await asker.ended()
   await responders.abandoned()
-  await oneDies(play, mesh, storm, asker, servers)
+  await oneDies(sim, mesh, storm, asker, servers)
 }
 
 /** Crashes one of several servers with calls in flight, while all circuit breakers are closed. */
 async function oneDies(
-  play: SimulationRun,
+  sim: SimulationRun,
   mesh: Mesh,
   storm: FaultInjector,
   asker: RequestClient,
   servers: number[]
 ): Promise<void> {
-  const { chance } = play
+  const { chance } = sim
   const patient = { idempotent: true, timeout: 60_000 }
   await mesh.advance(ROUTING_DEFAULTS.circuit.maxCoolDown)
   for (const i of servers) {
@@ -60,5 +60,5 @@ async function oneDies(
   await asker.ended()
   const failed = calls.find(({ error }) => error !== undefined)
   const details = { what: failed?.what, error: failed?.error }
-  play.must(failed === undefined, 'an idempotent request is retried on another instance', details)
+  sim.must(failed === undefined, 'an idempotent request is retried on another instance', details)
 }

@@ -8,7 +8,7 @@ interface Question {
 
 /** The servers of the request-response scenario. They record the calls that they receive. */
 export class Responders {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #lifeOf: (i: number) => () => boolean
   /** Handler invocations per request. */
@@ -16,19 +16,19 @@ export class Responders {
   /** Handlers that block until aborted. */
   readonly #hanging: { number: number; signal: AbortSignal; lives: () => boolean }[] = []
 
-  constructor(play: SimulationRun, mesh: Mesh, lifeOf: (i: number) => () => boolean) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, lifeOf: (i: number) => () => boolean) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#lifeOf = lifeOf
   }
 
   host(i: number): Promise<unknown> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const lives = this.#lifeOf(i)
     const begin = ({ number, idempotent }: Question['data']): number => {
       const times = (this.#begun.get(number) ?? 0) + 1
       this.#begun.set(number, times)
-      this.#play.must(idempotent || times === 1, 'a non-idempotent request is handled at most once', { number, times })
+      this.#sim.must(idempotent || times === 1, 'a non-idempotent request is handled at most once', { number, times })
       return number
     }
     const slow = async ({ data }: Question): Promise<number> => {
@@ -56,7 +56,7 @@ export class Responders {
   /** Checks that every blocked handler on a live node is aborted. */
   async abandoned(): Promise<void> {
     const waiting = () => this.#hanging.filter(({ signal, lives }) => lives() && !signal.aborted)
-    await this.#play.until(
+    await this.#sim.until(
       this.#mesh,
       'cancellation reaches the handler',
       () => waiting().length === 0,

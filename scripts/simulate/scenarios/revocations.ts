@@ -13,13 +13,13 @@ const CONVERGENCE = 300_000
 
 export const revocations: Scenario = {
   name: 'revocations',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const nodes = 3 + chance.below(4)
-    const mesh = await play.mesh({ nodes, disks: {}, ...play.network() })
+    const mesh = await sim.mesh({ nodes, disks: {}, ...sim.network() })
     const everybody = Array.from({ length: nodes }, (_, i) => i)
     const agent = (i: number): Promise<unknown> => mesh.nodes[i]!.agent(`agent-${i}`)
-    const storm = new FaultInjector(play, mesh, { nodes, victims: everybody, together: [], revive: agent })
+    const storm = new FaultInjector(sim, mesh, { nodes, victims: everybody, together: [], revive: agent })
     await mesh.run(Promise.all(everybody.map(agent)))
 
     const revocations: { id: string; watched: TrackedPromise<unknown> }[] = []
@@ -29,21 +29,21 @@ export const revocations: Scenario = {
       if (!storm.isUp(i) || !node.agents(`agent-${i}`).some(({ peer }) => peer === node.peerId.toString())) return
       const { id } = node.keys.rotate(`agent-${i}`)
       if (chance.happens(0.3)) return
-      revocations.push({ id, watched: play.watch(mesh, `node-${i} revokes ${id}`, node.keys.revoke(id)) })
+      revocations.push({ id, watched: sim.watch(mesh, `node-${i} revokes ${id}`, node.keys.revoke(id)) })
     }
     await storm.rage(chance.between(5_000, 20_000), revoke)
     // Every acknowledged revocation must hold.
     const revoked = new Set(revocations.filter(({ watched }) => watched.resolved).map(({ id }) => id))
-    await known(play, mesh, everybody, revoked)
+    await known(sim, mesh, everybody, revoked)
     for (const i of everybody) {
       const stale = mesh.nodes[i]!.keys.list().find(({ id }) => revoked.has(id))
-      play.must(stale === undefined, 'no node uses a revoked key', { node: i, stale })
+      sim.must(stale === undefined, 'no node uses a revoked key', { node: i, stale })
     }
   }
 }
 
 function known(
-  play: SimulationRun,
+  sim: SimulationRun,
   mesh: Awaited<ReturnType<SimulationRun['mesh']>>,
   everybody: number[],
   revoked: Set<string>
@@ -54,5 +54,5 @@ function known(
       return [...revoked].filter((id) => !there.has(id)).map((id) => ({ node: i, id }))
     })
   const holds = (): boolean => missing().length === 0
-  return play.until(mesh, 'every node knows every revocation', holds, () => ({ missing: missing() }), CONVERGENCE)
+  return sim.until(mesh, 'every node knows every revocation', holds, () => ({ missing: missing() }), CONVERGENCE)
 }

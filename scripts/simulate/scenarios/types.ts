@@ -3,5 +3,5 @@ import type { SimulationRun } from '../simulation-run.ts'
 /** A scenario tests one guarantee under faults. It throws a `Violation` if the guarantee does not hold. */
 export interface Scenario {
   readonly name: string
-  play(play: SimulationRun): Promise<void>
+  play(sim: SimulationRun): Promise<void>
 }

@@ -13,7 +13,7 @@ const CLIENTS = 5
 /** Operations that must complete before, during and after each fault. */
 const PROGRESS = 20
 /** Timeout in ms, long enough for many elections and restarts. */
-const PATIENCE = 90_000
+const TIMEOUT_MS = 90_000
 /** Maximum search configurations per key. */
 const LIMIT = 2_000_000
 
@@ -25,7 +25,7 @@ export interface TrialOptions {
 
 export interface Report {
   /** The injected faults, in order. */
-  ordeals: string[]
+  faults: string[]
   operations: number
   unknown: number
   verdicts: Verdict[]
@@ -37,12 +37,12 @@ export interface Report {
   file: string
 }
 
-type Ordeal = (trial: Trial) => Promise<void>
+type Fault = (trial: Trial) => Promise<void>
 
 export class Trial implements AsyncDisposable {
   readonly voters: Voters
   readonly #options: TrialOptions
-  readonly #ordeals: string[] = []
+  readonly #faults: string[] = []
   #round = 0
 
   private constructor(options: TrialOptions, voters: Voters) {
@@ -69,7 +69,7 @@ export class Trial implements AsyncDisposable {
     const lost = await Promise.all(voters.indexes.map((i) => voters.hosts[i]!.call('missing', entries)))
     const history = parseHistory(await readFile(file, 'utf8'))
     return {
-      ordeals: this.#ordeals,
+      faults: this.#faults,
       operations: history.length,
       unknown: history.filter(({ end }) => end === null).length,
       verdicts: check(history, LIMIT),
@@ -86,12 +86,12 @@ export class Trial implements AsyncDisposable {
       return each.reduce((sum, count) => sum + count, 0)
     }
     const enough = (await counts()) + PROGRESS
-    await until(`answers, after ${this.#ordeals.at(-1)}`, async () => (await counts()) >= enough, PATIENCE)
+    await until(`answers, after ${this.#faults.at(-1)}`, async () => (await counts()) >= enough, TIMEOUT_MS)
   }
 
   async leader(): Promise<number> {
     let leader: number | undefined
-    await until('a leader', async () => (leader = await this.voters.leader()) !== undefined, PATIENCE)
+    await until('a leader', async () => (leader = await this.voters.leader()) !== undefined, TIMEOUT_MS)
     return leader!
   }
 
@@ -104,11 +104,11 @@ export class Trial implements AsyncDisposable {
   }
 
   async #befall(): Promise<void> {
-    const possible = this.voters.network === undefined ? ALONE : { ...ALONE, ...CUTS }
-    const [name, ordeal] = Object.entries(possible)[this.#round % Object.keys(possible).length]!
-    this.#ordeals.push(name)
+    const possible = this.voters.network === undefined ? PROCESS_FAULTS : { ...PROCESS_FAULTS, ...CUTS }
+    const [name, fault] = Object.entries(possible)[this.#round % Object.keys(possible).length]!
+    this.#faults.push(name)
     this.#options.told?.(`${this.#round + 1}: ${name}`)
-    await ordeal(this)
+    await fault(this)
     await this.progress()
   }
 
@@ -124,7 +124,7 @@ async function killed(trial: Trial, ...which: number[]): Promise<void> {
   await trial.voters.restart(...which)
 }
 
-const ALONE: Record<string, Ordeal> = {
+const PROCESS_FAULTS: Record<string, Fault> = {
   'kill -9 of the leader': async (trial) => killed(trial, await trial.leader()),
   'kill -9 of two voters': async (trial) => killed(trial, ...shuffled(trial.voters.indexes).slice(0, 2)),
   'the leader is suspended': async (trial) => {
@@ -151,7 +151,7 @@ async function oneWay(trial: Trial, cut: (leader: number, other: number) => Prom
   await trial.voters.network!.heal()
 }
 
-const CUTS: Record<string, Ordeal> = {
+const CUTS: Record<string, Fault> = {
   'the leader is partitioned from the other voters, but not from clients': async (trial) => {
     const leader = await trial.leader()
     const others = trial.voters.indexes.filter((i) => i !== leader)

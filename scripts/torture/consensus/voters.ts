@@ -6,7 +6,7 @@ import { Network } from './network.ts'
 
 export type Host = HostProcess<typeof import('./host-script.ts')>
 
-const DEEDS = new URL('./host-script.ts', import.meta.url)
+const HOST_SCRIPT = new URL('./host-script.ts', import.meta.url)
 const PORT = 4_101
 
 /**
@@ -102,6 +102,6 @@ export class Voters implements AsyncDisposable {
       bootstrap: this.hosts.flatMap((host, other) => (other === i || host.exited ? [] : host.addresses.slice(0, 1))),
       ...(i < this.count && { dataDir: this.path(String(i)) })
     }
-    return hostProcess(DEEDS, options, i < this.count ? {} : undefined, network?.namespace(i))
+    return hostProcess(HOST_SCRIPT, options, i < this.count ? {} : undefined, network?.namespace(i))
   }
 }

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { MeshError } from '../../../src/index.ts'
 import { numbers } from '../../kit/numbers.ts'
 import { eventsOf, settlementOf, withMesh } from '../fixtures.ts'
-import { hire, PATHS, SENDS, submit } from './pool.ts'
+import { addWorker, PATHS, SENDS, submit } from './pool.ts'
 
 for (const [where, at] of [
   ['the same node', 0],
@@ -15,13 +15,13 @@ for (const [where, at] of [
 
     for (const path of Object.keys(SENDS)) {
       test(`${path}: runs once although it takes a minute`, async (mesh) => {
-        const worker = await hire(mesh, at)
+        const worker = await addWorker(mesh, at)
         await mesh.run(submit(await mesh.nodes[0]!.agent('planner'), path, { n: 0, ms: 59_000 }))
         assert.deepEqual(worker.attempts, [1])
       })
 
       test(`${path}: keeps its slot after an explicit timeout, and is reported`, async (mesh) => {
-        const [worker, events] = [await hire(mesh, at), eventsOf(mesh, at)]
+        const [worker, events] = [await addWorker(mesh, at), eventsOf(mesh, at)]
         const job = submit(
           await mesh.nodes[0]!.agent('planner'),
           path,
@@ -34,7 +34,7 @@ for (const [where, at] of [
       })
 
       test(`${path}: cancel() aborts the running job and withdraws the queued one`, async (mesh) => {
-        const worker = await hire(mesh, at)
+        const worker = await addWorker(mesh, at)
         const [planner, other] = [await mesh.nodes[0]!.agent('planner'), await mesh.nodes[0]!.agent('other')]
         const jobs = numbers(3).map((n) => settlementOf(submit(planner, path, { n, ms: 1_000 }, { id: `job-${n}` })))
         await mesh.advance(200)
@@ -55,7 +55,7 @@ for (const [where, at] of [
 
     for (const path of ['plain', 'request', 'stream']) {
       test(`${path}: is aborted after maxDuration`, async (mesh) => {
-        const worker = await hire(mesh, at, { maxDuration: 200 })
+        const worker = await addWorker(mesh, at, { maxDuration: 200 })
         const job = submit(await mesh.nodes[0]!.agent('planner'), path, { n: 0, ms: 300 })
         await assert.rejects(mesh.run(job), /maxDuration/)
         assert.equal(worker.signals[0]!.reason.code, 'ERR_TIMEOUT')
@@ -65,7 +65,7 @@ for (const [where, at] of [
     for (const path of ['request', 'stream']) {
       test(`${path}: starts no aborted call`, async (mesh) => {
         const [worker, planner, abort] = [
-          await hire(mesh, at),
+          await addWorker(mesh, at),
           await mesh.nodes[0]!.agent('planner'),
           new AbortController()
         ]
@@ -78,7 +78,7 @@ for (const [where, at] of [
     }
 
     test('tells a request that timed out whether it had started', async (mesh) => {
-      await hire(mesh, at)
+      await addWorker(mesh, at)
       const planner = await mesh.nodes[0]!.agent('planner')
       const asked = [0, 1].map((n) =>
         planner.request('worker', { n, ms: 6_000 }, { type: 'job' }).catch((error) => error)
@@ -128,7 +128,7 @@ for (const [where, at] of [
 describe('handler limits and errors', () => {
   it('treats an explicit limits.deliveryTimeout as a limit, even at the default value', () =>
     withMesh({ nodes: [{ limits: { deliveryTimeout: 5_000, maxRetries: 0 } }, {}] }, async (mesh) => {
-      await hire(mesh, 1)
+      await addWorker(mesh, 1)
       const job = submit(await mesh.nodes[0]!.agent('planner'), 'plain', { n: 0, ms: 7_000 })
       await assert.rejects(mesh.run(job), /longer than 5000 ms/)
     }))
@@ -136,7 +136,10 @@ describe('handler limits and errors', () => {
   it('rejects a bad maxDuration', () =>
     withMesh({ nodes: 1 }, async (mesh) => {
       for (const maxDuration of [0, -1, Number.NaN, null as never]) {
-        await assert.rejects(hire(mesh, 0, { maxDuration }), { code: 'ERR_CONFIG', details: { key: 'maxDuration' } })
+        await assert.rejects(addWorker(mesh, 0, { maxDuration }), {
+          code: 'ERR_CONFIG',
+          details: { key: 'maxDuration' }
+        })
       }
     }))
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { numbers } from '../../kit/numbers.ts'
 import { settlementOf, withMesh } from '../fixtures.ts'
-import { ascending, hire, SENDS, submit } from './pool.ts'
+import { addWorker, ascending, SENDS, submit } from './pool.ts'
 
 describe('poison messages', () => {
   for (const path of Object.keys(SENDS).filter((path) => SENDS[path]!.durable)) {
@@ -63,7 +63,7 @@ describe('poison messages', () => {
   it('does not charge a retry to a message that only waited in a killed worker', () =>
     withMesh({ nodes: 3 }, async (mesh) => {
       const planner = await mesh.nodes[0]!.agent('planner')
-      const workers = [await hire(mesh, 1), await hire(mesh, 2)]
+      const workers = [await addWorker(mesh, 1), await addWorker(mesh, 2)]
       const jobs = numbers(12).map((n) =>
         settlementOf(submit(planner, 'plain', { n, ms: 500 }, { key: `k${n}`, maxRetries: 0 }))
       )
@@ -78,7 +78,7 @@ describe('poison messages', () => {
 
   it('does not take repeated partitions for crashes', () =>
     withMesh({ nodes: 2, disks: true }, async (mesh) => {
-      const worker = await hire(mesh, 1)
+      const worker = await addWorker(mesh, 1)
       const job = settlementOf(submit(await mesh.nodes[0]!.agent('planner'), 'durable', { n: 0, ms: 80_000 }))
       for (const _ of numbers(4)) {
         await mesh.advance(10_000)

@@ -24,7 +24,7 @@ export async function submit(from: Agent, path: string, job: Job, options: SendO
 }
 
 /** Registers a worker whose handlers sleep for `job.ms` and ignore their signal. */
-export async function hire(mesh: Mesh, node: number, options: HandlerOptions = { concurrency: 1 }) {
+export async function addWorker(mesh: Mesh, node: number, options: HandlerOptions = { concurrency: 1 }) {
   const seen = { started: [] as number[], attempts: [] as number[], signals: [] as AbortSignal[], running: 0, peak: 0 }
   const run = async ({ data }: { data: Job }, ctx: { attempt: number; signal: AbortSignal }) => {
     seen.started.push(data.n)

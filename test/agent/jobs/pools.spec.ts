@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { numbers } from '../../kit/numbers.ts'
 import { settlementOf, withMesh } from '../fixtures.ts'
-import { ascending, hire, PATHS, submit } from './pool.ts'
+import { addWorker, ascending, PATHS, submit } from './pool.ts'
 
 describe('late binding', () => {
   for (const path of PATHS) {
@@ -12,10 +12,10 @@ describe('late binding', () => {
       it(`${path}: workers that join on ${where} take their share of a backlog`, () =>
         withMesh({ nodes: 4, disks: true }, async (mesh) => {
           const planner = await mesh.nodes[0]!.agent('planner')
-          const workers = [await hire(mesh, nodes[0])]
+          const workers = [await addWorker(mesh, nodes[0])]
           const jobs = Promise.all(numbers(9).map((n) => submit(planner, path, { n, ms: 1_000 })))
           await mesh.advance(300)
-          workers.push(await hire(mesh, nodes[1]), await hire(mesh, nodes[2]))
+          workers.push(await addWorker(mesh, nodes[1]), await addWorker(mesh, nodes[2]))
           await mesh.run(jobs)
           assert.deepEqual(ascending(workers.flatMap(({ started }) => started)), numbers(9))
           for (const { attempts } of workers) assert.deepEqual(attempts, [1, 1, 1])
@@ -25,7 +25,7 @@ describe('late binding', () => {
     it(`${path}: three senders and four workers are as fast as one shared queue`, () =>
       withMesh({ nodes: 7, disks: true }, async (mesh) => {
         const senders = await Promise.all([0, 1, 2].map((i) => mesh.nodes[i]!.agent('planner')))
-        const workers = await Promise.all([3, 4, 5, 6].map((i) => hire(mesh, i)))
+        const workers = await Promise.all([3, 4, 5, 6].map((i) => addWorker(mesh, i)))
         const jobs = numbers(48).map((n) => ({ n, ms: n % 7 === 0 && n < 30 ? 5_000 : 50 + ((n * 137) % 900) }))
         const ends = [0, 0, 0, 0]
         for (const { ms } of jobs) ends[ends.indexOf(Math.min(...ends))]! += ms
@@ -59,7 +59,7 @@ describe('late binding', () => {
     for (const seed of numbers(8)) {
       await withMesh({ nodes: 4, seed, latency: [0.2, 4] }, async (mesh) => {
         const planner = await mesh.nodes[0]!.agent('planner')
-        const workers = await Promise.all([1, 2, 3].map((i) => hire(mesh, i)))
+        const workers = await Promise.all([1, 2, 3].map((i) => addWorker(mesh, i)))
         const jobs = numbers(80).map((n) =>
           mesh.sleep(n * (seed % 4)).then(() => submit(planner, 'causal', { n, ms: (n + seed) % 9 === 0 ? 150 : 2 }))
         )
@@ -74,7 +74,7 @@ describe('late binding', () => {
   it('serves a waiting job although keyed jobs keep every worker busy', () =>
     withMesh({ nodes: 3 }, async (mesh) => {
       const planner = await mesh.nodes[0]!.agent('planner')
-      await Promise.all([1, 2].map((i) => hire(mesh, i)))
+      await Promise.all([1, 2].map((i) => addWorker(mesh, i)))
       let going = true
       const keyed = numbers(16).map(async (n) => {
         while (going) await submit(planner, 'plain', { n, ms: 100 }, { key: `k${n}` })
@@ -90,7 +90,7 @@ describe('late binding', () => {
   it('starts an urgent job before the backlog', () =>
     withMesh({ nodes: 3 }, async (mesh) => {
       const planner = await mesh.nodes[0]!.agent('planner')
-      const workers = await Promise.all([1, 2].map((i) => hire(mesh, i)))
+      const workers = await Promise.all([1, 2].map((i) => addWorker(mesh, i)))
       const jobs = numbers(8).map((n) => submit(planner, 'plain', { n, ms: 500 }))
       await mesh.advance(200)
       await mesh.run(Promise.all([...jobs, submit(planner, 'plain', { n: 99, ms: 500 }, { priority: 'critical' })]))
@@ -104,7 +104,7 @@ describe('draining', () => {
       it(`${path}: ${how}() finishes the running job and fails none`, () =>
         withMesh({ nodes: 3, disks: true }, async (mesh) => {
           const planner = await mesh.nodes[0]!.agent('planner')
-          const [leaving, staying] = [await hire(mesh, 1), await hire(mesh, 2)]
+          const [leaving, staying] = [await addWorker(mesh, 1), await addWorker(mesh, 2)]
           const jobs = Promise.all(numbers(4).map((n) => submit(planner, path, { n, ms: 7_000 })))
           await mesh.advance(300)
           await (how === 'stop' ? mesh.nodes[1]!.stop() : leaving.agent.close())
@@ -147,11 +147,11 @@ describe('draining', () => {
   it('leaves the exactly-once backlog of the only worker to its successor on another node', () =>
     withMesh({ nodes: 3, disks: true }, async (mesh) => {
       const planner = await mesh.nodes[0]!.agent('planner')
-      const first = await hire(mesh, 1)
+      const first = await addWorker(mesh, 1)
       const jobs = Promise.all(numbers(4).map((n) => submit(planner, 'exactly-once', { n, ms: 500 })))
       await mesh.advance(200)
       await mesh.nodes[1]!.stop()
-      const second = await hire(mesh, 2)
+      const second = await addWorker(mesh, 2)
       await mesh.run(jobs)
       assert.deepEqual([first.started, second.started], [[0], [1, 2, 3]])
     }))

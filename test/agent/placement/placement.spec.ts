@@ -5,7 +5,7 @@ import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/in
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
 
 /** Three voters. Nodes 3 and 4 are candidates for the ledger, which starts on 3. Node 5 sends. */
-async function ground(
+async function fixture(
   receive: (host: number, mesh: Mesh) => Receiver = () => book,
   options: Partial<MeshOptions> = {}
 ) {
@@ -65,7 +65,7 @@ function found(mesh: Mesh): string[] {
 
 describe('placement', () => {
   it('activates an agent only on its assigned node', async () => {
-    const { mesh, placement, sender } = await ground()
+    const { mesh, placement, sender } = await fixture()
     await using _ = mesh
     assert.deepEqual(found(mesh), [peer(mesh, 3)])
     const { peer: reached } = await sender.send('ledger', 1, EXACTLY_ONCE)
@@ -81,7 +81,7 @@ describe('placement', () => {
   })
 
   it('does not reassign an agent to a node that the rules forbid', async () => {
-    const { mesh } = await ground()
+    const { mesh } = await fixture()
     await using _ = mesh
     // This node is the least loaded, and announces itself as a candidate.
     await mesh.nodes[5]!.agent('ledger', { receive: book, placed: true })
@@ -103,7 +103,7 @@ describe('placement', () => {
 
   it('moves an agent under load: each effect once, nothing lost, its state goes with it', async () => {
     const hosts = new Map<number, number>()
-    const { mesh, ledgers, placement, sender } = await ground((host, mesh) => async (message, ctx) => {
+    const { mesh, ledgers, placement, sender } = await fixture((host, mesh) => async (message, ctx) => {
       hosts.set(host, (hosts.get(host) ?? 0) + 1)
       await mesh.sleep(5)
       await book(message, ctx)
@@ -134,7 +134,7 @@ describe('placement', () => {
 
   it('waits for running handlers before committing a move', async () => {
     let begun = false
-    const { mesh, ledgers, placement, sender } = await ground((_host, mesh) => async (message, ctx) => {
+    const { mesh, ledgers, placement, sender } = await fixture((_host, mesh) => async (message, ctx) => {
       begun = true
       await mesh.sleep(3_000)
       await book(message, ctx)
@@ -154,7 +154,7 @@ describe('placement', () => {
   it('is taken over by the new host when the old one dies in the middle of a move', async () => {
     const begun: number[] = []
     const never = new Promise(() => {})
-    const { mesh, ledgers, placement, sender } = await ground(
+    const { mesh, ledgers, placement, sender } = await fixture(
       (host) => async (message, ctx) => {
         begun.push(host)
         if (host === 3 && message.data === 30) await never
@@ -184,7 +184,7 @@ describe('placement', () => {
   })
 
   it('fails over with its state when its node is gone for good', async () => {
-    const { mesh, ledgers, placement, sender } = await ground(() => book, { disks: true })
+    const { mesh, ledgers, placement, sender } = await fixture(() => book, { disks: true })
     await using _ = mesh
     const events = record(mesh.nodes.slice(0, 3).map((node) => node.events()))
     const settled: Promise<unknown>[] = []
@@ -210,7 +210,7 @@ describe('placement', () => {
   })
 
   it('survives a restart of its node, and waits if there is no candidate', async () => {
-    const { mesh, ledgers, placement } = await ground()
+    const { mesh, ledgers, placement } = await fixture()
     await using _ = mesh
     await mesh.nodes[3]!.stop()
     await mesh.advance(8_000)
@@ -228,7 +228,7 @@ describe('placement', () => {
   })
 
   it('spreads the agents of a dead node over the candidates', async () => {
-    const { mesh, placement } = await ground()
+    const { mesh, placement } = await fixture()
     await using _ = mesh
     const names = ['a', 'b', 'c', 'd']
     for (const name of names) {
@@ -242,7 +242,7 @@ describe('placement', () => {
   })
 
   it('stays where it is when there is no such agent at the new host', async () => {
-    const { mesh, ledgers, placement, sender } = await ground()
+    const { mesh, ledgers, placement, sender } = await fixture()
     await using _ = mesh
     await assert.rejects(placement.move('ledger', peer(mesh, 1)), { code: 'ERR_NO_RESPONDERS' })
     await sender.send('ledger', 0, EXACTLY_ONCE)
@@ -251,7 +251,7 @@ describe('placement', () => {
   })
 
   it('yields current placements, then changes', async () => {
-    const { mesh, placement } = await ground()
+    const { mesh, placement } = await fixture()
     await using _ = mesh
     const told: unknown[] = []
     for await (const { agent, peer: at } of placement.changes()) {
@@ -264,7 +264,7 @@ describe('placement', () => {
   })
 
   it('requires a group and at most one instance per node', async () => {
-    const { mesh } = await ground()
+    const { mesh } = await fixture()
     await using _ = mesh
     const ledger = { receive: book, placed: true }
     await assert.rejects(mesh.nodes[3]!.agent('ledger', ledger), { code: 'ERR_ALREADY_REGISTERED' })

@@ -9,7 +9,7 @@ import { VirtualTime } from '../../../src/testing/time.ts'
 const TTL = 3_600_000
 
 /** A leader's locks, and how often it was asked who holds one. */
-function ground() {
+function fixture() {
   const time = new VirtualTime()
   const locks = new Locks()
   let index = 0
@@ -41,7 +41,7 @@ function ground() {
 
 describe('LeaseExpirer', () => {
   it('prunes only the timers of released leases', async () => {
-    const { time, locks, apply, asked, keeper } = ground()
+    const { time, locks, apply, asked, keeper } = fixture()
     const held = Array.from({ length: 100 }, (_, i) => apply({ acquire: `held ${i}`, waiter: 'a', ttl: TTL }))
     for (let i = 0; i < 10_000; i++) {
       const token = apply({ acquire: `short ${i}`, waiter: 'a', ttl: TTL })

@@ -8,7 +8,7 @@ import type { Followed } from '../../../src/consensus/replica/types.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
 /** A leader's state with long polls and a count of its queries. */
-function ground() {
+function fixture() {
   const locks = new Locks()
   const parts = { locks, deliveries: new DeliveryLog(locks) }
   const cost = { questions: 0 }
@@ -52,7 +52,7 @@ function ground() {
 
 describe('LongPolls', () => {
   it('re-evaluates lock polls on holder changes, but not on waiter renewals', () => {
-    const { apply, wait, membersReported, cost, polls } = ground()
+    const { apply, wait, membersReported, cost, polls } = fixture()
     const token = apply('locks', { acquire: 'x', waiter: 'holder', ttl: 1_000 })
     const delivery = apply('locks', { acquire: lockOf('a 1'), waiter: 'host', ttl: 1_000 })
     const waiters = Array.from({ length: 500 }, (_, i) => `waiter ${i}`)

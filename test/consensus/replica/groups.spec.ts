@@ -133,7 +133,7 @@ describe('an incoming message', () => {
 })
 
 describe('an outgoing message', () => {
-  function ground(send: Link['send']) {
+  function fixture(send: Link['send']) {
     const lost: string[] = []
     const lanes: string[] = []
     const links: Links = {
@@ -161,7 +161,7 @@ describe('an outgoing message', () => {
 
   for (const code of ['ERR_QUEUE_FULL', 'ERR_LINK_CLOSED'] as const) {
     it(`is reported as lost on ${code}`, async () => {
-      const { outgoing, lost } = ground(() => {
+      const { outgoing, lost } = fixture(() => {
         throw new MeshError(code, 'no')
       })
       outgoing.send('one', append)
@@ -175,7 +175,7 @@ describe('an outgoing message', () => {
 
   it("uses its kind's lane and is batched within the frame limit", async () => {
     const sent: number[] = []
-    const { outgoing, lanes } = ground((kind) => {
+    const { outgoing, lanes } = fixture((kind) => {
       sent.push(kind)
       return true
     })

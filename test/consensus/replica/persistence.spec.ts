@@ -14,7 +14,7 @@ const write = (number: number, sync = true, snapshot?: Snapshot): Write => ({
 })
 
 /** A disk that ends each write when the test says so. */
-function ground() {
+function fixture() {
   const under: PromiseWithResolvers<void>[] = []
   const deeds: string[] = []
   const store = {
@@ -40,13 +40,13 @@ function ground() {
 
 describe('Raft persistence', () => {
   it('sends immediately if no write is pending', () => {
-    const { persistence, deeds } = ground()
+    const { persistence, deeds } = fixture()
     persistence.add(undefined, [message(1)])
     assert.deepEqual(deeds, ['send 1'])
   })
 
   it('sends only after all earlier writes complete', async () => {
-    const { persistence, under, deeds, settled } = ground()
+    const { persistence, under, deeds, settled } = fixture()
     persistence.add(write(1), [message(1)])
     persistence.add(write(2), [message(2)])
     persistence.add(undefined, [message(3)])
@@ -63,7 +63,7 @@ describe('Raft persistence', () => {
   })
 
   it('restores a snapshot before acknowledging it', async () => {
-    const { persistence, under, deeds, settled } = ground()
+    const { persistence, under, deeds, settled } = fixture()
     const configuration = { voters: ['a'], outgoing: [], learners: [] }
     persistence.add(write(1, true, { index: 7, term: 1, configuration, data: new Uint8Array() }), [message(1)])
     under[0]!.resolve()
@@ -72,7 +72,7 @@ describe('Raft persistence', () => {
   })
 
   it('neither sends nor writes after a failed write', async () => {
-    const { persistence, under, deeds, settled } = ground()
+    const { persistence, under, deeds, settled } = fixture()
     persistence.add(write(1), [message(1)])
     persistence.add(write(2), [message(2)])
     under[0]!.reject(new Error('EIO'))

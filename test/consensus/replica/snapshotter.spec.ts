@@ -12,7 +12,7 @@ const configuration = { voters: ['a'], outgoing: [], learners: [] }
 const none: Snapshot = { index: 0, term: 0, configuration, data: new Uint8Array() }
 
 /** A snapshotter whose clock advances for each encoded chunk. */
-function ground(ledger = new Ledger(), step = 0) {
+function fixture(ledger = new Ledger(), step = 0) {
   let now = -step
   const turns: (() => void)[] = []
   const deeds: string[] = []
@@ -55,7 +55,7 @@ function applied(history: AppliedHistory, ledger: Ledger, count: number): void {
 
 describe('a snapshot', () => {
   it('is encoded in slices from one consistent state', async () => {
-    const { snapshots, ledger, history, turns, deeds, kept, settled } = ground(new Ledger(), 1)
+    const { snapshots, ledger, history, turns, deeds, kept, settled } = fixture(new Ledger(), 1)
     applied(history, ledger, 20)
     const taken = snapshots.take()
     let slices = 0
@@ -74,7 +74,7 @@ describe('a snapshot', () => {
   })
 
   it('is stored before compaction, which keeps three trailing entries', async () => {
-    const { snapshots, ledger, history, deeds } = ground()
+    const { snapshots, ledger, history, deeds } = fixture()
     applied(history, ledger, 1)
     await snapshots.take()
     applied(history, ledger, 9)
@@ -86,7 +86,7 @@ describe('a snapshot', () => {
   })
 
   it('of a large state is not triggered by many small entries', async () => {
-    const { snapshots, ledger, history, deeds, settled } = ground()
+    const { snapshots, ledger, history, deeds, settled } = fixture()
     ledger.lines.push('a large state'.padEnd(1_000_000))
     history.add(10, undefined)
     await snapshots.take()
@@ -110,7 +110,7 @@ describe('a snapshot', () => {
         return [piece, piece, Uint8Array.of(1)]
       }
     }
-    const { snapshots, ledger, history, deeds } = ground(new Large())
+    const { snapshots, ledger, history, deeds } = fixture(new Large())
     applied(history, ledger, 1)
     const taken = assert.rejects(snapshots.take(), { code: 'ERR_LIMIT' })
     await taken

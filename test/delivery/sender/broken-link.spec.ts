@@ -15,19 +15,19 @@ function breakLinks({ services }: Resident, protocol: string): void {
 
 describe('a link that breaks with many messages in flight', () => {
   it('counts as one failure, and its messages use the next link', async () => {
-    const ground = new KeysFixture()
-    const a = await ground.start('a')
-    const worker = await ground.run(a.services.agents.register('worker', {}, {}))
-    const slow = (): Promise<void> => ground.world.sleep(1_000)
+    const fixture = new KeysFixture()
+    const a = await fixture.start('a')
+    const worker = await fixture.run(a.services.agents.register('worker', {}, {}))
+    const slow = (): Promise<void> => fixture.world.sleep(1_000)
     worker.receive(slow, { concurrency: 100 }).handle('ask', slow)
-    const b = await ground.start('b')
-    const agent = await ground.run(b.services.agents.register('sender', {}, {}))
+    const b = await fixture.start('b')
+    const agent = await fixture.run(b.services.agents.register('sender', {}, {}))
     const sends = numbers(50).map((i) => settlementOf(agent.send('worker', i, { delivery: 'at-least-once' })))
     const asks = numbers(50).map((i) => settlementOf(agent.request('worker', i, { type: 'ask', idempotent: true })))
-    await ground.advance(500)
+    await fixture.advance(500)
     breakLinks(b, POINT_TO_POINT)
     breakLinks(b, REQUESTS)
-    await ground.advance(20_000)
+    await fixture.advance(20_000)
     assert.deepEqual(new Set([...sends, ...asks].map(({ status, code }) => code ?? status)), new Set(['fulfilled']))
     assert.deepEqual(
       b.events.filter(({ kind }) => kind === 'circuit-opened'),

@@ -5,7 +5,7 @@ import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/in
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
 
 /** Five voters. Nodes 3 and 4 host the agent, and node 5 sends. */
-async function ground(receive: (host: number, mesh: Mesh) => Receiver, options: Partial<MeshOptions> = {}) {
+async function fixture(receive: (host: number, mesh: Mesh) => Receiver, options: Partial<MeshOptions> = {}) {
   const mesh = await createMesh({ nodes: 6, seed: 4, controlPlane: { voters: [0, 1, 2, 3, 4] }, ...options })
   const counters: Agent[] = []
   for (const host of [3, 4]) {
@@ -28,7 +28,7 @@ function others(host: number): number[] {
 describe('the coordinated exactly-once mode', () => {
   it('fails over and takes effect once if a node is isolated before it acknowledges', async () => {
     const handled: number[] = []
-    const { mesh, counters, sender } = await ground((host, mesh) => async (message, ctx) => {
+    const { mesh, counters, sender } = await fixture((host, mesh) => async (message, ctx) => {
       await add(message, ctx)
       if (message.data === 0) return
       handled.push(host)
@@ -48,7 +48,7 @@ describe('the coordinated exactly-once mode', () => {
   })
 
   it('is explained, with its group', async () => {
-    const { mesh, sender } = await ground(() => add)
+    const { mesh, sender } = await fixture(() => add)
     await using _ = mesh
     await mesh.nodes[3]!.agent('other', { receive: () => {} })
     await sender.send('other', 0, EXACTLY_ONCE)
@@ -69,7 +69,7 @@ describe('the coordinated exactly-once mode', () => {
   it('is handled elsewhere when a host dies in the middle of it, also by a sender that was restarted', async () => {
     const begun: number[] = []
     const never = new Promise(() => {})
-    const { mesh, counters, sender } = await ground(
+    const { mesh, counters, sender } = await fixture(
       (host) => async (message, ctx) => {
         begun.push(host)
         if (message.data === 7 && begun.filter((at) => at !== -1).length === 2) await never
@@ -94,7 +94,7 @@ describe('the coordinated exactly-once mode', () => {
 
   it('replays a dead letter to a different node', async () => {
     const failed: number[] = []
-    const { mesh, counters, sender } = await ground((host) => async (message, ctx) => {
+    const { mesh, counters, sender } = await fixture((host) => async (message, ctx) => {
       if (message.data === 9 && failed.length === 0) {
         failed.push(host)
         throw new Error('not now')
@@ -112,7 +112,7 @@ describe('the coordinated exactly-once mode', () => {
   })
 
   it('fails in time with ERR_COORDINATION_TIMEOUT without a quorum, then recovers', async () => {
-    const { mesh, counters, sender } = await ground(() => add)
+    const { mesh, counters, sender } = await fixture(() => add)
     await using _ = mesh
     mesh.partition([0, 1, 2], [3, 4, 5])
     await mesh.advance(10_000)

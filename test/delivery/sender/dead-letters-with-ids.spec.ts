@@ -14,7 +14,7 @@ describe('a dead letter with a caller-supplied id', () => {
       const order = { id: 'order-7', delivery: 'exactly-once', durable } as const
 
       /** Creates the dead letter. From then on, `willing` controls the worker. */
-      async function ground(willing: boolean) {
+      async function fixture(willing: boolean) {
         const mesh: Mesh = await createMesh({ nodes: 2, disks: durable })
         const [here, there] = mesh.nodes
         const handled: number[] = []
@@ -41,7 +41,7 @@ describe('a dead letter with a caller-supplied id', () => {
 
       for (const first of ['replay', 'send'] as const) {
         it(`is handled once if replayed and resent concurrently, ${first} first`, async () => {
-          const { mesh, send, replay, letters, handled } = await ground(true)
+          const { mesh, send, replay, letters, handled } = await fixture(true)
           await using _ = mesh
           const both = first === 'replay' ? [replay(), send(7)] : [send(7), replay()]
           const ends = await Promise.all(both.map(outcome))
@@ -53,14 +53,14 @@ describe('a dead letter with a caller-supplied id', () => {
       }
 
       it('becomes one dead letter again if both fail', async () => {
-        const { mesh, send, replay, letters } = await ground(false)
+        const { mesh, send, replay, letters } = await fixture(false)
         await using _ = mesh
         assert.deepEqual(await Promise.all([replay(), send(7)].map(outcome)), ['ERR_TERMINATED', 'ERR_TERMINATED'])
         assert.deepEqual(await letters(), ['order-7'])
       })
 
       it('rejects different data under its id during a replay', async () => {
-        const { mesh, send, replay, handled } = await ground(true)
+        const { mesh, send, replay, handled } = await fixture(true)
         await using _ = mesh
         assert.deepEqual(await Promise.all([replay(), send(8)].map(outcome)), ['delivered', 'ERR_ID_REUSED'])
         assert.deepEqual(handled, [7])

@@ -7,14 +7,14 @@ import { numbers } from '../../kit/numbers.ts'
 const ONCE = { delivery: 'at-most-once' } as const
 
 describe('lost at-most-once messages', () => {
-  interface Ground {
+  interface Fixture {
     mesh: Mesh
     agent: Agent
     send: (key?: string) => Promise<void>
   }
 
   /** Loses five messages, and returns the receiver's counter and events. */
-  async function losing(host: number, lose: (ground: Ground) => Promise<void>) {
+  async function losing(host: number, lose: (fixture: Fixture) => Promise<void>) {
     await using mesh = await createMesh({ nodes: 2, latency: [20, 20] })
     const events = eventsOf(mesh, host)
     const agent = await mesh.nodes[host]!.agent('worker')

@@ -6,7 +6,7 @@ import { createMemoryStore } from '../../../src/storage/memory-store.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 
 /** Ids in a store that outlives them, by a clock that is set by hand. */
-function ground(limits = {}) {
+function fixture(limits = {}) {
   const store = createMemoryStore()
   const events: NodeEventBody[] = []
   const time = { now: 1_000 }
@@ -39,7 +39,7 @@ const record = (n: number) => ({
 
 describe('caller-supplied ids', () => {
   it('are found on the page that is being filled and on full ones, before and after a restart', async () => {
-    const { life, add, keys, time } = ground()
+    const { life, add, keys, time } = fixture()
     let ids = await life()
     for (let n = 1; n <= 2_500; n++) await add(ids, n)
     assert.equal((await keys()).length, 2 + 2_500 - 2_048)
@@ -57,7 +57,7 @@ describe('caller-supplied ids', () => {
   })
 
   it('are forgotten after their time, on disk too', async () => {
-    const { life, add, keys, time, events } = ground()
+    const { life, add, keys, time, events } = fixture()
     const ids = await life()
     for (let n = 1; n <= 1_100; n++) await add(ids, n)
     time.now += 9_999
@@ -71,7 +71,7 @@ describe('caller-supplied ids', () => {
   })
 
   it('are bounded, and early evictions are reported', async () => {
-    const { life, add, events } = ground({ sentIds: 2_048 })
+    const { life, add, events } = fixture({ sentIds: 2_048 })
     const ids = await life()
     for (let n = 1; n <= 5_000; n++) {
       await add(ids, n)

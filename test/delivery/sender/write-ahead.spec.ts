@@ -28,8 +28,8 @@ async function slow(options: SendOptions) {
 
 describe('a durable message and its record', () => {
   it('are sent and written concurrently for at-least-once delivery', async () => {
-    await using ground = await slow({ delivery: 'at-least-once' })
-    const { mesh, handled, send } = ground
+    await using fixture = await slow({ delivery: 'at-least-once' })
+    const { mesh, handled, send } = fixture
     const sent = send(1)
     await mesh.advance(SLOW / 2)
     assert.deepEqual(handled, [0, 1])
@@ -42,8 +42,8 @@ describe('a durable message and its record', () => {
   }
   for (const [what, options] of Object.entries(waiting)) {
     it(`are written first and not overtaken if the message ${what}`, async () => {
-      await using ground = await slow(options)
-      const { mesh, handled, send } = ground
+      await using fixture = await slow(options)
+      const { mesh, handled, send } = fixture
       const sent = [send(1), send(2, { delivery: 'at-least-once', id: undefined })]
       await mesh.advance(SLOW / 2)
       assert.deepEqual(handled, [0])
@@ -54,8 +54,8 @@ describe('a durable message and its record', () => {
   }
 
   it('wait for each other before a second attempt', async () => {
-    await using ground = await slow({ delivery: 'at-least-once' })
-    const { mesh, handled, send } = ground
+    await using fixture = await slow({ delivery: 'at-least-once' })
+    const { mesh, handled, send } = fixture
     const sent = send(-1)
     await mesh.advance(SLOW / 2)
     assert.deepEqual(handled, [0, -1])
@@ -64,8 +64,8 @@ describe('a durable message and its record', () => {
   })
 
   it('never share their number with another message after a crash loses the record', async () => {
-    await using ground = await slow({ delivery: 'at-least-once' })
-    const { mesh, handled, conditions, send } = ground
+    await using fixture = await slow({ delivery: 'at-least-once' })
+    const { mesh, handled, conditions, send } = fixture
     send(1).catch(() => {})
     await mesh.advance(SLOW / 2)
     assert.deepEqual(handled, [0, 1])
@@ -78,8 +78,8 @@ describe('a durable message and its record', () => {
   })
 
   it('fail together if the write fails, and later messages are delivered', async () => {
-    await using ground = await slow({ delivery: 'at-least-once' })
-    const { mesh, handled, conditions, send } = ground
+    await using fixture = await slow({ delivery: 'at-least-once' })
+    const { mesh, handled, conditions, send } = fixture
     mesh.partition([0], [1])
     const refused = assert.rejects(send(1), { code: 'ERR_STORAGE' })
     conditions.syncFailure = 1

@@ -16,7 +16,7 @@ class Fake {
   destroy = this.close
 }
 
-interface Ground {
+interface Fixture {
   pool: SessionPool
   opened: Fake[]
   /** Fires the pending timers. */
@@ -24,10 +24,10 @@ interface Ground {
   failure: Error | undefined
 }
 
-function ground(size = 2, overflow = 1): Ground {
+function fixture(size = 2, overflow = 1): Fixture {
   const timers = new Set<() => void>()
   const opened: Fake[] = []
-  const made: Ground = {
+  const made: Fixture = {
     pool: undefined!,
     opened,
     failure: undefined,
@@ -53,7 +53,7 @@ function ground(size = 2, overflow = 1): Ground {
 
 describe('SessionPool', () => {
   it('uses one connection until it is full', async () => {
-    const { pool, opened } = ground()
+    const { pool, opened } = fixture()
     const three = await Promise.all([1, 2, 3].map(() => pool.checkout(false)))
     assert.equal(new Set(three).size, 1)
     assert.notEqual(await pool.checkout(false), three[0])
@@ -61,7 +61,7 @@ describe('SessionPool', () => {
   })
 
   it('separates small requests from transfers while it can grow', async () => {
-    const { pool, opened } = ground(2, 0)
+    const { pool, opened } = fixture(2, 0)
     const large = await pool.checkout(true)
     const small = await pool.checkout(false)
     assert.notEqual(small, large)
@@ -71,7 +71,7 @@ describe('SessionPool', () => {
   })
 
   it('closes idle overflow connections', async () => {
-    const { pool, opened } = ground(1, 1)
+    const { pool, opened } = fixture(1, 1)
     for (let i = 0; i < 3; i++) await pool.checkout(false)
     const fourth = await pool.checkout(false)
     assert.equal(pool.size, 2)
@@ -84,7 +84,7 @@ describe('SessionPool', () => {
   })
 
   it('queues requests in order, with a timeout', async () => {
-    const { pool, late } = ground(1, 0)
+    const { pool, late } = fixture(1, 0)
     const [first] = await Promise.all([1, 2, 3].map(() => pool.checkout(false)))
     const order: number[] = []
     const waiting = [1, 2].map((n) => Promise.resolve(pool.checkout(false)).then(() => order.push(n)))
@@ -98,7 +98,7 @@ describe('SessionPool', () => {
   })
 
   it('shares existing connections if it cannot open another', async () => {
-    const made = ground()
+    const made = fixture()
     made.failure = Object.assign(new Error('nobody there'), { code: 'ERR_PEER_UNREACHABLE' })
     await assert.rejects(Promise.resolve(made.pool.checkout(false)), { code: 'ERR_PEER_UNREACHABLE' })
     made.failure = undefined
@@ -108,7 +108,7 @@ describe('SessionPool', () => {
   })
 
   it('rejects waiting requests when the node stops', async () => {
-    const { pool } = ground(1, 0)
+    const { pool } = fixture(1, 0)
     for (let i = 0; i < 3; i++) await pool.checkout(false)
     const waiting = assert.rejects(Promise.resolve(pool.checkout(false)), { code: 'ERR_STOPPED' })
     pool.close()

@@ -50,4 +50,4 @@ export const grafts = onStreams(PROTOCOL, () => GRAFTS)
 const EMPTY = Buffer.alloc(65_536)
 
 /** Empty one-byte RPCs. */
-export const murmurs = onStreams(PROTOCOL, () => EMPTY)
+export const emptyRpcs = onStreams(PROTOCOL, () => EMPTY)

@@ -1,7 +1,7 @@
 /** The floods used by tests and benchmarks, by name. */
 
 import { connections } from './connections.ts'
-import { forgeries, grafts, murmurs } from './gossip.ts'
+import { emptyRpcs, forgeries, grafts } from './gossip.ts'
 import { handshakes } from './handshakes.ts'
 import { echoes, resets, streams } from './streams.ts'
 import { lookups } from './table.ts'
@@ -26,5 +26,5 @@ export const floods = {
   lookups,
   forgeries,
   grafts,
-  murmurs
+  emptyRpcs
 } satisfies Record<string, Begin>

@@ -45,7 +45,7 @@ export class Network {
   /** A log of dials. */
   readonly dials: [from: string, target: string][] = []
   readonly membership: MembershipOptions
-  readonly #agenda = new EventSchedule()
+  readonly #events = new EventSchedule()
   readonly #connections = new Set<string>()
   /** Group of each node while there is a partition. */
   #groups: Map<string, number> | undefined
@@ -125,11 +125,11 @@ export class Network {
   }
 
   get now(): number {
-    return this.#agenda.now
+    return this.#events.now
   }
 
   run(ms: number): void {
-    this.#agenda.run(ms)
+    this.#events.run(ms)
   }
 
   /** Runs until it holds; returns the ms it took, or undefined past `limit`. */
@@ -185,11 +185,11 @@ export class Network {
   }
 
   #tickLater(node: SimulatedNode, due: number): void {
-    this.#agenda.at(due, () => {
+    this.#events.at(due, () => {
       if (!node.up) return
       const late = Math.max(0, node.stalledUntil - this.now)
       if (late > 0) {
-        this.#agenda.at(node.stalledUntil, () => this.#tick(node, late))
+        this.#events.at(node.stalledUntil, () => this.#tick(node, late))
         return
       }
       this.#tick(node, 0)
@@ -211,7 +211,7 @@ export class Network {
         node.events.push({ ...effect.event, at: this.now })
         break
       case 'flush':
-        this.#agenda.at(this.now, () => node.up && this.feed(node, { kind: 'flush' }))
+        this.#events.at(this.now, () => node.up && this.feed(node, { kind: 'flush' }))
         break
       case 'sign':
         this.#sign(node, effect.incarnation)
@@ -230,7 +230,7 @@ export class Network {
 
   #sign(node: SimulatedNode, incarnation: number): void {
     const record = { ...node.machine.self, incarnation }
-    this.#agenda.at(this.now, () => node.up && this.feed(node, { kind: 'record', signed: sign(record) }))
+    this.#events.at(this.now, () => node.up && this.feed(node, { kind: 'record', signed: sign(record) }))
   }
 
   #send(node: SimulatedNode, to: string, message: OverlayMessage): void {
@@ -244,7 +244,7 @@ export class Network {
     const at = Math.max(this.now + this.#delay(), this.#arrivals.get(direction) ?? 0, stall)
     this.#arrivals.set(direction, at)
     const life = this.nodes.get(to)?.life
-    this.#agenda.at(at, () => {
+    this.#events.at(at, () => {
       if (this.#isCut(node.peer, to) || this.nodes.get(to)?.life !== life) return
       if (!this.#connections.has(pair(node.peer, to))) return
       this.#feedTo(to, { kind: 'receive', from: node.peer, message: decodeMessage(frame.kind, frame.body) })
@@ -274,7 +274,7 @@ export class Network {
     if (!this.#isCut(a, b)) this.#later(this.nodes.get(b)!, () => this.#feedTo(b, { kind: 'disconnected', peer: a }))
     else {
       // Its end is half-open until it notices by itself; for the set of connections the pair is gone.
-      this.#agenda.at(this.now + this.membership.failureTimeout, () =>
+      this.#events.at(this.now + this.membership.failureTimeout, () =>
         this.#feedTo(b, { kind: 'disconnected', peer: a })
       )
     }
@@ -282,7 +282,7 @@ export class Network {
 
   #later(node: SimulatedNode, run: () => void): void {
     const { life } = node
-    this.#agenda.at(this.now + this.#delay(), () => node.up && node.life === life && run())
+    this.#events.at(this.now + this.#delay(), () => node.up && node.life === life && run())
   }
 
   #delay(): number {

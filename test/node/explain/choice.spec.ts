@@ -123,11 +123,11 @@ describe('changing a single input changes the choice', () => {
       ],
       ['debug mode', format, BOTH, 'messagepack', { nodes: [{ debug: true }, {}] }, 'json']
     ]
-    for (const [what, of, ground, first, change, second] of cases) {
+    for (const [what, of, fixture, first, change, second] of cases) {
       it(what, async () => {
         for (const [options, expected] of [
-          [ground, first],
-          [{ ...ground, ...change }, second]
+          [fixture, first],
+          [{ ...fixture, ...change }, second]
         ] as const) {
           await withMesh(options, async (mesh) => {
             const told = (await acquainted(mesh)).explain(message, 'worker')

@@ -20,7 +20,7 @@ interface Trip {
   path: string[]
 }
 
-type Fate = 'result' | 'skipped' | 'dead-lettered' | 'withdrawn' | 'stopped'
+type ItemOutcome = 'result' | 'skipped' | 'dead-lettered' | 'withdrawn' | 'stopped'
 
 /**
  * A pipeline among agents that are slow, fail, and are reconfigured, under a virtual clock. Every rule that the machine
@@ -28,11 +28,11 @@ type Fate = 'result' | 'skipped' | 'dead-lettered' | 'withdrawn' | 'stopped'
  */
 export class World {
   readonly machine: PipelineMachine
-  readonly fates = new Map<number, Fate>()
+  readonly fates = new Map<number, ItemOutcome>()
   readonly #random: () => number
   readonly #highWatermark: number
   readonly #failureRate: number
-  readonly #agenda: { at: number; key: string; run: () => void }[] = []
+  readonly #events: { at: number; key: string; run: () => void }[] = []
   /** The stages that each item entered under. */
   readonly #lines = new Map<number, readonly StagePlan[]>()
   readonly #running = new Map<string, Set<number>>()
@@ -97,8 +97,8 @@ export class World {
   }
 
   #advance(): void {
-    this.#agenda.sort((a, b) => a.at - b.at)
-    const event = this.#agenda.shift()
+    this.#events.sort((a, b) => a.at - b.at)
+    const event = this.#events.shift()
     if (event === undefined) return
     this.#now = event.at
     event.run()
@@ -119,10 +119,10 @@ export class World {
         break
       case 'cancel':
       case 'cancel-timer': {
-        const index = this.#agenda.findIndex((event) => event.key === `${effect.kind}-${effect.sequence}`)
+        const index = this.#events.findIndex((event) => event.key === `${effect.kind}-${effect.sequence}`)
         assert.ok(index >= 0, 'only what is under way is cancelled')
         // Half of the cancelled calls still reply.
-        if (effect.kind === 'cancel-timer' || this.#random() < 0.5) this.#agenda.splice(index, 1)
+        if (effect.kind === 'cancel-timer' || this.#random() < 0.5) this.#events.splice(index, 1)
         this.#offStages(effect.sequence)
         break
       }
@@ -189,7 +189,7 @@ export class World {
     assert.ok(this.machine.unfinished().length + this.#untaken <= this.#highWatermark)
   }
 
-  #decide(sequence: number, fate: Fate): void {
+  #decide(sequence: number, fate: ItemOutcome): void {
     assert.equal(this.fates.get(sequence), undefined, `item ${sequence} ends once`)
     this.fates.set(sequence, fate)
   }
@@ -199,7 +199,7 @@ export class World {
   }
 
   #later(delay: number, key: string, run: () => void): void {
-    this.#agenda.push({ at: this.#now + delay, key, run })
+    this.#events.push({ at: this.#now + delay, key, run })
   }
 
   #anyStages(): StagePlan[] {

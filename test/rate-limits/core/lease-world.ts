@@ -36,7 +36,7 @@ export class LeaseWorld {
   full = 0
   readonly #random: () => number
   readonly #definition: RateDefinition
-  readonly #agenda = new DeadlineHeap<Due & { run: () => void }>()
+  readonly #events = new DeadlineHeap<Due & { run: () => void }>()
   readonly #requests = new Map<string, { key: string; tokens: number }>()
   readonly #parted = new Map<string, number>()
   #ticket = 0
@@ -63,11 +63,11 @@ export class LeaseWorld {
   }
 
   after(ms: number, run: () => void): void {
-    this.#agenda.add({ at: this.now + ms, slot: -1, run })
+    this.#events.add({ at: this.now + ms, slot: -1, run })
   }
 
   run(until: number): void {
-    for (let next = this.#agenda.take(until); next !== undefined; next = this.#agenda.take(until)) {
+    for (let next = this.#events.take(until); next !== undefined; next = this.#events.take(until)) {
       this.now = next.at
       next.run()
     }

@@ -5,7 +5,7 @@ import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 
 /** A ledger that only `planner` on the second node may send to and request from. */
-async function ground() {
+async function fixture() {
   const mesh = await createMesh({ nodes: 4, seed: 11 })
   const [server, first, second, third] = mesh.nodes as [Node, Node, Node, Node]
   server.authority.use([
@@ -23,7 +23,7 @@ async function ground() {
 
 describe('authority: delegations', () => {
   it("grant part of an agent's permissions to the holder only", async () => {
-    const { mesh, planner, helper, other, holders, ask, second } = await ground()
+    const { mesh, planner, helper, other, holders, ask, second } = await fixture()
     await using _: Mesh = mesh
     const delegation = planner.delegate(holders.helper, { to: 'ledger', type: 'read' })
     await assert.rejects(ask(helper, 'read', undefined), FORBIDDEN)
@@ -35,7 +35,7 @@ describe('authority: delegations', () => {
   })
 
   it('can be narrowed but not widened when passed on', async () => {
-    const { mesh, planner, helper, other, holders, ask, second } = await ground()
+    const { mesh, planner, helper, other, holders, ask, second } = await fixture()
     await using _: Mesh = mesh
     const both = planner.delegate(holders.helper, { to: 'ledger' })
     const read = planner.delegate(holders.helper, { to: 'ledger', type: 'read' })
@@ -54,7 +54,7 @@ describe('authority: delegations', () => {
   })
 
   it("end on expiry, with the issuer's permission, or by a deny rule", async () => {
-    const { mesh, server, planner, helper, holders, ask } = await ground()
+    const { mesh, server, planner, helper, holders, ask } = await fixture()
     await using _: Mesh = mesh
     const short = planner.delegate(holders.helper, { to: 'ledger', ttl: 1_000 })
     const long = planner.delegate(holders.helper, { to: 'ledger' })
@@ -72,7 +72,7 @@ describe('authority: delegations', () => {
   })
 
   it('can permit publishing', async () => {
-    const { mesh, server, planner, helper, holders } = await ground()
+    const { mesh, server, planner, helper, holders } = await fixture()
     await using _: Mesh = mesh
     server.authority.use([
       ...server.authority.rules,
@@ -90,7 +90,7 @@ describe('authority: delegations', () => {
   })
 
   it('report invalid options', async () => {
-    const { mesh, planner, helper, holders } = await ground()
+    const { mesh, planner, helper, holders } = await fixture()
     await using _: Mesh = mesh
     const refused = { code: 'ERR_CONFIG', details: { key: 'ttl' } }
     assert.throws(() => planner.delegate(holders.helper, { to: 'ledger', ttl: -1 }), refused)

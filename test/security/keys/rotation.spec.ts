@@ -15,14 +15,14 @@ interface Bounds {
 
 /** Signed and encrypted messages in opposite directions, each checked after a delay. */
 class Traffic {
-  readonly #ground: KeysFixture
+  readonly #fixture: KeysFixture
   readonly #agent: Resident
   readonly #other: Resident
   readonly used = new Set<string>()
   arrived = 0
 
-  constructor(ground: KeysFixture, agent: Resident, other: Resident) {
-    this.#ground = ground
+  constructor(fixture: KeysFixture, agent: Resident, other: Resident) {
+    this.#fixture = fixture
     this.#agent = agent
     this.#other = other
   }
@@ -33,7 +33,7 @@ class Traffic {
     const signature = own.sign(bytes)
     const { id } = own.certificate
     this.used.add(id)
-    await this.#ground.world.sleep(delay)
+    await this.#fixture.world.sleep(delay)
     const { keys } = this.#other.services
     const certificate = keys.byId(id) ?? (await keys.of(this.#agent.peer, 'worker', { key: id }))
     assert.equal(certificate.id, id, 'the signature’s key is good and known')
@@ -43,7 +43,7 @@ class Traffic {
 
   async sealed(delay: number): Promise<void> {
     const { id } = await this.#other.services.keys.of(this.#agent.peer, 'worker')
-    await this.#ground.world.sleep(delay)
+    await this.#fixture.world.sleep(delay)
     assert.ok(this.#agent.services.keys.ownById(id), 'what was sealed can be opened')
     this.arrived++
   }
@@ -55,10 +55,10 @@ describe(`rotation under traffic, over ${SEEDS} seeds`, () => {
       const { random } = seededRng(`rotation ${seed}`)
       const between = (least: number, most: number): number => Math.floor(least + random() * (most - least))
       const bounds: Bounds = { rotateAfter: between(4_000, 15_000), overlap: between(4_000, 10_000), clockSkew: 1_000 }
-      const ground = new KeysFixture({ seed })
-      const a = await ground.start('a', bounds, ['worker'], between(-500, 500))
-      const b = await ground.start('b', bounds, [], between(-500, 500))
-      const traffic = new Traffic(ground, a, b)
+      const fixture = new KeysFixture({ seed })
+      const a = await fixture.start('a', bounds, ['worker'], between(-500, 500))
+      const b = await fixture.start('b', bounds, [], between(-500, 500))
+      const traffic = new Traffic(fixture, a, b)
       const delay = (): number => between(0, bounds.overlap - 2_000)
       const all: Promise<void>[] = []
       const rotations = 4
@@ -67,9 +67,9 @@ describe(`rotation under traffic, over ${SEEDS} seeds`, () => {
       for (let spent = 0; spent < time; spent += PACE) {
         all.push(traffic.signed(`message ${spent}`, delay()), traffic.sealed(delay()))
         if (random() < 0.02) a.services.keys.rotate('worker')
-        await ground.advance(PACE)
+        await fixture.advance(PACE)
       }
-      await ground.run(Promise.all(all))
+      await fixture.run(Promise.all(all))
       assert.equal(traffic.arrived, all.length)
       assert.ok(traffic.used.size >= rotations, `seed ${seed}: ${traffic.used.size} keys in use`)
       await assert.rejects(b.services.keys.admit(first.blob), /has expired/)

@@ -27,7 +27,7 @@ class Told {
   }
 
   judge(): void {
-    this.history.judge(new SimulationRun('raft', 1))
+    this.history.checkInvariants(new SimulationRun('raft', 1))
   }
 }
 
@@ -44,7 +44,7 @@ describe('the client history of a simulated Raft group', () => {
     told.apply(2, 1, ['cas', 'x', 1, 2])
     told.apply(3, 1, ['cas', 'x', 1, 3])
     told.read()
-    assert.doesNotThrow(() => told.judge())
+    assert.doesNotThrow(() => told.checkInvariants())
   })
 
   it('is not linearizable if a read misses an acknowledged write', () => {
@@ -52,7 +52,7 @@ describe('the client history of a simulated Raft group', () => {
     told.propose(1, 1, ['write', 'x', 1])
     told.apply(1, 1, ['write', 'x', 1])
     told.read(new Register())
-    assert.throws(() => told.judge(), notLinearizable)
+    assert.throws(() => told.checkInvariants(), notLinearizable)
   })
 
   it('is linearizable with a write of unknown outcome, observed or not', () => {
@@ -63,7 +63,7 @@ describe('the client history of a simulated Raft group', () => {
       told.read()
       if (applied) told.apply(1, 1, ['write', 'x', 1])
       told.read()
-      assert.doesNotThrow(() => told.judge())
+      assert.doesNotThrow(() => told.checkInvariants())
     }
   })
 
@@ -74,7 +74,7 @@ describe('the client history of a simulated Raft group', () => {
     const other = new Register()
     other.apply({ index: 1, term: 1, kind: 'command', data: encode(['write', 'x', 1]) })
     told.read(other)
-    assert.throws(() => told.judge(), notLinearizable)
+    assert.throws(() => told.checkInvariants(), notLinearizable)
   })
 
   it('is not linearizable if a matching compare-and-set failed', () => {
@@ -84,6 +84,6 @@ describe('the client history of a simulated Raft group', () => {
     told.propose(2, 1, ['cas', 'x', 1, 2])
     const entry: Entry = { index: 2, term: 1, kind: 'command', data: encode(['cas', 'x', 1, 2]) }
     told.history.applied('a', entry, { done: false, found: null }, told.register)
-    assert.throws(() => told.judge(), notLinearizable)
+    assert.throws(() => told.checkInvariants(), notLinearizable)
   })
 })

@@ -4,7 +4,7 @@ import type { KeyValueGroup, MachineGroup } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import { FaultInjector } from '../../fault-injector.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
-import { Ledger, Truth } from './ledger.ts'
+import { Ledger, ReferenceLog } from './ledger.ts'
 
 /** One incarnation of a host. */
 export interface ClusterHost {
@@ -21,9 +21,9 @@ export type Name = 'registers' | 'ledger'
 export const GONE = Symbol('the host has crashed')
 
 export class ConsensusCluster {
-  readonly play: SimulationRun
+  readonly sim: SimulationRun
   readonly mesh: Mesh
-  readonly truth: Truth
+  readonly reference: ReferenceLog
   /** Hosts that are or may become voters. */
   readonly members: readonly number[]
   readonly hosts: readonly number[]
@@ -34,18 +34,18 @@ export class ConsensusCluster {
   #calm = 0
   readonly #peers: string[]
   readonly #voters: readonly string[]
-  readonly #seats: (ClusterHost | undefined)[] = []
+  readonly #clusterHosts: (ClusterHost | undefined)[] = []
   readonly #leaving: (() => void)[] = []
 
-  private constructor(play: SimulationRun, mesh: Mesh, voters: number) {
-    this.play = play
+  private constructor(sim: SimulationRun, mesh: Mesh, voters: number) {
+    this.sim = sim
     this.mesh = mesh
-    this.truth = new Truth(play)
+    this.reference = new ReferenceLog(sim)
     this.hosts = [...mesh.nodes.keys()]
     this.members = this.hosts.slice(0, -CLIENTS)
     this.#peers = mesh.nodes.map(({ peerId }) => String(peerId))
     this.#voters = this.#peers.slice(0, voters)
-    this.#storm = new FaultInjector(play, mesh, {
+    this.#storm = new FaultInjector(sim, mesh, {
       nodes: this.hosts.length,
       victims: this.hosts,
       together: [],
@@ -54,15 +54,15 @@ export class ConsensusCluster {
     })
   }
 
-  static async open(play: SimulationRun): Promise<ConsensusCluster> {
-    const { chance } = play
+  static async open(sim: SimulationRun): Promise<ConsensusCluster> {
+    const { chance } = sim
     const voters = chance.pick([3, 3, 4, 5])
     const nodes = voters + chance.below(2) + CLIENTS
     const slowest = chance.pick([2, 10, 60])
-    const mesh = await play.mesh({ ...play.network(0.05), nodes, disks: { syncLatency: [0.2, slowest] } })
-    const council = new ConsensusCluster(play, mesh, voters)
-    await mesh.run(Promise.all(council.hosts.map((i) => council.#open(i))))
-    return council
+    const mesh = await sim.mesh({ ...sim.network(0.05), nodes, disks: { syncLatency: [0.2, slowest] } })
+    const cluster = new ConsensusCluster(sim, mesh, voters)
+    await mesh.run(Promise.all(cluster.hosts.map((i) => cluster.#open(i))))
+    return cluster
   }
 
   get over(): boolean {
@@ -85,23 +85,23 @@ export class ConsensusCluster {
     })
     const voters = this.#voters
     const registers = await node.consensus('registers', { voters })
-    const ledger = await node.consensus('ledger', { voters, machine: new Ledger(this.play, this.truth) })
-    this.#seats[i] = { host: i, registers, ledger, lives, gone }
+    const ledger = await node.consensus('ledger', { voters, machine: new Ledger(this.sim, this.reference) })
+    this.#clusterHosts[i] = { host: i, registers, ledger, lives, gone }
   }
 
   /** Waits until the host is up. Returns undefined once the run is over. */
-  async seat(i: number): Promise<ClusterHost | undefined> {
+  async clusterHost(i: number): Promise<ClusterHost | undefined> {
     while (!this.over) {
-      const seat = this.present(i)
-      if (seat !== undefined) return seat
+      const clusterHost = this.present(i)
+      if (clusterHost !== undefined) return clusterHost
       await this.mesh.sleep(100)
     }
     return undefined
   }
 
   present(i: number): ClusterHost | undefined {
-    const seat = this.#seats[i]
-    return seat?.lives() ? seat : undefined
+    const clusterHost = this.#clusterHosts[i]
+    return clusterHost?.lives() ? clusterHost : undefined
   }
 
   /** Returns each host's view of a group. */
@@ -136,7 +136,7 @@ export class ConsensusCluster {
 
   /** Crashes all members at once, losing their unsynced writes. */
   powerCut(): void {
-    this.play.faults++
+    this.sim.faults++
     for (const i of this.members) this.#storm.crash(i)
   }
 
@@ -153,7 +153,7 @@ export class ConsensusCluster {
 
   cut(some: readonly number[], others: readonly number[]): void {
     if (!this.isTroubled) return
-    this.play.faults++
+    this.sim.faults++
     this.mesh.partition(some, others)
   }
 }

@@ -17,15 +17,15 @@ const CLIENTS = 6
 
 export const consensus: Scenario = {
   name: 'consensus',
-  async play(play) {
-    const { chance } = play
-    const council = await ConsensusCluster.open(play)
-    const { mesh, hosts } = council
-    const clients = new RegisterClients(council)
-    const scribes = new LedgerWriters(council)
-    const watchers = new Watchers(council)
-    const diarists = new SessionClients(council)
-    const door = new LockClients(council)
+  async play(sim) {
+    const { chance } = sim
+    const cluster = await ConsensusCluster.open(sim)
+    const { mesh, hosts } = cluster
+    const clients = new RegisterClients(cluster)
+    const scribes = new LedgerWriters(cluster)
+    const watchers = new Watchers(cluster)
+    const diarists = new SessionClients(cluster)
+    const locks = new LockClients(cluster)
     const everywhere = [...hosts, ...chance.shuffled(hosts)].slice(0, CLIENTS)
     const some = (count: number): number[] => chance.shuffled(hosts).slice(0, count)
     const working: Promise<void>[] = [
@@ -33,21 +33,21 @@ export const consensus: Scenario = {
       ...some(3).map((host) => scribes.run(host)),
       ...some(2).map((host) => watchers.run(host)),
       ...some(2).map((host) => diarists.run(host)),
-      ...some(3).map((host) => door.run(host))
+      ...some(3).map((host) => locks.run(host))
     ]
     const work = Promise.all(working)
     work.catch(() => {})
     try {
-      await council.trouble(chance.between(4_000, 12_000), () => injectGroupFaults(council))
+      await cluster.trouble(chance.between(4_000, 12_000), () => injectGroupFaults(cluster))
       await mesh.advance(chance.between(0, 3_000))
       await scribes.heal()
-      await watchers.judge()
+      await watchers.checkInvariants()
     } finally {
-      council.end()
+      cluster.end()
     }
     await mesh.run(work)
-    await scribes.judge()
-    await clients.judge()
-    await door.judge()
+    await scribes.checkInvariants()
+    await clients.checkInvariants()
+    await locks.checkInvariants()
   }
 }

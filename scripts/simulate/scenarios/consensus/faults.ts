@@ -6,72 +6,72 @@ import type { ConsensusCluster, Name } from './consensus-cluster.ts'
 /** Timeout of administrative calls, in ms. */
 const TIMEOUT = 4_000
 
-const DEEDS: readonly [share: number, deed: (council: ConsensusCluster) => void][] = [
+const ACTIONS: readonly [share: number, action: (cluster: ConsensusCluster) => void][] = [
   [0.2, changeVoters],
   [0.1, transfer],
   [0.2, snapshot],
   [0.12, isolateLeader],
-  [0.05, (council) => council.powerCut()],
-  [0.05, (council) => void darken(council)]
+  [0.05, (cluster) => cluster.powerCut()],
+  [0.05, (cluster) => void snapshotAndCrashAll(cluster)]
 ]
 
-export function injectGroupFaults(council: ConsensusCluster): void {
-  const { chance } = council.play
-  for (const [share, deed] of DEEDS) if (chance.happens(share)) deed(council)
+export function injectGroupFaults(cluster: ConsensusCluster): void {
+  const { chance } = cluster.sim
+  for (const [share, action] of ACTIONS) if (chance.happens(share)) action(cluster)
 }
 
 /** Runs a call that is allowed to fail under faults. */
-function ask<T>({ play, mesh }: ConsensusCluster, what: string, asked: Promise<T>): Promise<T | undefined> {
-  play.watch(mesh, what, asked)
+function ask<T>({ sim, mesh }: ConsensusCluster, what: string, asked: Promise<T>): Promise<T | undefined> {
+  sim.watch(mesh, what, asked)
   return asked.catch(() => undefined)
 }
 
-function anyGroup(council: ConsensusCluster): KeyValueGroup | MachineGroup | undefined {
-  const { chance } = council.play
-  const seat = council.present(chance.pick(council.hosts))
-  return seat && chance.pick([seat.registers, seat.ledger])
+function anyGroup(cluster: ConsensusCluster): KeyValueGroup | MachineGroup | undefined {
+  const { chance } = cluster.sim
+  const clusterHost = cluster.present(chance.pick(cluster.hosts))
+  return clusterHost && chance.pick([clusterHost.registers, clusterHost.ledger])
 }
 
-function changeVoters(council: ConsensusCluster): void {
-  const { play, members } = council
-  const { chance } = play
-  const order = council.peersOf(chance.shuffled(members))
+function changeVoters(cluster: ConsensusCluster): void {
+  const { sim, members } = cluster
+  const { chance } = sim
+  const order = cluster.peersOf(chance.shuffled(members))
   const size = Math.min(order.length, chance.pick([2, 3, 3, 4, 5]))
   const learners = order.slice(size, size + chance.below(2))
-  const group = anyGroup(council)
+  const group = anyGroup(cluster)
   if (group === undefined) return
-  play.faults++
+  sim.faults++
   const changed = group.changeVoters(order.slice(0, size), { learners, timeout: TIMEOUT })
-  ask(council, `change the voters of ${group.name}`, changed)
+  ask(cluster, `change the voters of ${group.name}`, changed)
 }
 
-function transfer(council: ConsensusCluster): void {
-  const group = anyGroup(council)
+function transfer(cluster: ConsensusCluster): void {
+  const group = anyGroup(cluster)
   if (group === undefined) return
-  ask(council, `transfer ${group.name}`, group.transferLeadership(undefined, { timeout: TIMEOUT }))
+  ask(cluster, `transfer ${group.name}`, group.transferLeadership(undefined, { timeout: TIMEOUT }))
 }
 
-function snapshot(council: ConsensusCluster): void {
-  const group = anyGroup(council)
-  if (group !== undefined) ask(council, `snapshot of ${group.name}`, group.snapshot({ timeout: TIMEOUT }))
+function snapshot(cluster: ConsensusCluster): void {
+  const group = anyGroup(cluster)
+  if (group !== undefined) ask(cluster, `snapshot of ${group.name}`, group.snapshot({ timeout: TIMEOUT }))
 }
 
-function isolateLeader(council: ConsensusCluster): void {
-  const { chance } = council.play
-  const leader = council.leaderOf(chance.pick<Name>(['registers', 'ledger']))
+function isolateLeader(cluster: ConsensusCluster): void {
+  const { chance } = cluster.sim
+  const leader = cluster.leaderOf(chance.pick<Name>(['registers', 'ledger']))
   // Sometimes separate the leader from clients too.
-  const others = chance.happens(0.5) ? council.members : council.hosts
+  const others = chance.happens(0.5) ? cluster.members : cluster.hosts
   if (leader === undefined) return
   const rest = others.filter((i) => i !== leader)
-  council.cut([leader], rest)
+  cluster.cut([leader], rest)
 }
 
 /** Snapshots every member and then cuts the power, so that all must recover from snapshots. */
-async function darken(council: ConsensusCluster): Promise<void> {
-  const seats = council.members.flatMap((i) => council.present(i) ?? [])
-  const taken = seats.flatMap(({ registers, ledger }) =>
-    [registers, ledger].map((group) => ask(council, `snapshot of ${group.name}`, group.snapshot({ timeout: 500 })))
+async function snapshotAndCrashAll(cluster: ConsensusCluster): Promise<void> {
+  const clusterHosts = cluster.members.flatMap((i) => cluster.present(i) ?? [])
+  const taken = clusterHosts.flatMap(({ registers, ledger }) =>
+    [registers, ledger].map((group) => ask(cluster, `snapshot of ${group.name}`, group.snapshot({ timeout: 500 })))
   )
-  await Promise.race([Promise.all(taken), council.mesh.sleep(500)])
-  if (council.isTroubled) council.powerCut()
+  await Promise.race([Promise.all(taken), cluster.mesh.sleep(500)])
+  if (cluster.isTroubled) cluster.powerCut()
 }

@@ -6,13 +6,13 @@ export interface Line {
 }
 
 /** The reference log that all replicas must match: the first entry applied at each index. */
-export class Truth {
-  readonly #play: SimulationRun
+export class ReferenceLog {
+  readonly #sim: SimulationRun
   readonly #lines = new Map<number, string>()
   readonly #places = new Map<string, number>()
 
-  constructor(play: SimulationRun) {
-    this.#play = play
+  constructor(sim: SimulationRun) {
+    this.#sim = sim
   }
 
   get last(): number {
@@ -43,14 +43,14 @@ export class Truth {
 
   applied(index: number, id: string): void {
     const known = this.#lines.get(index)
-    this.#play.must(known === undefined || known === id, 'no two replicas apply different entries at an index', {
+    this.#sim.must(known === undefined || known === id, 'no two replicas apply different entries at an index', {
       index,
       known,
       id
     })
     if (known !== undefined) return
     const before = this.#places.get(id)
-    this.#play.must(before === undefined, 'a proposal is applied once', { id, before, index })
+    this.#sim.must(before === undefined, 'a proposal is applied once', { id, before, index })
     this.#lines.set(index, id)
     this.#places.set(id, index)
   }
@@ -58,22 +58,22 @@ export class Truth {
 
 /** A custom state machine that records each command and returns how often it was applied. */
 export class Ledger implements StateMachine {
-  readonly #play: SimulationRun
-  readonly #truth: Truth
+  readonly #sim: SimulationRun
+  readonly #reference: ReferenceLog
   #ids: string[] = []
   #last = 0
 
-  constructor(play: SimulationRun, truth: Truth) {
-    this.#play = play
-    this.#truth = truth
+  constructor(sim: SimulationRun, reference: ReferenceLog) {
+    this.#sim = sim
+    this.#reference = reference
   }
 
   apply(command: unknown, { index }: { index: number }): number {
     const { id } = command as Line
-    const missing = this.#truth.firstOf(this.#last + 1, index - 1)
+    const missing = this.#reference.firstOf(this.#last + 1, index - 1)
     const story = { index, id, missing, before: this.#last }
-    this.#play.must(missing === undefined && index > this.#last, 'a replica applies every entry, in order', story)
-    this.#truth.applied(index, id)
+    this.#sim.must(missing === undefined && index > this.#last, 'a replica applies every entry, in order', story)
+    this.#reference.applied(index, id)
     this.#last = index
     this.#ids.push(id)
     return this.#ids.filter((one) => one === id).length

@@ -4,7 +4,7 @@ import type { ConsensusLock } from '../../../../src/index.ts'
 import { type ClusterHost, type ConsensusCluster, GONE } from './consensus-cluster.ts'
 
 interface Holder {
-  readonly seat: ClusterHost
+  readonly clusterHost: ClusterHost
   readonly lock: ConsensusLock
 }
 
@@ -12,44 +12,48 @@ interface Holder {
 const TTL = 3_000
 
 export class LockClients {
-  readonly #council: ConsensusCluster
+  readonly #cluster: ConsensusCluster
   #holder: Holder | undefined
   #highest = 0
 
-  constructor(council: ConsensusCluster) {
-    this.#council = council
+  constructor(cluster: ConsensusCluster) {
+    this.#cluster = cluster
   }
 
   async run(host: number): Promise<void> {
-    const { mesh, play } = this.#council
-    const { chance } = play
-    for (let seat = await this.#council.seat(host); seat !== undefined; seat = await this.#council.seat(host)) {
+    const { mesh, sim } = this.#cluster
+    const { chance } = sim
+    for (
+      let clusterHost = await this.#cluster.clusterHost(host);
+      clusterHost !== undefined;
+      clusterHost = await this.#cluster.clusterHost(host)
+    ) {
       const constraints = { ttl: chance.pick([300, 1_000, 3_000]), timeout: chance.pick([1_000, 10_000]) }
-      const call = seat.registers.lock('door', constraints)
-      play.watch(mesh, `${host} acquires the lock`, call)
-      const lock = await Promise.race([call.catch(() => undefined), seat.gone])
-      if (lock !== GONE && lock !== undefined) await this.#through({ seat, lock })
+      const call = clusterHost.registers.lock('door', constraints)
+      sim.watch(mesh, `${host} acquires the lock`, call)
+      const lock = await Promise.race([call.catch(() => undefined), clusterHost.gone])
+      if (lock !== GONE && lock !== undefined) await this.#through({ clusterHost, lock })
       await mesh.sleep(chance.between(0, 500))
     }
   }
 
   /** Checks that the lock can be acquired again, then tests delayed replies to a holder. */
-  async judge(): Promise<void> {
-    const last = await this.#council.mesh.run(this.#have(this.#council.play.chance.pick(this.#council.hosts), TTL))
-    await this.#council.mesh.run(last.lock.release({ timeout: 60_000 }))
+  async checkInvariants(): Promise<void> {
+    const last = await this.#cluster.mesh.run(this.#have(this.#cluster.sim.chance.pick(this.#cluster.hosts), TTL))
+    await this.#cluster.mesh.run(last.lock.release({ timeout: 60_000 }))
     this.#holder = undefined
-    await this.#toldLate('grant')
-    await this.#toldLate('renewal')
+    await this.#delayReply('grant')
+    await this.#delayReply('renewal')
   }
 
   /**
    * Delays the last reply that a holder gets from the leader. The next waiter acquires the lock when the TTL expires,
    * so the holder must not time its lease from that reply.
    */
-  async #toldLate(what: 'grant' | 'renewal'): Promise<void> {
-    const { mesh, play, hosts } = this.#council
-    const { chance } = play
-    const leader = this.#council.leaderOf('registers')!
+  async #delayReply(what: 'grant' | 'renewal'): Promise<void> {
+    const { mesh, sim, hosts } = this.#cluster
+    const { chance } = sim
+    const leader = this.#cluster.leaderOf('registers')!
     const [first, next] = chance.shuffled(hosts.filter((i) => i !== leader)) as [number, number]
     const others = hosts.filter((i) => i !== first)
     const had = this.#have(first, TTL)
@@ -76,21 +80,21 @@ export class LockClients {
   }
 
   async #have(host: number, ttl: number): Promise<Holder> {
-    const { play, mesh } = this.#council
-    const seat = this.#council.present(host)!
-    const call = seat.registers.lock('door', { ttl, timeout: 60_000 })
-    const watched = play.watch(mesh, `${host} acquires the lock`, call)
+    const { sim, mesh } = this.#cluster
+    const clusterHost = this.#cluster.present(host)!
+    const call = clusterHost.registers.lock('door', { ttl, timeout: 60_000 })
+    const watched = sim.watch(mesh, `${host} acquires the lock`, call)
     const lock = await call.catch(() => undefined)
-    play.must(lock !== undefined, 'every waiter eventually gets the lock', { host, error: watched.error })
-    const holder = { seat, lock: lock! }
+    sim.must(lock !== undefined, 'every waiter eventually gets the lock', { host, error: watched.error })
+    const holder = { clusterHost, lock: lock! }
     if (holds(holder)) this.#enter(holder)
     return holder
   }
 
   async #through(holder: Holder): Promise<void> {
-    const { mesh, play } = this.#council
-    const { chance } = play
-    const { seat, lock } = holder
+    const { mesh, sim } = this.#cluster
+    const { chance } = sim
+    const { clusterHost, lock } = holder
     // The lock may already have been lost.
     if (!holds(holder)) return
     this.#enter(holder)
@@ -102,43 +106,43 @@ export class LockClients {
     }
     this.#holder = undefined
     const released = lock.release({ timeout: chance.pick([1_000, 5_000]) })
-    play.watch(mesh, `${seat.host} releases the lock`, released)
-    await Promise.race([released.catch(() => {}), seat.gone])
+    sim.watch(mesh, `${clusterHost.host} releases the lock`, released)
+    await Promise.race([released.catch(() => {}), clusterHost.gone])
   }
 
   /** Holds and renews the lock until it is lost or released. */
   async #linger(holder: Holder, ms: number): Promise<void> {
-    const { mesh } = this.#council
+    const { mesh } = this.#cluster
     for (const end = mesh.now + ms; mesh.now < end && holds(holder); ) {
       await mesh.sleep(100)
       if (holds(holder)) this.#use(holder)
     }
     if (!holds(holder)) return
     this.#holder = undefined
-    await Promise.race([holder.lock.release().catch(() => {}), holder.seat.gone])
+    await Promise.race([holder.lock.release().catch(() => {}), holder.clusterHost.gone])
   }
 
   #enter(holder: Holder): void {
     const { token } = holder.lock
-    const { play } = this.#council
+    const { sim } = this.#cluster
     const other = this.#holder
-    play.must(other === undefined || !holds(other), 'a lock has at most one holder', {
+    sim.must(other === undefined || !holds(other), 'a lock has at most one holder', {
       token,
-      host: holder.seat.host,
+      host: holder.clusterHost.host,
       other: other?.lock.token,
-      otherHost: other?.seat.host
+      otherHost: other?.clusterHost.host
     })
-    play.must(token > this.#highest, 'a later holder’s token is greater', { token, highest: this.#highest })
+    sim.must(token > this.#highest, 'a later holder’s token is greater', { token, highest: this.#highest })
     this.#highest = token
     this.#holder = holder
   }
 
-  #use({ lock: { token }, seat: { host } }: Holder): void {
+  #use({ lock: { token }, clusterHost: { host } }: Holder): void {
     const story = { token, host, highest: this.#highest }
-    this.#council.play.must(token === this.#highest, 'the protected resource accepts no stale holder', story)
+    this.#cluster.sim.must(token === this.#highest, 'the protected resource accepts no stale holder', story)
   }
 }
 
-function holds({ seat, lock }: Holder): boolean {
-  return seat.lives() && !lock.lost.aborted
+function holds({ clusterHost, lock }: Holder): boolean {
+  return clusterHost.lives() && !lock.lost.aborted
 }

@@ -13,24 +13,24 @@ const FAULTS = 3
  */
 export const consensusRecovery: Scenario = {
   name: 'consensus-recovery',
-  async play(play) {
-    const { chance, seed } = play
+  async play(sim) {
+    const { chance, seed } = sim
     const disks = { syncLatency: [0.2, chance.pick([2, 10, 40])] as const }
     await using site = await OperatedGroup.start(chance.pick([1, 2, 3, 3, 3, 5]), 1, {
-      ...play.network(0.01),
+      ...sim.network(0.01),
       seed,
       disks
     })
     try {
-      await new RecoveryRun(play, site, await site.mesh.nodes.at(-1)!.agent('client')).run()
+      await new RecoveryRun(sim, site, await site.mesh.nodes.at(-1)!.agent('client')).run()
     } finally {
-      play.include({ messages: 0, faults: FAULTS, elapsed: site.mesh.now, trace: site.mesh.trace.lines })
+      sim.include({ messages: 0, faults: FAULTS, elapsed: site.mesh.now, trace: site.mesh.trace.lines })
     }
   }
 }
 
 class RecoveryRun {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #site: OperatedGroup
   readonly #agent: Agent
   readonly #client: KeyValueGroup
@@ -41,8 +41,8 @@ class RecoveryRun {
   readonly #received: Message[] = []
   #highest = 0
 
-  constructor(play: SimulationRun, site: OperatedGroup, agent: Agent) {
-    this.#play = play
+  constructor(sim: SimulationRun, site: OperatedGroup, agent: Agent) {
+    this.#sim = sim
     this.#site = site
     this.#agent = agent
     this.#client = site.groups.at(-1)!
@@ -58,8 +58,8 @@ class RecoveryRun {
     await subscription.ready
     await this.#check()
     for (let i = 0; i < FAULTS; i++) {
-      const fault = this.#play.chance.pick(faults)
-      this.#play.note(this.#site.mesh, fault.name)
+      const fault = this.#sim.chance.pick(faults)
+      this.#sim.note(this.#site.mesh, fault.name)
       await fault.call(this)
       await this.#check()
     }
@@ -68,7 +68,7 @@ class RecoveryRun {
   /** The restored voter and the lagging ones are a majority, and none of them has the latest writes. */
   async #restoreMinority(): Promise<void> {
     const site = this.#site
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const [victim, ...intact] = chance.shuffled(site.voters) as [number, ...number[]]
     const lagging = intact.splice(0, Math.floor(intact.length / 2))
     const backup = await site.backup(victim)
@@ -87,7 +87,7 @@ class RecoveryRun {
   /** Nothing marks the folder. Other voters or the client must reveal that it went back. */
   async #copyBack(): Promise<void> {
     const site = this.#site
-    const victim = this.#play.chance.pick(site.voters)
+    const victim = this.#sim.chance.pick(site.voters)
     const backup = await site.backup(victim)
     const saved = this.#kept.length
     await this.#check()
@@ -100,7 +100,7 @@ class RecoveryRun {
   /** The backups have different ages, and the group must continue from the newest. */
   async #restoreAll(): Promise<void> {
     const site = this.#site
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const restores: (() => Promise<void>)[] = []
     let saved = 0
     for (const i of chance.shuffled(site.voters)) {
@@ -123,7 +123,7 @@ class RecoveryRun {
 
   async #loseMajority(): Promise<void> {
     const site = this.#site
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const [survivor, ...lost] = chance.shuffled(site.voters) as [number, ...number[]]
     const saved = this.#kept.length
     await site.mesh.advance(500)
@@ -135,7 +135,7 @@ class RecoveryRun {
     await site.mesh.advance(1_000)
     this.#discardFrom(saved)
     await site.restart(survivor)
-    this.#play.must(site.groups[survivor]!.status().applied >= applied, 'applied state survives a crash', { applied })
+    this.#sim.must(site.groups[survivor]!.status().applied >= applied, 'applied state survives a crash', { applied })
     await this.#checkState(survivor)
     await site.recover(survivor)
     await site.restart(survivor)
@@ -150,7 +150,7 @@ class RecoveryRun {
     await site.mesh.advance(500)
     site.crash(survivor)
     await site.restart(...lost)
-    this.#play.must(allFenced(), 'a fence survives a restart')
+    this.#sim.must(allFenced(), 'a fence survives a restart')
     await site.restart(survivor)
     for (const i of lost) await this.#put(site.groups[i]!)
     await site.groups[survivor]!.changeVoters(site.peers(), WAIT)
@@ -161,29 +161,29 @@ class RecoveryRun {
   }
 
   async #put(group: KeyValueGroup): Promise<void> {
-    const key = `key-${this.#play.messages++}`
+    const key = `key-${this.#sim.messages++}`
     this.#rises('index', (await group.propose(key, key, WAIT)).index)
     this.#kept.push(key)
   }
 
   async #write(): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     for (let i = chance.below(4); i >= 0; i--) await this.#put(this.#client)
     const lock = await this.#client.lock('door', WAIT)
     this.#rises('fencing token', lock.token)
     await lock.release(WAIT)
-    const news = this.#play.messages++
+    const news = this.#sim.messages++
     await this.#agent.publish('news', news, { ordering: 'total', group: this.#client, ...WAIT })
     await this.#until('a new publication is not taken for an old one', () =>
       this.#received.some(({ data }) => data === news)
     )
     const numbers = this.#received.slice(-2).map(({ extensions }) => Number(extensions?.['sequence']))
-    this.#play.must(numbers.length < 2 || numbers[0]! < numbers[1]!, 'sequence numbers rise', { numbers })
+    this.#sim.must(numbers.length < 2 || numbers[0]! < numbers[1]!, 'sequence numbers rise', { numbers })
     if (chance.happens(0.2)) await this.#client.snapshot(WAIT)
   }
 
   #rises(what: string, value: number): void {
-    this.#play.must(value > this.#highest, `each ${what} is higher than all before`, { value, highest: this.#highest })
+    this.#sim.must(value > this.#highest, `each ${what} is higher than all before`, { value, highest: this.#highest })
     this.#highest = value
   }
 
@@ -205,14 +205,14 @@ class RecoveryRun {
   async #checkState(node: number): Promise<void> {
     const read = (key: string): Promise<unknown> => this.#site.groups[node]!.read(key, { consistency: 'eventual' })
     for (const key of this.#kept)
-      this.#play.must((await read(key)) === key, 'an acknowledged write stays', { node, key })
+      this.#sim.must((await read(key)) === key, 'an acknowledged write stays', { node, key })
     for (const key of this.#discarded) {
-      this.#play.must((await read(key)) === undefined, 'a discarded write does not return', { node, key })
+      this.#sim.must((await read(key)) === undefined, 'a discarded write does not return', { node, key })
     }
   }
 
   #until(invariant: string, holds: () => boolean): Promise<void> {
     const { mesh, groups } = this.#site
-    return this.#play.until(mesh, invariant, holds, () => ({ statuses: groups.map((group) => group.status()) }), 90_000)
+    return this.#sim.until(mesh, invariant, holds, () => ({ statuses: groups.map((group) => group.status()) }), 90_000)
   }
 }

@@ -14,31 +14,35 @@ const LIMIT = 200_000
 type Asked = Pick<Operation, 'op' | 'key' | 'value'>
 
 export class RegisterClients {
-  readonly #council: ConsensusCluster
+  readonly #cluster: ConsensusCluster
   readonly #history: Operation[] = []
   /** Logical clock that gives every start and end a distinct time. */
   #time = 0
   #values = 0
 
-  constructor(council: ConsensusCluster) {
-    this.#council = council
+  constructor(cluster: ConsensusCluster) {
+    this.#cluster = cluster
   }
 
   async run(host: number, client: string): Promise<void> {
-    const council = this.#council
-    const { mesh } = council
-    const { chance } = council.play
+    const cluster = this.#cluster
+    const { mesh } = cluster
+    const { chance } = cluster.sim
     let known: unknown
-    for (let seat = await council.seat(host); seat !== undefined; seat = await council.seat(host)) {
+    for (
+      let clusterHost = await cluster.clusterHost(host);
+      clusterHost !== undefined;
+      clusterHost = await cluster.clusterHost(host)
+    ) {
       const asked = this.#any(known)
-      const result = await this.#ask(client, asked, seat, chance.pick([1_000, 5_000]))
+      const result = await this.#ask(client, asked, clusterHost, chance.pick([1_000, 5_000]))
       if (asked.op === 'read' && result !== undefined) known = result
       await mesh.sleep(chance.between(0, 200))
     }
   }
 
   #any(known: unknown): Asked {
-    const { chance } = this.#council.play
+    const { chance } = this.#cluster.sim
     const key = chance.pick(KEYS)
     if (chance.happens(0.4)) return { op: 'read', key }
     const value = chance.happens(0.1) ? null : ++this.#values
@@ -48,11 +52,11 @@ export class RegisterClients {
 
   /** Returns the operation's result, or undefined if there was no reply. */
   async #ask(client: string, asked: Asked, { registers, gone }: ClusterHost, timeout: number): Promise<unknown> {
-    const { play, mesh } = this.#council
+    const { sim, mesh } = this.#cluster
     const operation = { client, ...asked, start: ++this.#time }
     const call = perform(registers, asked, timeout)
     const { op, key, value } = asked
-    play.watch(mesh, `client ${client}: ${op} ${key} ${JSON.stringify(value)}`, call)
+    sim.watch(mesh, `client ${client}: ${op} ${key} ${JSON.stringify(value)}`, call)
     try {
       const result = await Promise.race([call, gone])
       if (result === GONE) this.#unknown(operation)
@@ -72,19 +76,19 @@ export class RegisterClients {
   }
 
   /** Reads every key from every host, then checks the history. */
-  async judge(): Promise<void> {
-    const { play, mesh, hosts } = this.#council
+  async checkInvariants(): Promise<void> {
+    const { sim, mesh, hosts } = this.#cluster
     for (const host of hosts) {
-      const seat = this.#council.present(host)!
+      const clusterHost = this.#cluster.present(host)!
       for (const key of KEYS) {
-        const read = await mesh.run(this.#ask(`last of ${host}`, { op: 'read', key }, seat, 60_000))
-        play.must(read !== undefined, 'a strong read is answered once the faults have ended', { host, key })
+        const read = await mesh.run(this.#ask(`last of ${host}`, { op: 'read', key }, clusterHost, 60_000))
+        sim.must(read !== undefined, 'a strong read is answered once the faults have ended', { host, key })
       }
     }
     for (const verdict of check(this.#history, LIMIT)) {
       const story = { verdict: verdictText(verdict) }
-      play.must(verdict.answer !== 'undecided', "the check of every key's history is conclusive", story)
-      play.must(verdict.answer === 'linearizable', 'the history is linearizable', story)
+      sim.must(verdict.answer !== 'undecided', "the check of every key's history is conclusive", story)
+      sim.must(verdict.answer === 'linearizable', 'the history is linearizable', story)
     }
   }
 }

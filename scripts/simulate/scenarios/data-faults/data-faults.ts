@@ -14,16 +14,16 @@ const HOUR = 3_600_000
  */
 export const dataFaults: Scenario = {
   name: 'data-faults',
-  async play(play) {
-    const mesh = await play.mesh({ nodes: 2, disks: true, latency: [1, play.chance.pick([3, 20])], timeout: 1_000 })
-    const workload = new Workload(play, mesh)
-    const faults = new Faults(play, mesh, workload)
+  async play(sim) {
+    const mesh = await sim.mesh({ nodes: 2, disks: true, latency: [1, sim.chance.pick([3, 20])], timeout: 1_000 })
+    const workload = new Workload(sim, mesh)
+    const faults = new Faults(sim, mesh, workload)
     for (const role of ROLES) await mesh.run(workload.attach(role))
     for (let round = 0; round < 3; round++) {
       await faults.work()
-      const [fault, role] = [play.chance.pick(FAULTS), play.chance.pick(ROLES)]
-      play.note(mesh, `${fault} ${role}`)
-      play.faults++
+      const [fault, role] = [sim.chance.pick(FAULTS), sim.chance.pick(ROLES)]
+      sim.note(mesh, `${fault} ${role}`)
+      sim.faults++
       await faults[fault](role)
     }
     await faults.work()
@@ -33,18 +33,18 @@ export const dataFaults: Scenario = {
     const mistaken = workload.events.find(
       ({ node, event }) => event.kind === 'duplicate-identity' && !faults.cloned.has(node)
     )
-    play.must(mistaken === undefined, 'a restart is not taken for a clone', { mistaken })
+    sim.must(mistaken === undefined, 'a restart is not taken for a clone', { mistaken })
   }
 }
 
 class Faults {
   readonly cloned = new Set<number>()
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #workload: Workload
 
-  constructor(play: SimulationRun, mesh: Mesh, workload: Workload) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, workload: Workload) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#workload = workload
   }
@@ -52,11 +52,11 @@ class Faults {
   /** The pause often leaves items in flight for the next fault. */
   async work(): Promise<void> {
     this.#workload.send()
-    await this.#mesh.advance(this.#play.chance.pick([3, 15, 200]))
+    await this.#mesh.advance(this.#sim.chance.pick([3, 15, 200]))
   }
 
   async restore(role: Role): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const mesh = this.#mesh
     const i = this.#workload.nodes[role]
     const snapshot = mesh.snapshot(i)
@@ -81,11 +81,11 @@ class Faults {
     const both = [original, copy]
     for (const i of both) this.cloned.add(i)
     const attached = workload.attach(role, copy).then(() => workload.send(role === 'sender' ? copy : undefined))
-    const attaching = this.#play.watch(mesh, 'start the copy', attached)
+    const attaching = this.#sim.watch(mesh, 'start the copy', attached)
     const running = (): number[] => both.filter((i) => mesh.nodes[i]!.state !== 'stopped')
     const told = (i: number): boolean =>
       workload.events.slice(earlierEvents).some(({ node, event }) => node === i && event.kind === 'duplicate-identity')
-    await this.#play.until(
+    await this.#sim.until(
       mesh,
       'one copy stops and both report it',
       () => running().length === 1 && both.every(told),
@@ -93,7 +93,7 @@ class Faults {
       30_000
     )
     const survivor = (workload.nodes[role] = running()[0]!)
-    if (survivor === copy) await this.#play.ended(mesh, [attaching], 'the surviving copy starts')
+    if (survivor === copy) await this.#sim.ended(mesh, [attaching], 'the surviving copy starts')
     mesh.crash(survivor === copy ? original : copy)
     // The stopped copy's disk is discarded.
     rollBack(({ id, from }) => role === 'sender' && from === survivor && id >= earlier)
@@ -102,15 +102,15 @@ class Faults {
   async flipBit(role: Role): Promise<void> {
     const mesh = this.#mesh
     const i = this.#workload.nodes[role]
-    if (this.#play.chance.happens(0.5)) await mesh.run(mesh.nodes[i]!.stop({ drain: false }))
+    if (this.#sim.chance.happens(0.5)) await mesh.run(mesh.nodes[i]!.stop({ drain: false }))
     mesh.crash(i)
-    this.#play.note(mesh, `damaged ${mesh.flipBit(i)}`)
+    this.#sim.note(mesh, `damaged ${mesh.flipBit(i)}`)
     try {
       await this.#restart(role)
     } catch (error) {
       if ((error as MeshError).code !== 'ERR_CORRUPT') throw error
       const damage = await mesh.repair(i)
-      this.#play.must(damage.length > 0, 'repair reports the damage')
+      this.#sim.must(damage.length > 0, 'repair reports the damage')
       const inLog = damage.every(({ file }) => file.startsWith('publications/'))
       for (const item of this.#workload.items) {
         if (inLog === (item.kind === 'publication')) item.mayBeLost = item.mayRepeat = true
@@ -122,9 +122,9 @@ class Faults {
   async fillDisk(role: Role): Promise<void> {
     const disk = this.#mesh.disk(this.#workload.nodes[role])
     // Preallocated space would hide a lower capacity for a long time.
-    Object.assign(disk, this.#play.chance.pick([{ capacity: 0 }, { writeFailure: 1 }, { syncFailure: 1 }]))
+    Object.assign(disk, this.#sim.chance.pick([{ capacity: 0 }, { writeFailure: 1 }, { syncFailure: 1 }]))
     await this.work()
-    await this.#mesh.advance(this.#play.chance.between(0, 1_000))
+    await this.#mesh.advance(this.#sim.chance.between(0, 1_000))
     Object.assign(disk, { capacity: Number.POSITIVE_INFINITY, writeFailure: 0, syncFailure: 0 })
   }
 
@@ -132,12 +132,12 @@ class Faults {
     const { nodes } = this.#workload
     this.#mesh.block(nodes[role], nodes[role === 'sender' ? 'receiver' : 'sender'])
     await this.work()
-    await this.#mesh.advance(this.#play.chance.between(0, 2_000))
+    await this.#mesh.advance(this.#sim.chance.between(0, 2_000))
     this.#mesh.heal()
   }
 
   async skewClock(role: Role): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     this.#mesh.shiftClock(this.#workload.nodes[role], chance.between(-HOUR, HOUR))
     if (chance.happens(0.7)) await this.#restart(role)
   }

@@ -29,12 +29,12 @@ export class Workload {
   readonly events: { node: number; event: NodeEvent }[] = []
   /** The node that has each role. A clone can take over. */
   readonly nodes: Record<Role, number> = { sender: 0, receiver: 1 }
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #agents = new Map<number, Agent>()
 
-  constructor(play: SimulationRun, mesh: Mesh) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh) {
+    this.#sim = sim
     this.#mesh = mesh
   }
 
@@ -44,7 +44,7 @@ export class Workload {
     void (async () => {
       for await (const event of node.events()) {
         this.events.push({ node: i, event })
-        if (!/^(peer|agent|circuit)-/.test(event.kind)) this.#play.note(this.#mesh, `node-${i} ${event.kind}`)
+        if (!/^(peer|agent|circuit)-/.test(event.kind)) this.#sim.note(this.#mesh, `node-${i} ${event.kind}`)
       }
     })()
     if (role === 'sender') {
@@ -70,7 +70,7 @@ export class Workload {
         for await (const { data } of subscription) this.items[data]!.runs++
         return
       } catch (error) {
-        this.#play.note(this.#mesh, `subscription: ${(error as MeshError).message}`)
+        this.#sim.note(this.#mesh, `subscription: ${(error as MeshError).message}`)
         // A gap excuses nothing here: only items that a fault has destroyed may be missing.
         if ((error as MeshError).code !== 'ERR_GAP') return
       }
@@ -79,7 +79,7 @@ export class Workload {
 
   /** Sends a few items without waiting for them. */
   send(from = this.nodes.sender): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     for (let count = 2 + chance.below(6); count > 0; count--) {
       const id = this.items.length
       const item = {
@@ -93,7 +93,7 @@ export class Workload {
         mayRepeat: false
       }
       this.items.push(item)
-      this.#play.watch(this.#mesh, `${item.kind} ${id}`, this.#send(this.#agents.get(from)!, item))
+      this.#sim.watch(this.#mesh, `${item.kind} ${id}`, this.#send(this.#agents.get(from)!, item))
     }
   }
 
@@ -113,22 +113,22 @@ export class Workload {
 
   /** Waits for every accepted item, then checks that none took effect twice. */
   async check(): Promise<void> {
-    const play = this.#play
+    const sim = this.#sim
     const mesh = this.#mesh
     for (const deadline = mesh.now + 120_000; ; await mesh.advance(200)) {
       const { commits, letters } = await mesh.run(this.#stored())
       const effects = (item: Item): number => (item.kind === 'commit' ? (commits.get(item.id) ?? 0) : item.runs)
       for (const item of this.items) {
-        if (item.kind === 'commit') play.must(effects(item) <= 1 || item.mayRepeat, 'a commit happens once', { item })
-        else play.must(!item.settled || item.runs > 0, 'a message reported as delivered was handled', { item })
+        if (item.kind === 'commit') sim.must(effects(item) <= 1 || item.mayRepeat, 'a commit happens once', { item })
+        else sim.must(!item.settled || item.runs > 0, 'a message reported as delivered was handled', { item })
         if (item.kind === 'exactly-once')
-          play.must(item.runs <= 1 || item.mayRepeat, 'a handler that returned is not run again', { item })
+          sim.must(item.runs <= 1 || item.mayRepeat, 'a handler that returned is not run again', { item })
       }
       const item = this.items.find(
         (one) => one.accepted && !one.mayBeLost && effects(one) === 0 && !letters.has(one.id)
       )
       if (item === undefined) return
-      play.must(mesh.now < deadline, `an accepted item arrives or its loss is reported (${item.kind})`, { item })
+      sim.must(mesh.now < deadline, `an accepted item arrives or its loss is reported (${item.kind})`, { item })
     }
   }
 

@@ -15,21 +15,21 @@ export class GroupKeysWorkload implements Publisher {
   readonly trace: string[] = []
   messages = 0
   faults = 0
-  readonly play: SimulationRun
+  readonly sim: SimulationRun
   readonly readers: readonly Reader[]
   readonly published: Publication[] = []
-  readonly #agenda = new EventSchedule()
+  readonly #schedule = new EventSchedule()
   readonly #cut = new Set<Reader>()
   #drawn = 0
   #keys = this.#life()
 
-  constructor(play: SimulationRun) {
-    this.play = play
+  constructor(sim: SimulationRun) {
+    this.sim = sim
     this.readers = Array.from({ length: READERS }, (_, i) => new Reader(`reader-${i}`, this))
   }
 
   get now(): number {
-    return this.#agenda.now
+    return this.#schedule.now
   }
 
   get elapsed(): number {
@@ -37,11 +37,11 @@ export class GroupKeysWorkload implements Publisher {
   }
 
   after(ms: number, run: () => void): void {
-    this.#agenda.after(ms, run)
+    this.#schedule.after(ms, run)
   }
 
   run(ms: number): void {
-    this.#agenda.run(ms)
+    this.#schedule.run(ms)
   }
 
   /** Restarts the publisher, which forgets the holders of its keys. */
@@ -52,7 +52,7 @@ export class GroupKeysWorkload implements Publisher {
   }
 
   carry(reader: Reader, run: () => void): void {
-    const { chance } = this.play
+    const { chance } = this.sim
     if (chance.happens(0.1)) return
     // Duplicate some messages.
     for (let copies = chance.happens(0.1) ? 2 : 1; copies > 0; copies--) {
@@ -94,13 +94,13 @@ export class GroupKeysWorkload implements Publisher {
       // Readers that have left keep eavesdropping.
       this.#bring(reader, publication)
       const isShut = reader.reads || !reader.isKnownToHaveLeft || !reader.held.has(id)
-      this.play.must(isShut, 'a reader that has left cannot decrypt later publications', { reader: reader.name, id })
+      this.sim.must(isShut, 'a reader that has left cannot decrypt later publications', { reader: reader.name, id })
     }
   }
 
   /** Delivers a publication at least once, however long it takes. */
   #bring(reader: Reader, publication: Publication): void {
-    const ms = this.play.chance.between(1, 500)
+    const ms = this.sim.chance.between(1, 500)
     this.after(ms, () => (this.#cut.has(reader) ? this.#bring(reader, publication) : reader.hear(publication)))
   }
 

@@ -8,28 +8,28 @@ const RECOVERY = 120_000
 
 export const groupKeys: Scenario = {
   name: 'group-keys',
-  async play(play) {
-    const { chance } = play
-    const paper = new GroupKeysWorkload(play)
+  async play(sim) {
+    const { chance } = sim
+    const workload = new GroupKeysWorkload(sim)
     try {
       for (let step = 0; step < 200; step++) {
-        const reader = chance.pick(paper.readers)
+        const reader = chance.pick(workload.readers)
         const lot = chance.between(0, 1)
-        if (lot < 0.6) paper.publish()
+        if (lot < 0.6) workload.publish()
         else if (lot < 0.7) reader.reads ? reader.leave() : reader.join()
-        else if (lot < 0.75) paper.part(reader, chance.between(0, 15_000))
-        else if (lot < 0.77) paper.restart()
-        paper.run(chance.between(0, 1_000))
+        else if (lot < 0.75) workload.part(reader, chance.between(0, 15_000))
+        else if (lot < 0.77) workload.restart()
+        workload.run(chance.between(0, 1_000))
       }
-      paper.run(RECOVERY)
-      for (const { name, opened, since } of paper.readers.filter(({ reads }) => reads)) {
-        const missing = paper.published.filter((one) => one.at >= since && !opened.has(one))
-        play.must(missing.length === 0, 'a current reader can decrypt every publication', { reader: name, missing })
+      workload.run(RECOVERY)
+      for (const { name, opened, since } of workload.readers.filter(({ reads }) => reads)) {
+        const missing = workload.published.filter((one) => one.at >= since && !opened.has(one))
+        sim.must(missing.length === 0, 'a current reader can decrypt every publication', { reader: name, missing })
       }
-      const names = new Set(paper.published.map(({ id, number }) => `${id} ${number}`))
-      play.must(names.size === paper.published.length, 'no number is used twice under one key')
+      const names = new Set(workload.published.map(({ id, number }) => `${id} ${number}`))
+      sim.must(names.size === workload.published.length, 'no number is used twice under one key')
     } finally {
-      play.include(paper)
+      sim.include(workload)
     }
   }
 }

@@ -13,7 +13,7 @@ export interface Publication {
 
 /** The simulated publisher and its network. */
 export interface Publisher {
-  readonly play: SimulationRun
+  readonly sim: SimulationRun
   /** Time in ms. */
   readonly now: number
   after(ms: number, run: () => void): void
@@ -24,7 +24,7 @@ export interface Publisher {
 }
 
 /** How long key requests are retried, in ms. It outlasts every fault. */
-const PATIENCE = 600_000
+const SETTLE_LIMIT_MS = 600_000
 
 export class Reader {
   readonly name: string
@@ -36,16 +36,16 @@ export class Reader {
   since = 0
   /** Whether the publisher knows that it left, or considers it dead. */
   isKnownToHaveLeft = false
-  readonly #paper: Publisher
+  readonly #workload: Publisher
   readonly #calls = new RetryingCalls()
   readonly #asked = new Map<number, { id: string } | 'leave'>()
   #last = 0
   #waiting: Publication[] = []
   #wakesAt = Number.POSITIVE_INFINITY
 
-  constructor(name: string, paper: Publisher) {
+  constructor(name: string, workload: Publisher) {
     this.name = name
-    this.#paper = paper
+    this.#workload = workload
   }
 
   hear(publication: Publication): void {
@@ -66,17 +66,17 @@ export class Reader {
 
   join(): void {
     this.reads = true
-    this.since = this.#paper.now
+    this.since = this.#workload.now
     this.isKnownToHaveLeft = false
   }
 
   handle(input: CallInput): void {
     const effects: CallEffect[] = []
-    const paper = this.#paper
-    this.#calls.handle(input, paper.now, effects)
+    const workload = this.#workload
+    this.#calls.handle(input, workload.now, effects)
     for (const effect of effects) {
-      if (effect.kind === 'say') paper.carry(this, () => this.#arrive(effect.call))
-      else this.#paper.play.must(false, 'a key request ends in time', { reader: this.name })
+      if (effect.kind === 'say') workload.carry(this, () => this.#arrive(effect.call))
+      else this.#workload.sim.must(false, 'a key request ends in time', { reader: this.name })
     }
     this.#wake()
   }
@@ -85,7 +85,7 @@ export class Reader {
     const { due } = this.#calls
     if (due >= this.#wakesAt) return
     this.#wakesAt = due
-    this.#paper.after(due - this.#paper.now, () => {
+    this.#workload.after(due - this.#workload.now, () => {
       if (this.#wakesAt !== due) return
       this.#wakesAt = Number.POSITIVE_INFINITY
       this.handle({ kind: 'wake' })
@@ -95,7 +95,7 @@ export class Reader {
   #call(what: { id: string } | 'leave'): void {
     const call = ++this.#last
     this.#asked.set(call, what)
-    this.handle({ kind: 'call', call, peer: 'publisher', timeoutMs: PATIENCE })
+    this.handle({ kind: 'call', call, peer: 'publisher', timeoutMs: SETTLE_LIMIT_MS })
   }
 
   #done(call: number): void {
@@ -107,14 +107,14 @@ export class Reader {
   #arrive(call: number): void {
     const asked = this.#asked.get(call)
     if (asked === undefined) return
-    const paper = this.#paper
+    const workload = this.#workload
     if (asked === 'leave') {
-      paper.left(this)
+      workload.left(this)
       this.isKnownToHaveLeft = !this.reads
-      paper.carry(this, () => this.#done(call))
+      workload.carry(this, () => this.#done(call))
     } else {
-      paper.give(this, asked.id)
-      paper.carry(this, () => this.#take(call, asked.id))
+      workload.give(this, asked.id)
+      workload.carry(this, () => this.#take(call, asked.id))
     }
   }
 

@@ -18,8 +18,8 @@ const SPREAD = 5_000
 
 export const hyparview: Scenario = {
   name: 'hyparview',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const broadcasts = new Broadcasts()
     const swarm = new Swarm(chance, broadcasts, { overlay: { activeView: chance.pick([3, 6]) }, view: true })
     const part = { messages: 0, faults: 0, trace: [] as string[], elapsed: 0 }
@@ -34,7 +34,7 @@ export const hyparview: Scenario = {
       const reached = broadcasts.nodes(id)
       const missed = live.filter((node) => node !== origin && !reached.has(node.index)).map((node) => node.id)
       note(`${id} from ${origin.id}: ${reached.size} of ${live.length - 1}, ${broadcasts.reach(id).hops} hops`)
-      play.must(missed.length === 0, invariant, { nodes: live.length, missed })
+      sim.must(missed.length === 0, invariant, { nodes: live.length, missed })
     }
     try {
       const count = chance.pick([9, 40, 150])
@@ -42,7 +42,7 @@ export const hyparview: Scenario = {
       note(`${count} join at once through ${first.id}`)
       for (let i = 1; i < count; i++) swarm.start(first)
       swarm.run(JOINED)
-      isOne(play, swarm, 'concurrent joins produce a connected overlay')
+      checkConnected(sim, swarm, 'concurrent joins produce a connected overlay')
       for (let i = 0; i < 2; i++) broadcast('a broadcast reaches every node')
 
       const doomed = chance.shuffled(swarm.nodes).slice(0, Math.floor(count * chance.pick([0.3, 0.5, 0.8])))
@@ -50,7 +50,7 @@ export const hyparview: Scenario = {
       part.faults += doomed.length
       swarm.crash(doomed)
       swarm.run(HEALED)
-      isOne(play, swarm, 'the surviving nodes form a connected overlay')
+      checkConnected(sim, swarm, 'the surviving nodes form a connected overlay')
       for (let i = 0; i < 2; i++) broadcast('a broadcast reaches every surviving node')
 
       note('the network is partitioned')
@@ -59,7 +59,7 @@ export const hyparview: Scenario = {
       swarm.run(chance.between(0, 2 * HEALED))
       swarm.heal()
       swarm.run(HEALED)
-      isOne(play, swarm, 'the overlay reconnects after a partition')
+      checkConnected(sim, swarm, 'the overlay reconnects after a partition')
       broadcast('a broadcast reaches every node after a partition')
 
       for (const node of chance.shuffled(swarm.live).slice(0, Math.floor(swarm.live.length / 3))) {
@@ -67,22 +67,22 @@ export const hyparview: Scenario = {
         swarm.run(chance.below(500))
       }
       swarm.run(LEFT)
-      isOne(play, swarm, 'departing nodes leave the overlay connected')
+      checkConnected(sim, swarm, 'departing nodes leave the overlay connected')
       broadcast('a broadcast reaches every remaining node')
-      play.must(broadcasts.twice === 0, 'no payload is delivered twice', { twice: broadcasts.twice })
+      sim.must(broadcasts.twice === 0, 'no payload is delivered twice', { twice: broadcasts.twice })
     } finally {
       part.elapsed = swarm.now
-      play.include(part)
+      sim.include(part)
     }
   }
 }
 
 /** Checks that the overlay is connected, allowing a round trip for nodes that are replacing a neighbour. */
-function isOne(play: SimulationRun, swarm: Swarm, invariant: string): void {
+function checkConnected(sim: SimulationRun, swarm: Swarm, invariant: string): void {
   let { components } = new Graph(swarm.live)
   for (let ways = 0; ways < 4 && components.length > 1; ways++) {
     swarm.run(50)
     components = new Graph(swarm.live).components
   }
-  play.must(components.length === 1, invariant, { components })
+  sim.must(components.length === 1, invariant, { components })
 }

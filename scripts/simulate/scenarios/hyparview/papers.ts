@@ -33,54 +33,54 @@ const GAP = 500
 /** Time for a broadcast to reach every node, including timeouts, in ms. */
 const SPREAD = 5_000
 
-export const hyparview10000: Scenario = { name: 'hyparview-10000', play: (play) => compare(play, 10_000) }
-export const hyparview1000: Scenario = { name: 'hyparview-1000', play: (play) => compare(play, 1_000) }
+export const hyparview10000: Scenario = { name: 'hyparview-10000', play: (sim) => compare(sim, 10_000) }
+export const hyparview1000: Scenario = { name: 'hyparview-1000', play: (sim) => compare(sim, 1_000) }
 
-export async function compare(play: SimulationRun, size: number): Promise<void> {
+export async function compare(sim: SimulationRun, size: number): Promise<void> {
   const began = performance.now()
   const broadcasts = new Broadcasts()
-  const swarm = new Swarm(play.chance, broadcasts, OPTIONS)
-  const experiment = new Experiment(play, swarm, broadcasts)
-  fill(play, swarm, size)
+  const swarm = new Swarm(sim.chance, broadcasts, OPTIONS)
+  const experiment = new Experiment(sim, swarm, broadcasts)
+  fill(sim, swarm, size)
   experiment.stable()
   for (const share of FAILURES) {
     experiment.fail(share)
-    fill(play, swarm, size)
+    fill(sim, swarm, size)
   }
   const { heapUsed, rss } = process.memoryUsage()
   const memory = `${(heapUsed / 2 ** 20).toFixed(0)} MiB of heap, ${(rss / 2 ** 20).toFixed(0)} resident`
   const took = `${((performance.now() - began) / 1_000).toFixed(1)} s for ${(swarm.now / 60_000).toFixed(1)} min`
-  play.figures.push(`${size} nodes: ${took}, ${memory}`)
-  play.include({ messages: experiment.count, faults: experiment.faults, elapsed: swarm.now, trace: [] })
+  sim.figures.push(`${size} nodes: ${took}, ${memory}`)
+  sim.include({ messages: experiment.count, faults: experiment.faults, elapsed: swarm.now, trace: [] })
 }
 
 /** Adds nodes one at a time, each through an existing node. */
-function fill(play: SimulationRun, swarm: Swarm, size: number): void {
+function fill(sim: SimulationRun, swarm: Swarm, size: number): void {
   const live = swarm.live
   while (live.length < size) {
-    live.push(swarm.start(live.length === 0 ? undefined : play.chance.pick(live)))
+    live.push(swarm.start(live.length === 0 ? undefined : sim.chance.pick(live)))
     swarm.run(JOINS)
   }
   swarm.run(STABLE)
-  play.must(new Graph(swarm.live).components.length === 1, 'the overlay is connected')
+  sim.must(new Graph(swarm.live).components.length === 1, 'the overlay is connected')
 }
 
 class Experiment {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #swarm: Swarm
   readonly #broadcasts: Broadcasts
   count = 0
   faults = 0
 
-  constructor(play: SimulationRun, swarm: Swarm, broadcasts: Broadcasts) {
-    this.#play = play
+  constructor(sim: SimulationRun, swarm: Swarm, broadcasts: Broadcasts) {
+    this.#sim = sim
     this.#swarm = swarm
     this.#broadcasts = broadcasts
   }
 
   /** Uses one source, as in the papers. The first broadcast builds its tree. */
   stable(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const graph = new Graph(this.#swarm.nodes)
     const source = chance.pick(this.#swarm.nodes)
     const [first] = this.#send(source, 1, SPREAD)
@@ -88,8 +88,8 @@ class Experiment {
     const others = this.#swarm.live.length - 1
     const reached = mean(rest.map((reach) => reach.deliveries / others))
     const redundancy = mean(rest.map(redundancyOf))
-    this.#play.must(reached === 1, 'a broadcast reaches every node', { reached })
-    this.#play.must(redundancy < 0.01, 'the broadcast tree is stable, with almost no duplicates', { redundancy })
+    this.#sim.must(reached === 1, 'a broadcast reaches every node', { reached })
+    this.#sim.must(redundancy < 0.01, 'the broadcast tree is stable, with almost no duplicates', { redundancy })
     // Expected values for a random regular graph (Newman, Strogatz and Watts, 2001).
     const clustering = `a random graph: ${(NEIGHBOURS / others).toFixed(4)}`
     const path = `a random graph: about ${(Math.log(others) / Math.log(NEIGHBOURS - 1)).toFixed(1)}`
@@ -103,7 +103,7 @@ class Experiment {
   }
 
   fail(share: number): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const doomed = chance.shuffled(this.#swarm.live).slice(0, Math.floor((this.#swarm.live.length * share) / 100))
     this.faults += doomed.length
     this.#swarm.crash(doomed)
@@ -111,7 +111,7 @@ class Experiment {
     const reaches = this.#send(undefined, BROADCASTS, GAP)
     const reached = reaches.map((reach) => reach.deliveries / others)
     const whole = reached.findLastIndex((part) => part < 1) + 1
-    this.#play.must(whole < BROADCASTS, 'broadcasts reach every node again', { share, reached })
+    this.#sim.must(whole < BROADCASTS, 'broadcasts reach every node again', { share, reached })
     const took = `the first took ${reaches[0]!.took} ms, the last ${reaches.at(-1)!.took}`
     const figures = `${percent(mean(reached))}, complete from broadcast ${whole + 1}; ${took}`
     this.#tell(`reliability after ${share} % fail`, figures, PAPER.reliability)
@@ -122,7 +122,7 @@ class Experiment {
     const ids = Array.from({ length: count }, () => `m${this.count++}`)
     for (const id of ids) {
       this.#broadcasts.begin(id, this.#swarm.now)
-      this.#swarm.publish(source ?? this.#play.chance.pick(this.#swarm.live), id)
+      this.#swarm.publish(source ?? this.#sim.chance.pick(this.#swarm.live), id)
       this.#swarm.run(gap)
     }
     this.#swarm.run(SPREAD)
@@ -132,7 +132,7 @@ class Experiment {
   }
 
   #tell(what: string, ours: string, other: string): void {
-    this.#play.figures.push(`${what.padEnd(42)}${ours.padEnd(68)}${other}`)
+    this.#sim.figures.push(`${what.padEnd(42)}${ours.padEnd(68)}${other}`)
   }
 }
 

@@ -31,7 +31,7 @@ export interface SwarmOptions {
 }
 
 /** Maximum members that the view reports per tick. A sample is sufficient. */
-const TOLD = 16
+const MAX_REPORTED = 16
 
 export interface SwarmNode {
   readonly id: string
@@ -203,7 +203,7 @@ export class Swarm {
   /** Delivers a message, or notifies the sender if the target is unreachable. */
   #deliver(from: SwarmNode, id: string, arrive: (to: SwarmNode) => void): void {
     const to = this.#byId.get(id)!
-    const way = this.#options.even === true ? LONGEST / 2 : wayBetween(from.index, to.index)
+    const way = this.#options.even === true ? LONGEST / 2 : latencyBetween(from.index, to.index)
     this.#after(way, () => {
       if (to.up && this.#reaches(from, to)) arrive(to)
       else this.#after(way, () => this.tell(from, { kind: 'unreachable', peer: id }))
@@ -230,7 +230,7 @@ export class Swarm {
   }
 
   #members(): TopologyMember[] {
-    const some = new Set(Array.from({ length: TOLD }, () => this.#chance.pick(this.nodes)))
+    const some = new Set(Array.from({ length: MAX_REPORTED }, () => this.#chance.pick(this.nodes)))
     return [...some].filter(({ up }) => up).map(({ id, index }) => ({ peer: id, incarnation: index, server: false }))
   }
 
@@ -242,7 +242,7 @@ export class Swarm {
   }
 }
 
-function wayBetween(a: number, b: number): number {
+function latencyBetween(a: number, b: number): number {
   const pair = Math.imul(Math.min(a, b) + 1, 0x9e3779b1) ^ Math.imul(Math.max(a, b) + 1, 0x85ebca6b)
   return 1 + ((pair >>> 8) % LONGEST)
 }

@@ -10,10 +10,10 @@ export class Clients {
     this.#cluster = cluster
     const { chance } = cluster
     // Slow down when entries replicate one at a time, or the backlog would outlast the run.
-    const pace = cluster.setting.season === 'disputed entry' ? 60 : chance.pick([5, 15, 60])
+    const pace = cluster.setting.profile === 'disputed entry' ? 60 : chance.pick([5, 15, 60])
     this.#often(pace, () => this.#leading((leader) => cluster.propose(leader)))
     this.#often(chance.pick([10, 30]), () => this.#leading((leader) => cluster.read(leader)))
-    if (cluster.setting.season === 'mixed')
+    if (cluster.setting.profile === 'mixed')
       this.#often(chance.pick([40, 200, 1_000, 5_000]), () => this.#leading((leader) => this.#change(leader)))
     const kept = chance.pick([0, 3, 20])
     this.#often(chance.pick([50, 300, 2_000]), () => chance.pick(cluster.hosts).compact(kept))

@@ -20,25 +20,25 @@ export class Cluster {
   readonly history = new History()
   readonly setting: Setting
   readonly chance: SeededRandom
-  readonly #agenda = new EventSchedule()
+  readonly #schedule = new EventSchedule()
   #contexts = 0
 
-  constructor(play: SimulationRun) {
-    const { chance } = play
+  constructor(sim: SimulationRun) {
+    const { chance } = sim
     this.chance = chance
-    this.auditor = new InvariantChecker(play)
+    this.auditor = new InvariantChecker(sim)
     this.setting = draw(chance)
-    const { season, speeds, options } = this.setting
+    const { profile, speeds, options } = this.setting
     const ids = Array.from({ length: this.setting.hosts }, (_, i) => `n${i}`)
     this.network = new Network(ids, this.after.bind(this), chance, (message) => {
       const { kind, from, to, term } = message
-      this.trace.push(`${this.#agenda.now} ${from} > ${to}: ${kind} in ${term}`)
+      this.trace.push(`${this.#schedule.now} ${from} > ${to}: ${kind} in ${term}`)
       this.#host(to)?.handle({ kind: 'receive', message })
     })
     const voters = ids.slice(0, this.setting.voters)
     const configuration = { voters, outgoing: [], learners: [] }
     const around = {
-      now: () => this.#agenda.now,
+      now: () => this.#schedule.now,
       after: this.after.bind(this),
       chance,
       auditor: this.auditor,
@@ -48,7 +48,7 @@ export class Cluster {
       send: this.network.send.bind(this.network),
       note: this.note.bind(this)
     }
-    this.note(`${season}: voters ${voters.join()} of ${ids.join()}`)
+    this.note(`${profile}: voters ${voters.join()} of ${ids.join()}`)
     this.hosts = ids.map((id) => {
       // Hosts outside the initial group start with an empty configuration.
       const first = voters.includes(id) ? configuration : { voters: [], outgoing: [], learners: [] }
@@ -58,20 +58,20 @@ export class Cluster {
   }
 
   get elapsed(): number {
-    return this.#agenda.now
+    return this.#schedule.now
   }
 
   note(text: string): void {
-    this.trace.push(`${this.#agenda.now} # ${text}`)
+    this.trace.push(`${this.#schedule.now} # ${text}`)
   }
 
   run(ms: number): void {
-    this.#agenda.run(Math.ceil(ms))
+    this.#schedule.run(Math.ceil(ms))
   }
 
   /** Schedules work in whole ms, at least 1, so that events can coincide but always follow their cause. */
   after(delay: number, work: () => void): void {
-    this.#agenda.after(Math.max(1, Math.round(delay)), work)
+    this.#schedule.after(Math.max(1, Math.round(delay)), work)
   }
 
   /** Restarts crashed hosts and heals the network. */

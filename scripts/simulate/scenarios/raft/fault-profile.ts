@@ -6,7 +6,7 @@ import { TICK } from './host.ts'
 export type FaultProfile = 'mixed' | 'disputed entry' | 'handed on' | 'forgotten vote'
 
 export interface Setting {
-  readonly season: FaultProfile
+  readonly profile: FaultProfile
   readonly hosts: number
   /** Number of initial voters, taken from the start of the host list. */
   readonly voters: number
@@ -17,24 +17,29 @@ export interface Setting {
 }
 
 export function draw(chance: SeededRandom): Setting {
-  const season = chance.pick<FaultProfile>([...Array(7).fill('mixed'), 'disputed entry', 'handed on', 'forgotten vote'])
-  const hosts = season === 'mixed' ? 2 + chance.below(5) : season === 'disputed entry' ? 5 : 3
-  const voters = season === 'mixed' ? 1 + chance.below(Math.min(5, hosts)) : hosts
+  const profile = chance.pick<FaultProfile>([
+    ...Array(7).fill('mixed'),
+    'disputed entry',
+    'handed on',
+    'forgotten vote'
+  ])
+  const hosts = profile === 'mixed' ? 2 + chance.below(5) : profile === 'disputed entry' ? 5 : 3
+  const voters = profile === 'mixed' ? 1 + chance.below(Math.min(5, hosts)) : hosts
   const speeds = chance.happens(0.7) ? [1] : [0.8, 1, 1.25]
   const keys = ['x', 'y', 'z'].slice(0, 1 + chance.below(3))
-  return { season, hosts, voters, keys, speeds, options: optionsOf(season, speeds, chance) }
+  return { profile, hosts, voters, keys, speeds, options: optionsOf(profile, speeds, chance) }
 }
 
 /** Uses small limits, so that runs reach all of them. */
-function optionsOf(season: FaultProfile, speeds: readonly number[], chance: SeededRandom): Partial<RaftOptions> {
+function optionsOf(profile: FaultProfile, speeds: readonly number[], chance: SeededRandom): Partial<RaftOptions> {
   // Nine of an election's ten ticks on the fastest clock, measured on the slowest, minus a margin.
   const lease = Math.floor((9 * TICK * Math.min(...speeds)) / Math.max(...speeds)) - 5
-  const oneByOne = season === 'disputed entry'
+  const oneByOne = profile === 'disputed entry'
   return {
     maxAppendBytes: oneByOne ? 1 : chance.pick([1, 1, 100, 10_000]),
     maxInflight: oneByOne ? 1 : chance.pick([1, 3, 100]),
     maxInflightBytes: chance.pick([60, 10_000]),
     chunkBytes: chance.pick([7, 25, 100]),
-    lease: season === 'handed on' || chance.happens(0.5) ? lease : undefined
+    lease: profile === 'handed on' || chance.happens(0.5) ? lease : undefined
   }
 }

@@ -119,12 +119,12 @@ export class History {
   }
 
   /** Checks the history, treating pending operations as having unknown outcomes. */
-  judge(play: SimulationRun): void {
+  checkInvariants(sim: SimulationRun): void {
     for (const node of this.#proposed.keys()) this.crashed(node)
     for (const verdict of check(this.#ended, LIMIT)) {
       const story = { verdict: verdictText(verdict) }
-      play.must(verdict.answer !== 'undecided', "the check of every key's history is conclusive", story)
-      play.must(verdict.answer === 'linearizable', 'the history is linearizable', story)
+      sim.must(verdict.answer !== 'undecided', "the check of every key's history is conclusive", story)
+      sim.must(verdict.answer === 'linearizable', 'the history is linearizable', story)
     }
   }
 }

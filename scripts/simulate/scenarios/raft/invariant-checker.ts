@@ -23,7 +23,7 @@ export class InvariantChecker {
   /** The greatest index that any node has known to be committed. */
   committed = 0
   confirmed = 0
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #logs = new Map<string, Log>()
   /** The leader of each term. */
   readonly #leaders = new Map<number, string>()
@@ -36,8 +36,8 @@ export class InvariantChecker {
   /** The commit index at the start of each read. */
   readonly #reads = new Map<number, number>()
 
-  constructor(play: SimulationRun) {
-    this.#play = play
+  constructor(sim: SimulationRun) {
+    this.#sim = sim
   }
 
   started(node: string, { index, term, configuration }: Snapshot, entries: readonly Entry[]): void {
@@ -52,7 +52,7 @@ export class InvariantChecker {
     const log = this.#logs.get(node)!
     if (snapshot !== undefined) {
       const story = { node, index: snapshot.index, commit: log.commit }
-      this.#play.must(snapshot.index > log.commit, 'a snapshot never replaces committed entries', story)
+      this.#sim.must(snapshot.index > log.commit, 'a snapshot never replaces committed entries', story)
       this.started(node, snapshot, [])
     }
     const now = this.#logs.get(node)!
@@ -60,9 +60,9 @@ export class InvariantChecker {
     const first = entries[0]
     if (first === undefined) return
     const details = { node, index: first.index, commit: log.commit }
-    this.#play.must(first.index > log.commit, 'committed entries are never truncated', details)
+    this.#sim.must(first.index > log.commit, 'committed entries are never truncated', details)
     const still = (hardState?.term ?? log.term) === log.led
-    this.#play.must(
+    this.#sim.must(
       !still || first.index > start + terms.length - 1,
       'leader append-only: a leader never removes its entries',
       details
@@ -81,7 +81,7 @@ export class InvariantChecker {
     const text = `${before}: ${textOf(entry)}`
     const known = this.#entries.get(key) ?? text
     this.#entries.set(key, text)
-    this.#play.must(known === text, 'log matching: index and term identify an entry and its predecessor', {
+    this.#sim.must(known === text, 'log matching: index and term identify an entry and its predecessor', {
       key,
       known,
       text
@@ -90,14 +90,14 @@ export class InvariantChecker {
 
   stands({ id, role, term, commit, last, configuration }: Status, life: number): void {
     const log = this.#logs.get(id)!
-    this.#play.must(commit >= log.commit, 'the commit index never decreases', { id, commit, known: log.commit })
+    this.#sim.must(commit >= log.commit, 'the commit index never decreases', { id, commit, known: log.commit })
     const latest = log.configurations.at(-1)!.configuration
-    this.#play.must(configuration === latest, 'a node uses the latest configuration in its log', {
+    this.#sim.must(configuration === latest, 'a node uses the latest configuration in its log', {
       id,
       configuration,
       latest
     })
-    this.#play.must(commit <= last, 'the log contains every committed entry', { id, commit, last })
+    this.#sim.must(commit <= last, 'the log contains every committed entry', { id, commit, last })
     for (let index = Math.max(log.commit, log.start) + 1; index <= commit; index++) this.#commits(id, term, index, log)
     log.commit = Math.max(log.commit, commit)
     log.term = term
@@ -106,7 +106,7 @@ export class InvariantChecker {
     log.led = term
     const leader = `${id} in life ${life}`
     const known = this.#leaders.get(term)
-    this.#play.must((known ?? leader) === leader, 'election safety: at most one leader per term', {
+    this.#sim.must((known ?? leader) === leader, 'election safety: at most one leader per term', {
       term,
       known,
       leader
@@ -115,7 +115,7 @@ export class InvariantChecker {
     this.#leaders.set(term, leader)
     for (let index = log.start + 1; index <= this.committed; index++) {
       const story = { leader, term, index, is: log.terms[index - log.start], committed: this.#terms[index] }
-      this.#play.must(story.is === story.committed, 'leader completeness: a leader has every committed entry', story)
+      this.#sim.must(story.is === story.committed, 'leader completeness: a leader has every committed entry', story)
     }
   }
 
@@ -124,7 +124,7 @@ export class InvariantChecker {
     if (this.#terms[index] === undefined) this.#areLed(now, index, term)
     this.#terms[index] ??= term
     const story = { node, index, term, known: this.#terms[index] }
-    this.#play.must(story.known === term, 'state machine safety: one entry is committed at an index', story)
+    this.#sim.must(story.known === term, 'state machine safety: one entry is committed at an index', story)
     this.committed = Math.max(this.committed, index)
   }
 
@@ -133,7 +133,7 @@ export class InvariantChecker {
     for (const [leader, { leads, term: later, start, terms }] of this.#logs) {
       if (!leads || later <= now || index <= start) continue
       const is = terms[index - start]
-      this.#play.must(is === term, 'leader completeness: a leader has every committed entry', {
+      this.#sim.must(is === term, 'leader completeness: a leader has every committed entry', {
         leader,
         later,
         index,
@@ -147,21 +147,21 @@ export class InvariantChecker {
     for (const entry of committed) {
       const there = onDisk[entry.index - (onDisk[0]?.index ?? 0)]
       const holds = there?.index === entry.index && there.term === entry.term
-      this.#play.must(holds, 'applied entries are on the local disk', { node, index: entry.index, term: entry.term })
+      this.#sim.must(holds, 'applied entries are on the local disk', { node, index: entry.index, term: entry.term })
     }
   }
 
   applied(node: string, entry: Entry, register: Register): void {
     const log = this.#logs.get(node)!
     const details = { node, index: entry.index, commit: log.commit }
-    this.#play.must(entry.index <= log.commit, 'only committed entries are applied', details)
+    this.#sim.must(entry.index <= log.commit, 'only committed entries are applied', details)
     this.restored(node, register)
   }
 
   restored(node: string, { index, hash }: Register): void {
     this.#hashes[index] ??= hash
     const story = { node, index, hash, known: this.#hashes[index] }
-    this.#play.must(story.known === hash, 'state machine safety: the same state after the same entry', story)
+    this.#sim.must(story.known === hash, 'state machine safety: the same state after the same entry', story)
   }
 
   readBegins(context: number): void {
@@ -170,8 +170,8 @@ export class InvariantChecker {
 
   readConfirmed(context: number, index: number): void {
     const committed = this.#reads.get(context)
-    this.#play.must(committed !== undefined, 'a read is answered once', { context })
-    this.#play.must(index >= committed!, 'a read sees every entry committed before it began', {
+    this.#sim.must(committed !== undefined, 'a read is answered once', { context })
+    this.#sim.must(index >= committed!, 'a read sees every entry committed before it began', {
       context,
       index,
       committed
@@ -181,7 +181,7 @@ export class InvariantChecker {
   }
 
   readAbandoned(context: number): void {
-    this.#play.must(this.#reads.delete(context), 'a read is answered once', { context })
+    this.#sim.must(this.#reads.delete(context), 'a read is answered once', { context })
   }
 }
 

@@ -13,38 +13,38 @@ import { RandomFaults } from './random-faults.ts'
 import { ScriptedFaults } from './scripted-faults.ts'
 
 /** Virtual time for a group to converge after the faults, in ms: about a hundred elections. */
-const PATIENCE = 20_000
+const SETTLE_LIMIT_MS = 20_000
 /** Extra ms per entry of the longest log. It allows two round trips, since some runs replicate one entry at a time. */
-const PATIENCE_ENTRY = 40
+const SETTLE_MS_PER_ENTRY = 40
 
 export const raft: Scenario = {
   name: 'raft',
-  async play(play) {
-    const cluster = new Cluster(play)
+  async play(sim) {
+    const cluster = new Cluster(sim)
     try {
-      const { season } = cluster.setting
-      const faults = season === 'mixed' ? new RandomFaults(cluster) : new ScriptedFaults(cluster, season)
+      const { profile } = cluster.setting
+      const faults = profile === 'mixed' ? new RandomFaults(cluster) : new ScriptedFaults(cluster, profile)
       const clients = new Clients(cluster)
-      cluster.run(play.chance.between(1_000, 6_000))
+      cluster.run(sim.chance.between(1_000, 6_000))
       faults.stop()
       cluster.clear()
       clients.stop()
-      settle(play, cluster)
-      cluster.history.judge(play)
+      settle(sim, cluster)
+      cluster.history.checkInvariants(sim)
     } finally {
-      play.include(cluster)
+      sim.include(cluster)
     }
   }
 }
 
 /** Checks liveness: one leader emerges, all its members apply a new proposal, and a read completes. */
-function settle(play: SimulationRun, cluster: Cluster): void {
-  until(play, cluster, 'a leader is found once the faults have ended', () => leader(cluster) !== undefined)
+function settle(sim: SimulationRun, cluster: Cluster): void {
+  until(sim, cluster, 'a leader is found once the faults have ended', () => leader(cluster) !== undefined)
   let proposed: number | undefined
   let asked = 0
   let reads = 0
   const { auditor } = cluster
-  until(play, cluster, 'a proposal is applied everywhere, and a read is served, once the faults have ended', () => {
+  until(sim, cluster, 'a proposal is applied everywhere, and a read is served, once the faults have ended', () => {
     const host = leader(cluster)
     if (host === undefined) return false
     const { term, configuration } = host.status!
@@ -69,11 +69,11 @@ function leader(cluster: Cluster): Host | undefined {
   return cluster.leaders().sort((a, b) => termOf(b) - termOf(a))[0]
 }
 
-function until(play: SimulationRun, cluster: Cluster, invariant: string, holds: () => boolean): void {
+function until(sim: SimulationRun, cluster: Cluster, invariant: string, holds: () => boolean): void {
   const last = Math.max(...cluster.hosts.map(({ status }) => status?.last ?? 0))
-  const end = cluster.elapsed + PATIENCE + last * PATIENCE_ENTRY
+  const end = cluster.elapsed + SETTLE_LIMIT_MS + last * SETTLE_MS_PER_ENTRY
   while (!holds()) {
-    play.must(cluster.elapsed < end, invariant, { nodes: cluster.hosts.map(({ status }) => status) })
+    sim.must(cluster.elapsed < end, invariant, { nodes: cluster.hosts.map(({ status }) => status) })
     cluster.run(20)
   }
 }

@@ -8,7 +8,7 @@ import type { FaultProfile } from './fault-profile.ts'
 import type { Host } from './host.ts'
 
 /** A fault script. It yields the ms to wait between steps. */
-type Story = Generator<number, void>
+type FaultScript = Generator<number, void>
 
 /** Election attempts, 5 ms apart, before a script continues anyway. */
 const ATTEMPTS = 80
@@ -17,20 +17,20 @@ export class ScriptedFaults {
   readonly #cluster: Cluster
   #over = false
 
-  constructor(cluster: Cluster, season: Exclude<FaultProfile, 'mixed'>) {
+  constructor(cluster: Cluster, profile: Exclude<FaultProfile, 'mixed'>) {
     this.#cluster = cluster
     const { chance, network, hosts } = cluster
     network.slowest = chance.pick([4, 10])
     for (const host of hosts) host.slowest = chance.pick([2, 8])
     const stories = { 'disputed entry': disputedEntry, 'handed on': handedOn, 'forgotten vote': forgottenVote }
-    this.#tell(() => stories[season](cluster), undefined)
+    this.#tell(() => stories[profile](cluster), undefined)
   }
 
   stop(): void {
     this.#over = true
   }
 
-  #tell(begin: () => Story, story: Story | undefined): void {
+  #tell(begin: () => FaultScript, story: FaultScript | undefined): void {
     if (this.#over) return
     if (story === undefined) this.#cluster.faults++
     const now = story ?? begin()
@@ -40,10 +40,10 @@ export class ScriptedFaults {
 }
 
 /** An entry from an earlier term reaches a majority, yet the next leader may lack it (thesis, figure 3.7). */
-function* disputedEntry(cluster: Cluster): Story {
+function* disputedEntry(cluster: Cluster): FaultScript {
   const { chance, network } = cluster
   const [first, second, third, fourth, rival] = chance.shuffled(cluster.hosts) as [Host, Host, Host, Host, Host]
-  yield* afresh(cluster)
+  yield* healAll(cluster)
   yield* elected(first)
   network.only([first, second])
   cluster.propose(first)
@@ -71,10 +71,10 @@ function* disputedEntry(cluster: Cluster): Story {
 }
 
 /** A leader receives reads without knowing that it has been replaced. */
-function* handedOn(cluster: Cluster): Story {
+function* handedOn(cluster: Cluster): FaultScript {
   const { chance, network, hosts } = cluster
   const [leader, heir] = chance.shuffled(hosts) as [Host, Host]
-  yield* afresh(cluster)
+  yield* healAll(cluster)
   yield* elected(leader)
   yield chance.between(30, 100)
   if (chance.happens(0.5)) leader.handle({ kind: 'transfer', to: heir.id })
@@ -89,10 +89,10 @@ function* handedOn(cluster: Cluster): Story {
 }
 
 /** A voter crashes just after voting, and gets another vote request after its restart. */
-function* forgottenVote(cluster: Cluster): Story {
+function* forgottenVote(cluster: Cluster): FaultScript {
   const { chance, network } = cluster
   const [first, second, voter] = chance.shuffled(cluster.hosts) as [Host, Host, Host]
-  yield* afresh(cluster)
+  yield* healAll(cluster)
   // Wait until no follower still recognises a leader.
   network.only([])
   yield 250
@@ -109,13 +109,13 @@ function* forgottenVote(cluster: Cluster): Story {
   yield chance.between(50, 200)
 }
 
-function* afresh({ hosts, network }: Cluster): Story {
+function* healAll({ hosts, network }: Cluster): FaultScript {
   network.heal()
   for (const host of hosts) if (host.raft === undefined) host.start()
   yield 20
 }
 
-function* elected(host: Host): Story {
+function* elected(host: Host): FaultScript {
   for (let i = 0; i < ATTEMPTS && host.status?.role !== 'leader'; i++) {
     if (host.status?.role === 'follower') host.handle({ kind: 'campaign' })
     yield 5

@@ -9,20 +9,20 @@ export class Reader {
   /** Whether the reader was notified that it misses messages. */
   readonly #deaf: () => boolean
   #ready = false
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #ledger: Ledger
   /** For each topic, the first number received and the last number received or reported missing. */
   readonly #first = new Map<string, number>()
   readonly #last = new Map<string, number>()
 
   constructor(
-    play: SimulationRun,
+    sim: SimulationRun,
     ledger: Ledger,
     name: string,
     subscription: Subscription,
     { lives, deaf }: { lives: () => boolean; deaf: () => boolean }
   ) {
-    this.#play = play
+    this.#sim = sim
     this.#ledger = ledger
     this.name = name
     this.lives = lives
@@ -69,7 +69,7 @@ export class Reader {
     this.#ledger.heard(topic, number, String(data), true)
     const last = this.#last.get(topic)
     const story = { reader: this.name, topic, number, last }
-    this.#play.must(last === undefined || number === last + 1, 'numbers are consecutive', story)
+    this.#sim.must(last === undefined || number === last + 1, 'numbers are consecutive', story)
     if (last === undefined) this.#first.set(topic, number)
     this.#last.set(topic, number)
   }
@@ -77,7 +77,7 @@ export class Reader {
   #missed({ topic, from, to }: { topic: string; from: number | undefined; to: number }): void {
     const last = this.#last.get(topic)
     const story = { reader: this.name, topic, from, to, last }
-    this.#play.must(
+    this.#sim.must(
       from === undefined || last === undefined || from === last + 1,
       'a gap report names exactly the missing numbers',
       story

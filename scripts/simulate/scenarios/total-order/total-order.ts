@@ -8,7 +8,7 @@ import type { KeyValueGroup } from '../../../../src/index.ts'
 import type { Receipt, SendOptions } from '../../../../src/messaging/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import { FaultInjector } from '../../fault-injector.ts'
-import { RARE, type SimulationRun } from '../../simulation-run.ts'
+import { HEALTHY_LOSS, type SimulationRun } from '../../simulation-run.ts'
 import type { TrackedPromise } from '../../tracked-promise.ts'
 import type { Scenario } from '../types.ts'
 import { Ledger } from './ledger.ts'
@@ -19,29 +19,29 @@ const VOTERS = 3
 const TOPICS = ['news.a', 'news.b']
 const KEYS = ['a', 'b', undefined]
 /** Publish timeout in ms, long enough for several elections. The publisher then retries with the same id. */
-const PATIENCE = 8_000
+const SETTLE_LIMIT_MS = 8_000
 /** Recovery time after faults, in ms. It exceeds two gap timeouts. */
-const AFTERMATH = 40_000
+const DRAIN_MS = 40_000
 
 export const totalOrder: Scenario = {
   name: 'total-order',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const calm = chance.happens(0.4)
     // Short gap timeouts make skips frequent. Runs without faults must skip nothing.
     const limits = calm ? {} : { totalGapTimeout: chance.pick([300, 2_000, 10_000]) }
     const nodes = Array.from({ length: VOTERS + 2 + chance.below(3) }, () => ({ limits }))
     const disks = { syncLatency: [0.2, 3] as const }
-    const mesh = await play.mesh({ nodes, ...play.network(calm ? RARE : 0.05), disks })
-    const company = new Company(play, mesh, calm)
-    await mesh.run(Promise.all(mesh.nodes.map((_, i) => company.host(i))))
-    if (calm) await company.work(chance.between(2_000, 6_000))
-    else await company.survive(chance.between(4_000, 12_000))
-    await company.judge()
+    const mesh = await sim.mesh({ nodes, ...sim.network(calm ? HEALTHY_LOSS : 0.05), disks })
+    const workload = new TotalOrderWorkload(sim, mesh, calm)
+    await mesh.run(Promise.all(mesh.nodes.map((_, i) => workload.host(i))))
+    if (calm) await workload.work(chance.between(2_000, 6_000))
+    else await workload.survive(chance.between(4_000, 12_000))
+    await workload.checkInvariants()
   }
 }
 
-interface Desk {
+interface Participant {
   readonly agent: Agent
   readonly group: KeyValueGroup
   readonly lives: () => boolean
@@ -61,13 +61,13 @@ interface Ending<T> {
   readonly lives: () => boolean
 }
 
-class Company {
-  readonly #play: SimulationRun
+class TotalOrderWorkload {
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #calm: boolean
   readonly #ledger: Ledger
   readonly #storm: FaultInjector
-  readonly #desks: (Desk | undefined)[] = []
+  readonly #participants: (Participant | undefined)[] = []
   readonly #readers: Reader[] = []
   readonly #published: Published[] = []
   readonly #publishing: Ending<unknown>[] = []
@@ -76,34 +76,34 @@ class Company {
   #failing: number
   #serial = 0
 
-  constructor(play: SimulationRun, mesh: Mesh, calm: boolean) {
-    const { chance } = play
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, calm: boolean) {
+    const { chance } = sim
+    this.#sim = sim
     this.#mesh = mesh
     this.#calm = calm
-    this.#ledger = new Ledger(play)
+    this.#ledger = new Ledger(sim)
     this.#failing = chance.pick([0, 0.1])
     const all = [...mesh.nodes.keys()]
     const options = { nodes: all.length, victims: calm ? [] : all, together: [] }
-    this.#storm = new FaultInjector(play, mesh, { ...options, revive: (i) => this.host(i) })
+    this.#storm = new FaultInjector(sim, mesh, { ...options, revive: (i) => this.host(i) })
   }
 
   /** Registers a node's agents, at start and after each restart. */
   async host(i: number): Promise<void> {
     const node = this.#mesh.nodes[i]!
     const lives = this.#storm.lifeOf(i)
-    this.#desks[i] = undefined
+    this.#participants[i] = undefined
     const voters = this.#mesh.nodes.slice(0, VOTERS).map(({ peerId }) => peerId)
     const group = await node.consensus('order', { voters })
     const agent = await node.agent(`node-${i}`)
     if (!lives()) return
     this.#listen(i, agent, lives)
     await this.#employ(i, lives)
-    if (lives()) this.#desks[i] = { agent, group, lives }
+    if (lives()) this.#participants[i] = { agent, group, lives }
   }
 
   #listen(i: number, agent: Agent, lives: () => boolean): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     let deaf = false
     const listen = async (): Promise<void> => {
       for await (const { kind } of this.#mesh.nodes[i]!.events()) if (kind === 'sequence-unread') deaf = true
@@ -113,7 +113,7 @@ class Company {
       const delivery = chance.pick(['at-most-once', 'at-least-once'] as const)
       const subscription = agent.subscribe('news.*', { delivery })
       this.#readers.push(
-        new Reader(this.#play, this.#ledger, `${delivery} at node-${i}`, subscription, { lives, deaf: () => deaf })
+        new Reader(this.#sim, this.#ledger, `${delivery} at node-${i}`, subscription, { lives, deaf: () => deaf })
       )
     }
   }
@@ -123,13 +123,13 @@ class Company {
    * message.
    */
   async #employ(i: number, lives: () => boolean): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const node = this.#mesh.nodes[i]!
     const failing = () => chance.happens(this.#failing)
     const work = () => this.#mesh.sleep(chance.between(0, 30))
     const names = [...(i === VOTERS || (i === 0 && !this.#calm) ? ['worker'] : []), ...(i >= VOTERS ? ['choir'] : [])]
     for (const name of names) {
-      const worker = new Worker(this.#play, this.#ledger, `${name} at node-${i}`, this.#calm, failing, work)
+      const worker = new Worker(this.#sim, this.#ledger, `${name} at node-${i}`, this.#calm, failing, work)
       await node.agent(name, {
         receive: [
           async (message) => {
@@ -142,32 +142,32 @@ class Company {
   }
 
   #say(): void {
-    const { chance } = this.#play
-    const desk = chance.pick(this.#desks.filter((one) => one?.lives() === true))
-    if (desk === undefined) return
+    const { chance } = this.#sim
+    const participant = chance.pick(this.#participants.filter((one) => one?.lives() === true))
+    if (participant === undefined) return
     for (let n = chance.pick([1, 1, 4]); n > 0; n--) {
-      if (chance.happens(0.5)) this.#publish(desk)
-      else this.#send(desk)
+      if (chance.happens(0.5)) this.#publish(participant)
+      else this.#send(participant)
     }
   }
 
-  #publish(desk: Desk): void {
-    const { chance } = this.#play
+  #publish(participant: Participant): void {
+    const { chance } = this.#sim
     const id = `p${++this.#serial}`
     const topic = chance.pick(TOPICS)
     const readers = this.#readers.filter(({ ready, lives }) => ready && lives())
-    const publishing = this.#insist(desk, topic, id).then((number) => {
+    const publishing = this.#insist(participant, topic, id).then((number) => {
       if (number !== undefined) this.#published.push({ id, topic, number, readers })
     })
-    const watched = this.#play.watch(this.#mesh, `publish ${id} to ${topic}`, publishing)
-    this.#publishing.push({ watched, lives: desk.lives })
+    const watched = this.#sim.watch(this.#mesh, `publish ${id} to ${topic}`, publishing)
+    this.#publishing.push({ watched, lives: participant.lives })
   }
 
   /** Retries until a sequence number is returned, since a failed attempt has an unknown outcome. */
-  async #insist({ agent, group, lives }: Desk, topic: string, id: string): Promise<number | undefined> {
+  async #insist({ agent, group, lives }: Participant, topic: string, id: string): Promise<number | undefined> {
     while (lives()) {
       try {
-        const { sequence } = await agent.publish(topic, id, { ordering: 'total', group, id, timeout: PATIENCE })
+        const { sequence } = await agent.publish(topic, id, { ordering: 'total', group, id, timeout: SETTLE_LIMIT_MS })
         return sequence!
       } catch (error) {
         if ((error as { code?: string }).code !== 'ERR_NO_QUORUM') return undefined
@@ -176,8 +176,8 @@ class Company {
     return undefined
   }
 
-  #send({ agent, group, lives }: Desk): void {
-    const { chance } = this.#play
+  #send({ agent, group, lives }: Participant): void {
+    const { chance } = this.#sim
     const id = `m${++this.#serial}`
     const key = chance.pick(KEYS)
     const delivery = chance.pick(['at-least-once', 'exactly-once'] as const)
@@ -186,20 +186,20 @@ class Company {
     const maxRetries = all && !this.#calm ? 3 : 1_000
     const options: SendOptions = { ordering: 'total', group, delivery, key, maxRetries }
     const sending = all ? agent.send('choir', id, { ...options, to: 'all' }) : agent.send('worker', id, options)
-    const watched = this.#play.watch<Receipt | Receipt[]>(this.#mesh, `send ${id} to ${all ? 'all' : key}`, sending)
+    const watched = this.#sim.watch<Receipt | Receipt[]>(this.#mesh, `send ${id} to ${all ? 'all' : key}`, sending)
     this.#sent.push({ id, lives, watched })
   }
 
   /** Runs the workload with delays but no crashes. */
   async work(ms: number): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const all = [...this.#mesh.nodes.keys()]
     const end = this.#mesh.now + ms
     while (this.#mesh.now < end) {
       this.#say()
       if (chance.happens(0.15)) {
         const [a, b] = chance.shuffled(all)
-        this.#play.faults++
+        this.#sim.faults++
         this.#mesh.partition([a!], [b!])
         this.#say()
         await this.#mesh.advance(chance.between(0, 800))
@@ -212,30 +212,34 @@ class Company {
   async survive(ms: number): Promise<void> {
     await this.#storm.rage(ms, () => {
       this.#say()
-      if (this.#play.chance.happens(0.05)) this.#behead()
+      if (this.#sim.chance.happens(0.05)) this.#behead()
     })
   }
 
   /** Crashes the group's leader. */
   #behead(): void {
-    const leader = this.#desks.findIndex((desk) => desk?.lives() === true && desk.group.status().role === 'leader')
+    const leader = this.#participants.findIndex(
+      (participant) => participant?.lives() === true && participant.group.status().role === 'leader'
+    )
     if (leader < 0) return
-    this.#play.faults++
+    this.#sim.faults++
     this.#storm.crash(leader)
   }
 
-  async judge(): Promise<void> {
-    const play = this.#play
+  async checkInvariants(): Promise<void> {
+    const sim = this.#sim
     const mesh = this.#mesh
     this.#failing = 0
-    await play.until(mesh, 'every node has restarted', () => this.#desks.every((desk) => desk !== undefined))
+    await sim.until(mesh, 'every node has restarted', () =>
+      this.#participants.every((participant) => participant !== undefined)
+    )
     for (let n = 0; n < 4; n++) this.#say()
-    await play.ended(mesh, living(this.#publishing), 'every publication settles')
-    await play.ended(mesh, living(this.#sent), 'every send settles')
-    await mesh.advance(AFTERMATH)
+    await sim.ended(mesh, living(this.#publishing), 'every publication settles')
+    await sim.ended(mesh, living(this.#sent), 'every send settles')
+    await mesh.advance(DRAIN_MS)
     for (const { id, topic, number, readers } of this.#published) {
       const known = this.#ledger.at(topic, number)
-      play.must(known === undefined || known === id, 'a publication has the number that its publisher received', {
+      sim.must(known === undefined || known === id, 'a publication has the number that its publisher received', {
         id,
         topic,
         number,
@@ -243,23 +247,23 @@ class Company {
       })
       for (const reader of readers) {
         const heard = !reader.lives() || reader.knows(topic, number)
-        play.must(heard, 'every publication is received', { reader: reader.name, id, topic, number })
+        sim.must(heard, 'every publication is received', { reader: reader.name, id, topic, number })
       }
     }
-    this.#judgeEnds()
+    this.#checkFinalPositions()
     for (const { id, watched, lives } of this.#sent) {
       if (!lives()) continue
       const story = { id, error: watched.error?.code, message: watched.error?.message }
-      if (this.#calm) play.must(watched.resolved, 'every sent message is handled', story)
-      if (watched.resolved) play.must(this.#handled.has(id), 'an acknowledged message was handled', story)
+      if (this.#calm) sim.must(watched.resolved, 'every sent message is handled', story)
+      if (watched.resolved) sim.must(this.#handled.has(id), 'an acknowledged message was handled', story)
     }
   }
 
   /** Checks that all live readers reached the same position. */
-  #judgeEnds(): void {
+  #checkFinalPositions(): void {
     for (const topic of TOPICS) {
       const ends = this.#readers.filter((one) => one.lives() && one.last(topic) > 0).map((one) => one.last(topic))
-      this.#play.must(new Set(ends).size <= 1, 'all readers reach the same position', { topic, ends })
+      this.#sim.must(new Set(ends).size <= 1, 'all readers reach the same position', { topic, ends })
     }
   }
 }

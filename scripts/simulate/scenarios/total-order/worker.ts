@@ -4,7 +4,7 @@ import type { Ledger } from './ledger.ts'
 
 /** An agent that checks that each sequence's messages are handled one at a time, in order. */
 export class Worker {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #ledger: Ledger
   readonly #name: string
   /** Whether the run has no crashes, so that every number must arrive. */
@@ -15,14 +15,14 @@ export class Worker {
   readonly #last = new Map<string, number>()
 
   constructor(
-    play: SimulationRun,
+    sim: SimulationRun,
     ledger: Ledger,
     name: string,
     calm: boolean,
     failing: () => boolean,
     work: () => Promise<void>
   ) {
-    this.#play = play
+    this.#sim = sim
     this.#ledger = ledger
     this.#name = name
     this.#calm = calm
@@ -38,10 +38,10 @@ export class Worker {
     const story = { worker: this.#name, sequence, number, id, last: this.#last.get(sequence) }
     this.#ledger.heard(sequence, number, id, this.#calm)
     const running = this.#running.get(sequence)
-    this.#play.must(running === undefined, 'messages of one sequence are handled one at a time', { ...story, running })
+    this.#sim.must(running === undefined, 'messages of one sequence are handled one at a time', { ...story, running })
     const last = this.#last.get(sequence) ?? 0
-    this.#play.must(number > last, 'numbers are handled in order', story)
-    if (this.#calm) this.#play.must(number === last + 1, 'no message is handled before its predecessor', story)
+    this.#sim.must(number > last, 'numbers are handled in order', story)
+    if (this.#calm) this.#sim.must(number === last + 1, 'no message is handled before its predecessor', story)
     this.#running.set(sequence, number)
     await this.#work()
     this.#running.delete(sequence)

@@ -56,11 +56,11 @@ export class PoolChecker {
   readonly jobs: Job[] = []
   readonly handlers: Handler[] = []
   readonly #faults: Fault[] = []
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
 
-  constructor(play: SimulationRun, mesh: Mesh) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh) {
+    this.#sim = sim
     this.#mesh = mesh
   }
 
@@ -80,7 +80,7 @@ export class PoolChecker {
 
   runStarted(job: Job, handler: Handler): Run {
     const details = { ...describe(job), worker: handler.process.node, at: this.#mesh.now }
-    const must = (holds: boolean, invariant: string): void => this.#play.must(holds, invariant, details)
+    const must = (holds: boolean, invariant: string): void => this.#sim.must(holds, invariant, details)
     must(handler.running < handler.concurrency, 'a handler never exceeds its concurrency')
     must(this.#mayRun(job, handler), 'a job runs again only after a fault')
     if (!this.#metFault(job)) {
@@ -107,19 +107,19 @@ export class PoolChecker {
     for (const job of this.jobs) {
       if (job.cancelledAt !== undefined || job.sender.crashed || this.#metFault(job, 'partition')) continue
       const cutShort = job.runs.some((run) => run.handler.process === process && !run.finished)
-      this.#play.must(!cutShort, 'a drain waits for running jobs', describe(job))
+      this.#sim.must(!cutShort, 'a drain waits for running jobs', describe(job))
     }
   }
 
   succeeded(job: Job): void {
     job.outcome = 'succeeded'
-    this.#play.must(hasFinished(job), 'an acknowledged job has finished', describe(job))
+    this.#sim.must(hasFinished(job), 'an acknowledged job has finished', describe(job))
   }
 
   failed(job: Job, error: unknown): void {
     job.outcome = 'failed'
     const excused = job.cancelledAt !== undefined || this.#metFault(job)
-    this.#play.must(excused, 'a job fails only after a fault', { ...describe(job), error: String(error) })
+    this.#sim.must(excused, 'a job fails only after a fault', { ...describe(job), error: String(error) })
   }
 
   checkIdleWorkers(): void {
@@ -133,7 +133,7 @@ export class PoolChecker {
       )
       if (waiting === undefined) continue
       const details = { ...describe(waiting), worker: process.node, freeSince, at: this.#mesh.now }
-      this.#play.must(false, 'no worker is idle while a job waits', details)
+      this.#sim.must(false, 'no worker is idle while a job waits', details)
     }
   }
 

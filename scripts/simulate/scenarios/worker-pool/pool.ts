@@ -24,14 +24,14 @@ interface Member {
 
 /** The senders and workers of the scenario. They use only the public API and report to the checker. */
 export class Pool {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #checker: PoolChecker
   readonly #members = new Map<number, Member>()
   readonly #cancellers = new Map<Job, () => unknown>()
 
-  constructor(play: SimulationRun, mesh: Mesh, checker: PoolChecker) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, checker: PoolChecker) {
+    this.#sim = sim
     this.#mesh = mesh
     this.#checker = checker
   }
@@ -48,7 +48,7 @@ export class Pool {
 
   async addWorker(node: number): Promise<void> {
     const process: Process = { node, crashed: false }
-    const concurrency = this.#play.chance.pick([1, 1, 2])
+    const concurrency = this.#sim.chance.pick([1, 1, 2])
     const state = { process, concurrency, running: 0, freeSince: 0, draining: false }
     const sends: Handler = { ...state, takes: 'sends' }
     const requests: Handler = { ...state, takes: 'requests' }
@@ -74,18 +74,18 @@ export class Pool {
 
   crash(node: number): void {
     this.#remove(node).process.crashed = true
-    this.#mesh.crash(node, { silent: this.#play.chance.happens(0.4) })
+    this.#mesh.crash(node, { silent: this.#sim.chance.happens(0.4) })
   }
 
   /** Resolves when the sender has learnt the job's outcome. */
   async submit(node: number, kind: JobKind, duration: number): Promise<void> {
     const { process: sender, agent } = this.#members.get(node)!
     const { jobs } = this.#checker
-    const key = kind === 'keyed' ? this.#play.chance.pick(['a', 'b']) : undefined
+    const key = kind === 'keyed' ? this.#sim.chance.pick(['a', 'b']) : undefined
     const job: Job = { number: jobs.length, kind, key, duration, sender, submittedAt: this.#mesh.now, runs: [] }
     jobs.push(job)
     const settled = kind === 'request' ? this.#request(agent, job) : this.#send(agent, job, SEND_OPTIONS[kind])
-    this.#play.watch(this.#mesh, `job ${job.number} (${kind}, ${Math.round(duration)} ms) from node-${node}`, settled)
+    this.#sim.watch(this.#mesh, `job ${job.number} (${kind}, ${Math.round(duration)} ms) from node-${node}`, settled)
     await settled.then(
       () => sender.crashed || this.#checker.succeeded(job),
       (error: unknown) => sender.crashed || this.#checker.failed(job, error)
@@ -95,7 +95,7 @@ export class Pool {
   /** Cancels a random share of the unsettled requests and stored sends. */
   cancelSome(share: number): void {
     for (const [job, cancel] of this.#cancellers) {
-      if (job.outcome !== undefined || job.sender.crashed || !this.#play.chance.happens(share)) continue
+      if (job.outcome !== undefined || job.sender.crashed || !this.#sim.chance.happens(share)) continue
       this.#note(`job ${job.number} is cancelled`)
       job.cancelledAt = this.#mesh.now
       this.#cancellers.delete(job)
@@ -138,6 +138,6 @@ export class Pool {
   }
 
   #note(text: string): void {
-    this.#play.note(this.#mesh, text)
+    this.#sim.note(this.#mesh, text)
   }
 }

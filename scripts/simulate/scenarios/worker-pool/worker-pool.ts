@@ -14,17 +14,17 @@ const SETTLE_TIMEOUT_MS = 300_000
  */
 export const workerPool: Scenario = {
   name: 'worker-pool',
-  async play(play) {
-    const { chance } = play
+  async play(sim) {
+    const { chance } = sim
     const senders = chance.pick([2, 2, 3])
     const nodes = senders + chance.pick([2, 3])
-    const mesh = await play.mesh({ nodes, latency: [0.2, chance.between(1, 20)], disks: true })
-    await new Workload(play, mesh, senders).run(chance.happens(0.5))
+    const mesh = await sim.mesh({ nodes, latency: [0.2, chance.between(1, 20)], disks: true })
+    await new Workload(sim, mesh, senders).run(chance.happens(0.5))
   }
 }
 
 class Workload {
-  readonly #play: SimulationRun
+  readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #checker: PoolChecker
   readonly #pool: Pool
@@ -39,18 +39,18 @@ class Workload {
   readonly #errors: unknown[] = []
   #partitioned = false
 
-  constructor(play: SimulationRun, mesh: Mesh, senders: number) {
-    this.#play = play
+  constructor(sim: SimulationRun, mesh: Mesh, senders: number) {
+    this.#sim = sim
     this.#mesh = mesh
-    this.#checker = new PoolChecker(play, mesh)
-    this.#pool = new Pool(play, mesh, this.#checker)
+    this.#checker = new PoolChecker(sim, mesh)
+    this.#pool = new Pool(sim, mesh, this.#checker)
     this.#senders = [...mesh.nodes.keys()].slice(0, senders)
     this.#workers = [...mesh.nodes.keys()].slice(senders)
-    this.#kinds = play.chance.shuffled(KINDS).slice(0, play.chance.pick([1, 2, KINDS.length]))
+    this.#kinds = sim.chance.shuffled(KINDS).slice(0, sim.chance.pick([1, 2, KINDS.length]))
   }
 
   async run(withFaults: boolean): Promise<void> {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const initial = 1 + chance.below(this.#workers.length)
     this.#spares.push(...this.#workers.slice(initial))
     await Promise.all([...this.#senders, ...this.#workers.slice(0, initial)].map((node) => this.#register(node)))
@@ -73,7 +73,7 @@ class Workload {
 
   /** Most jobs take 30 ms to 3 s. A few outlast the default delivery and failure timeouts. */
   #submit(count: number): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const senders = this.#active(this.#senders)
     for (let i = 0; i < count && senders.length > 0; i++) {
       const duration = chance.happens(0.07) ? chance.between(5_500, 8_000) : 30 * 100 ** chance.between(0, 1)
@@ -82,7 +82,7 @@ class Workload {
   }
 
   #cancel(): void {
-    this.#play.faults++
+    this.#sim.faults++
     this.#pool.cancelSome(0.4)
   }
 
@@ -92,11 +92,11 @@ class Workload {
   }
 
   #drain(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const workers = this.#active(this.#workers)
     // Without another worker, requests are right to fail with ERR_NO_RESPONDERS.
     if (workers.length < 2) return
-    this.#play.faults++
+    this.#sim.faults++
     const node = chance.pick(workers)
     const scope = chance.pick(['agent', 'node'] as const)
     const rejoin = (): unknown => (scope === 'node' ? this.#restart(node) : this.#background(this.#register(node)))
@@ -104,10 +104,10 @@ class Workload {
   }
 
   #crash(): void {
-    const { chance } = this.#play
+    const { chance } = this.#sim
     const candidates = this.#active(chance.happens(0.75) ? this.#workers : this.#senders)
     if (candidates.length === 0) return
-    this.#play.faults++
+    this.#sim.faults++
     const node = chance.pick(candidates)
     const repaired = this.#checker.faultBegan('crash')
     this.#pool.crash(node)
@@ -117,8 +117,8 @@ class Workload {
   #partition(): void {
     if (this.#partitioned) return
     this.#partitioned = true
-    this.#play.faults++
-    const { chance } = this.#play
+    this.#sim.faults++
+    const { chance } = this.#sim
     const nodes = chance.shuffled([...this.#mesh.nodes.keys()])
     const size = chance.pick([1, 2])
     const repaired = this.#checker.faultBegan('partition')
@@ -150,7 +150,7 @@ class Workload {
       await this.#advance(CHECK_INTERVAL_MS)
       const jobs = this.#checker.outstanding(deadLetters)
       if (jobs.length === 0) return
-      this.#play.must(this.#mesh.now < deadline, 'no job is lost', { jobs: jobs.map(describe) })
+      this.#sim.must(this.#mesh.now < deadline, 'no job is lost', { jobs: jobs.map(describe) })
       for (const { sender, outcome } of jobs) {
         if (outcome === undefined && !sender.crashed) continue
         for await (const letter of this.#mesh.nodes[sender.node]!.deadLetters.list()) {
@@ -164,7 +164,7 @@ class Workload {
     for (let left = ms; left > 0; left -= CHECK_INTERVAL_MS) {
       await this.#mesh.advance(Math.min(left, CHECK_INTERVAL_MS))
       // The node catches what a handler throws, so a violation inside a handler has to be raised here.
-      if (this.#play.violation !== undefined) throw this.#play.violation
+      if (this.#sim.violation !== undefined) throw this.#sim.violation
       if (this.#errors.length > 0) throw this.#errors[0]
       this.#checker.checkIdleWorkers()
       for (const repair of this.#repairs) {
@@ -174,7 +174,7 @@ class Workload {
   }
 
   #repairWithin(ms: number, run: () => unknown): void {
-    this.#repairs.add({ at: this.#mesh.now + this.#play.chance.between(0, ms), run })
+    this.#repairs.add({ at: this.#mesh.now + this.#sim.chance.between(0, ms), run })
   }
 
   #active(nodes: readonly number[]): number[] {

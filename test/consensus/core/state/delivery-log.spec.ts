@@ -19,7 +19,7 @@ interface Step {
   changes?: [string, Uint8Array | undefined][]
 }
 
-const ground = () => {
+const fixture = () => {
   const replica = new LoneReplica(() => {
     const locks = new Locks()
     return { locks, deliveries: new DeliveryLog(locks) }
@@ -38,7 +38,7 @@ const ground = () => {
 
 describe('a step', () => {
   it('records the delivery, changes the state and releases the lock', () => {
-    const { replica, step, acquire, ask } = ground()
+    const { replica, step, acquire, ask } = fixture()
     const delivery = `${SOURCE} a`
     const token = acquire(delivery)
     acquire(delivery, 'another')
@@ -50,7 +50,7 @@ describe('a step', () => {
   })
 
   it('does nothing without the lock, even if it was held once', () => {
-    const { step, acquire, ask, replica } = ground()
+    const { step, acquire, ask, replica } = fixture()
     const delivery = `${SOURCE} a`
     const changes: Step['changes'] = [['total', bytes('1')]]
     assert.equal(codeOf(step({ delivery, token: 1, changes })), 'ERR_COORDINATION_TIMEOUT')
@@ -65,7 +65,7 @@ describe('a step', () => {
   })
 
   it('happens once for a delivery, whoever holds its lock later', () => {
-    const { step, acquire, ask } = ground()
+    const { step, acquire, ask } = fixture()
     const delivery = `${SOURCE} a`
     told(step({ delivery, token: acquire(delivery), changes: [['total', bytes('1')]] }))
     const again = step({ delivery, token: acquire(delivery), changes: [['total', bytes('2')]] })
@@ -74,7 +74,7 @@ describe('a step', () => {
   })
 
   it('has no effect after a read conflict', () => {
-    const { replica, step, acquire, ask } = ground()
+    const { replica, step, acquire, ask } = fixture()
     told(step({ changes: [['a', bytes('1')]] }))
     const version = replica.index
     told(step({ reads: [['a', version]], changes: [['a', bytes('2')]] }))
@@ -96,7 +96,7 @@ describe('a step', () => {
   })
 
   it('gives each write a new version, and deleted keys version 0', () => {
-    const { replica, step, ask } = ground()
+    const { replica, step, ask } = fixture()
     const versions = new Set<number>()
     for (let round = 0; round < 3; round++) {
       told(step({ reads: [['a', 0]], changes: [['a', bytes('same')]] }))
@@ -108,7 +108,7 @@ describe('a step', () => {
   })
 
   it('lists the state by prefix, in the order of the keys', () => {
-    const { step, ask, replica } = ground()
+    const { step, ask, replica } = fixture()
     told(
       step({
         changes: [
@@ -126,7 +126,7 @@ describe('a step', () => {
   })
 
   it('has no effect if it is malformed', () => {
-    const { replica, acquire } = ground()
+    const { replica, acquire } = fixture()
     const token = acquire(`${SOURCE} a`)
     const before = replica.state.snapshot()
     const delivery = `${SOURCE} a`
@@ -153,7 +153,7 @@ describe('a step', () => {
 
 describe('the log of deliveries', () => {
   it('stores consecutive IDs as one range', () => {
-    const { replica, deliver, delivered } = ground()
+    const { replica, deliver, delivered } = fixture()
     told(deliver(idOf(7)))
     const before = replica.state.snapshot().length
     for (let counter = 8; counter < 3_000; counter++) told(deliver(idOf(counter, NOW + counter)))
@@ -163,7 +163,7 @@ describe('the log of deliveries', () => {
   })
 
   it('distinguishes sources, incarnations and counter cycles', () => {
-    const { deliver, delivered } = ground()
+    const { deliver, delivered } = fixture()
     told(deliver(idOf(7)))
     assert.equal(delivered(idOf(7), 'phoenix://other/agent'), false)
     assert.equal(delivered(idOf(7, NOW, 'b0123456789')), false)
@@ -175,7 +175,7 @@ describe('the log of deliveries', () => {
   })
 
   it('handles counter wraparound', () => {
-    const { replica, deliver, delivered } = ground()
+    const { replica, deliver, delivered } = fixture()
     const counters = [2 ** 32 - 2, 2 ** 32 - 1, 0, 1]
     told(deliver(idOf(counters[0]!)))
     const before = replica.state.snapshot().length
@@ -186,7 +186,7 @@ describe('the log of deliveries', () => {
   })
 
   it('refuses IDs in evicted ranges to prevent duplicates', () => {
-    const { replica, deliver, delivered, acquire, step } = ground()
+    const { replica, deliver, delivered, acquire, step } = fixture()
     const total = MAX_RANGES + 1
     for (let i = 0; i < total; i++) told(deliver(idOf(2 * i)))
     assert.equal(delivered(idOf(2 * (total - 1))), true)
@@ -206,7 +206,7 @@ describe('the log of deliveries', () => {
   }).timeout(60_000)
 
   it('evicts by age if every ID has a different origin', () => {
-    const { replica, deliver, delivered } = ground()
+    const { replica, deliver, delivered } = fixture()
     const id = (i: number) => idOf(i, NOW + i, `8${i.toString(16).padStart(10, '0')}`)
     for (let i = 0; i <= MAX_RANGES; i++) told(deliver(id(i)))
     const copy = replica.copy()
@@ -226,7 +226,7 @@ describe('the log of deliveries', () => {
   }).timeout(60_000)
 
   it('remembers the latest custom IDs', () => {
-    const { deliver, delivered, replica } = ground()
+    const { deliver, delivered, replica } = fixture()
     for (let i = 0; i < 3 * MAX_TEXTS; i++) told(deliver(`order ${i}`))
     for (const one of [replica, replica.copy()]) {
       const question = { delivered: `${SOURCE} order ${MAX_TEXTS}` }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { keyValue } from '../../../../src/consensus/core/state/key-value.ts'
 import { codeOf, LoneReplica, told } from './fixtures.ts'
 
-const ground = () => {
+const fixture = () => {
   const replica = new LoneReplica(() => ({ machine: keyValue() }))
   const tell = (body: unknown) => told(replica.tell('machine', body))
   const get = (key: string) => replica.state.query('machine', { get: key })
@@ -84,7 +84,7 @@ const DIFFERENT: [name: string, one: unknown, other: unknown][] = [
 
 describe('the key-value machine', () => {
   it('puts and deletes', () => {
-    const { tell, get } = ground()
+    const { tell, get } = fixture()
     assert.equal(get('a'), undefined)
     assert.equal(tell({ put: 'a', value: { b: [1] } }), undefined)
     assert.deepEqual(get('a'), { b: [1] })
@@ -99,7 +99,7 @@ describe('the key-value machine', () => {
   })
 
   it('lists by prefix, in the order of the keys', () => {
-    const { replica, tell } = ground()
+    const { replica, tell } = fixture()
     for (const key of ['b/2', 'a', 'b/10', 'c', 'b/1']) tell({ put: key, value: key.length })
     const entries = replica.state.query('machine', { entries: 'b/' })
     assert.deepEqual(entries, [
@@ -111,7 +111,7 @@ describe('the key-value machine', () => {
 
   for (const [name, one, other] of SAME) {
     it(`swaps an equal value: ${name}`, () => {
-      const { tell, get } = ground()
+      const { tell, get } = fixture()
       tell({ put: 'a', value: one() })
       assert.equal(tell({ compare: 'a', expected: other(), value: 'new' }), true)
       assert.equal(get('a'), 'new')
@@ -124,7 +124,7 @@ describe('the key-value machine', () => {
         [one, other],
         [other, one]
       ]) {
-        const { tell, get } = ground()
+        const { tell, get } = fixture()
         tell({ put: 'a', value: before })
         assert.equal(tell({ compare: 'a', expected, value: 'new' }), false)
         assert.deepEqual(get('a'), before)
@@ -133,7 +133,7 @@ describe('the key-value machine', () => {
   }
 
   it('swaps from and to an absent value', () => {
-    const { tell, get } = ground()
+    const { tell, get } = fixture()
     assert.equal(tell({ compare: 'a', expected: undefined, value: 1 }), true)
     assert.equal(tell({ compare: 'a', expected: undefined, value: 2 }), false)
     assert.equal(get('a'), 1)
@@ -142,7 +142,7 @@ describe('the key-value machine', () => {
   })
 
   it('refuses unknown commands', () => {
-    const { replica } = ground()
+    const { replica } = fixture()
     for (const body of [{}, { put: 1, value: 1 }, { get: 'a' }, 'put', undefined]) {
       assert.equal(codeOf(replica.tell('machine', body)), 'ERR_MALFORMED')
     }
@@ -152,7 +152,7 @@ describe('the key-value machine', () => {
   })
 
   it('gives a snapshot that does not change', () => {
-    const { tell, replica } = ground()
+    const { tell, replica } = fixture()
     tell({ put: 'a', value: [1] })
     const machine = keyValue()
     machine.apply({ put: 'a', value: 1 }, { index: 1, term: 1 })

@@ -5,7 +5,7 @@ import { codeOf, LoneReplica, told } from './fixtures.ts'
 
 const TTL = 1_000
 
-const ground = () => {
+const fixture = () => {
   const replica = new LoneReplica(() => ({ locks: new Locks() }))
   const tell = (body: unknown) => told(replica.tell('locks', body))
   const ask = (question: unknown) => replica.state.query('locks', question)
@@ -25,7 +25,7 @@ describe('locks', () => {
   it('match a FIFO queue model and never repeat a token', () =>
     fc.assert(
       fc.property(fc.array(deed, { maxLength: 60 }), (deeds) => {
-        const { tell, ask, granted, acquire, deadlines } = ground()
+        const { tell, ask, granted, acquire, deadlines } = fixture()
         const lines = new Map<string, string[]>([
           ['one', []],
           ['two', []]
@@ -68,7 +68,7 @@ describe('locks', () => {
 
 describe('a lock', () => {
   it('goes to its first waiter, with the log index as token', () => {
-    const { replica, acquire, granted, ask } = ground()
+    const { replica, acquire, granted, ask } = fixture()
     const token = acquire('a')
     assert.equal(token, replica.index)
     assert.equal(granted('a'), token)
@@ -80,7 +80,7 @@ describe('a lock', () => {
   })
 
   it('is granted in FIFO order with increasing tokens', () => {
-    const { acquire, granted, tell, ask } = ground()
+    const { acquire, granted, tell, ask } = fixture()
     let token = acquire('a') as number
     for (const waiter of ['b', 'c', 'd']) acquire(waiter)
     for (const next of ['b', 'c', 'd']) {
@@ -95,14 +95,14 @@ describe('a lock', () => {
   })
 
   it('has tokens that increase across locks and restores', () => {
-    const { replica, acquire } = ground()
+    const { replica, acquire } = fixture()
     const token = acquire('a') as number
     const copy = replica.copy()
     assert.ok((told(copy.tell('locks', { acquire: 'other', waiter: 'a', ttl: TTL })) as number) > token)
   })
 
   it('cannot be renewed or released with a wrong token', () => {
-    const { acquire, granted, tell } = ground()
+    const { acquire, granted, tell } = fixture()
     const first = acquire('a') as number
     acquire('b')
     tell({ release: 'lock', token: first })
@@ -117,7 +117,7 @@ describe('a lock', () => {
   })
 
   it('has an idempotent acquire', () => {
-    const { acquire, granted, tell, replica } = ground()
+    const { acquire, granted, tell, replica } = fixture()
     const token = acquire('a')
     assert.equal(acquire('a'), token)
     acquire('b')
@@ -133,7 +133,7 @@ describe('a lock', () => {
   })
 
   it('passes to the next waiter on expiry', () => {
-    const { acquire, granted, tell, deadlines } = ground()
+    const { acquire, granted, tell, deadlines } = fixture()
     const token = acquire('a')
     acquire('b')
     const [ttl, expiry] = deadlines().at(-1)!
@@ -146,7 +146,7 @@ describe('a lock', () => {
   })
 
   it('ignores an expiry from before its renewal', () => {
-    const { acquire, granted, tell, deadlines } = ground()
+    const { acquire, granted, tell, deadlines } = fixture()
     const token = acquire('a')
     const [[, first]] = deadlines() as [[number, unknown]]
     tell({ renew: 'lock', token })
@@ -161,7 +161,7 @@ describe('a lock', () => {
   })
 
   it('keeps only waiters that renew', () => {
-    const { acquire, granted, tell, deadlines, replica } = ground()
+    const { acquire, granted, tell, deadlines, replica } = fixture()
     const token = acquire('a')
     acquire('b')
     const since = replica.index
@@ -181,7 +181,7 @@ describe('a lock', () => {
   })
 
   it('lets holders and waiters leave', () => {
-    const { acquire, granted, tell } = ground()
+    const { acquire, granted, tell } = fixture()
     const token = acquire('a')
     for (const waiter of ['b', 'c', 'd']) acquire(waiter)
     assert.equal(tell({ leave: 'lock', waiter: 'b' }), true)
@@ -194,7 +194,7 @@ describe('a lock', () => {
   })
 
   it('reports the deadlines of leases renewed after an index', () => {
-    const { acquire, tell, deadlines, replica } = ground()
+    const { acquire, tell, deadlines, replica } = fixture()
     const a = acquire('a', 'one')
     const b = acquire('b', 'two')
     const seen = replica.index
@@ -217,7 +217,7 @@ describe('a lock', () => {
   })
 
   it('limits its waiters', () => {
-    const { acquire, replica, tell } = ground()
+    const { acquire, replica, tell } = fixture()
     const token = acquire('holder')
     for (let i = 0; i < 1_024; i++) acquire(`waiter-${i}`)
     const one = { acquire: 'lock', waiter: 'one too many', ttl: TTL }
@@ -227,7 +227,7 @@ describe('a lock', () => {
   })
 
   it('counts towards the limit of 65,536 leases, also after a restart', () => {
-    const { replica, tell } = ground()
+    const { replica, tell } = fixture()
     for (let i = 0; i < 65_535; i++) tell({ acquire: `${i}`, waiter: 'a', ttl: TTL })
     for (const one of [replica.copy(), replica]) {
       const acquire = (name: string) => codeOf(one.tell('locks', { acquire: name, waiter: 'b', ttl: TTL }))
@@ -238,7 +238,7 @@ describe('a lock', () => {
   })
 
   it('refuses unknown commands without changes', () => {
-    const { acquire, replica } = ground()
+    const { acquire, replica } = fixture()
     acquire('a')
     const before = replica.state.snapshot()
     const bad = [
@@ -266,7 +266,7 @@ describe('a lock', () => {
   })
 
   it('is restored from a snapshot with its queue', () => {
-    const { acquire, tell, replica, deadlines } = ground()
+    const { acquire, tell, replica, deadlines } = fixture()
     const token = acquire('a')
     for (const waiter of ['b', 'c', 'd']) acquire(waiter)
     tell({ acquire: 'other', waiter: 'x', ttl: 5 })

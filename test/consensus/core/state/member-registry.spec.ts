@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { MemberRegistry } from '../../../../src/consensus/core/state/member-registry.ts'
 import { codeOf, LoneReplica, told } from './fixtures.ts'
 
-const ground = () => {
+const fixture = () => {
   const replica = new LoneReplica(() => ({ members: new MemberRegistry() }))
   const tell = (body: unknown) => told(replica.tell('members', body))
   const fail = (body: unknown) => codeOf(replica.tell('members', body))
@@ -12,7 +12,7 @@ const ground = () => {
 
 describe('the record of members', () => {
   it('tracks joins and departures', () => {
-    const { tell, ask } = ground()
+    const { tell, ask } = fixture()
     const since = tell({ joined: 'b', info: { zone: 'x' } })
     assert.equal(tell({ joined: 'b', info: { zone: 'y' } }), since)
     const later = tell({ joined: 'a', info: undefined })
@@ -29,7 +29,7 @@ describe('the record of members', () => {
 
 describe('the record of placements', () => {
   it('assigns an agent to one peer, with the log index', () => {
-    const { tell, fail, ask } = ground()
+    const { tell, fail, ask } = fixture()
     for (const peer of ['a', 'b']) tell({ joined: peer, info: 1 })
     const since = tell({ place: 'agent', at: 'a' })
     assert.equal(tell({ place: 'agent', at: 'a' }), since)
@@ -39,7 +39,7 @@ describe('the record of placements', () => {
   })
 
   it('moves an agent only from its current host', () => {
-    const { tell, fail, ask, replica } = ground()
+    const { tell, fail, ask, replica } = fixture()
     const since = tell({ place: 'agent', at: 'a' }) as number
     const moved = tell({ move: 'agent', from: 'a', to: 'b' }) as number
     assert.ok(moved > since)
@@ -50,7 +50,7 @@ describe('the record of placements', () => {
   })
 
   it('tracks a move until it completes or is cancelled', () => {
-    const { tell, fail, ask, replica } = ground()
+    const { tell, fail, ask, replica } = fixture()
     assert.equal(fail({ moving: 'agent', from: 'a', to: 'b' }), 'ERR_CONFLICT')
     const since = tell({ place: 'agent', at: 'a' })
     assert.equal(tell({ moving: 'agent', from: 'a', to: 'b' }), since)
@@ -65,7 +65,7 @@ describe('the record of placements', () => {
   })
 
   it('reassigns an agent whose host has left', () => {
-    const { tell, fail, ask } = ground()
+    const { tell, fail, ask } = fixture()
     tell({ place: 'agent', at: 'a' })
     // An empty member list proves no departure.
     assert.equal(fail({ place: 'agent', at: 'b' }), 'ERR_CONFLICT')
@@ -76,7 +76,7 @@ describe('the record of placements', () => {
   })
 
   it('removes an agent only from its current host', () => {
-    const { tell, ask } = ground()
+    const { tell, ask } = fixture()
     tell({ place: 'agent', at: 'a' })
     assert.equal(tell({ remove: 'agent', from: 'b' }), false)
     assert.equal(tell({ remove: 'agent', from: 'a' }), true)
@@ -85,7 +85,7 @@ describe('the record of placements', () => {
   })
 
   it('refuses unknown commands without changes', () => {
-    const { replica, fail, ask, tell } = ground()
+    const { replica, fail, ask, tell } = fixture()
     tell({ place: 'agent', at: 'a' })
     const before = replica.state.snapshot()
     for (const body of [

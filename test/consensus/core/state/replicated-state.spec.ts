@@ -7,7 +7,7 @@ import { MACHINE, partOfSnapshot, ReplicatedState } from '../../../../src/consen
 import type { StateMachine } from '../../../../src/consensus/core/state/types.ts'
 import { codeOf, LoneReplica } from './fixtures.ts'
 
-const ground = () => new LoneReplica(() => ({ machine: keyValue() }))
+const fixture = () => new LoneReplica(() => ({ machine: keyValue() }))
 const nested = (levels: number): unknown => (levels === 0 ? 0 : [nested(levels - 1)])
 
 describe('a command', () => {
@@ -31,7 +31,7 @@ describe('a command', () => {
   })
 
   it('fails without changes if it is malformed', () => {
-    const replica = ground()
+    const replica = fixture()
     const before = replica.state.snapshot()
     const put = { put: 'a', value: 1 }
     const bad = [
@@ -59,7 +59,7 @@ describe('a command', () => {
   it('has an outcome for any bytes', () =>
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
-        const replica = ground()
+        const replica = fixture()
         const before = replica.state.snapshot()
         assert.equal(codeOf(replica.apply(bytes)), 'ERR_MALFORMED')
         assert.deepEqual(replica.state.snapshot(), before)
@@ -67,7 +67,7 @@ describe('a command', () => {
     ))
 
   it('can be snapshotted if it can be applied', () => {
-    const replica = ground()
+    const replica = fixture()
     const value = nested(123)
     assert.equal(replica.tell('machine', { put: 'deep', value }).ok, true)
     assert.deepEqual(replica.copy().state.query('machine', { get: 'deep' }), value)
@@ -90,7 +90,7 @@ describe('the replicated state', () => {
   })
 
   it('reports the applied command, but not a duplicate', () => {
-    const replica = ground()
+    const replica = fixture()
     const applied = () => replica.state.applied && [replica.state.applied.part, replica.state.applied.body]
     const session = replica.open('mine')
     assert.deepEqual(applied(), ['sessions', { open: 'mine' }])
@@ -108,25 +108,25 @@ describe('the replicated state', () => {
   })
 
   it('allows extracting one part from a snapshot', () => {
-    const replica = ground()
+    const replica = fixture()
     replica.tell(MACHINE, { put: 'a', value: new Uint8Array([1]) })
     assert.deepEqual(partOfSnapshot(replica.state.snapshot(), MACHINE), ['a', new Uint8Array([1])])
     assert.throws(() => partOfSnapshot(replica.state.snapshot(), 'other'), { code: 'ERR_MALFORMED' })
   })
 
   it('keeps nothing of a snapshot’s bytes', () => {
-    const replica = ground()
+    const replica = fixture()
     const value = new Uint8Array(300).fill(7)
     replica.tell('machine', { put: 'a', value })
     const bytes = replica.state.snapshot()
-    const copy = ground()
+    const copy = fixture()
     copy.state.restore(bytes)
     bytes.fill(0)
     assert.deepEqual(copy.state.query('machine', { get: 'a' }), value)
   })
 
   it('refuses a malformed snapshot', () => {
-    const replica = ground()
+    const replica = fixture()
     replica.open('nonce')
     replica.tell('machine', { put: 'a', value: 1 })
     const session = [1, 'nonce', 1, 1, []]
@@ -156,18 +156,18 @@ describe('the replicated state', () => {
       [head, ['sessions', [[1, 'nonce', 1, 1, [2_000, 1]]]], machine],
       [head, ['sessions', [[1, 'nonce', 1, 1, [1, ['no']]]]], machine]
     ]) {
-      const restore = () => ground().state.restore(frames(...contents))
+      const restore = () => fixture().state.restore(frames(...contents))
       assert.throws(restore, { code: 'ERR_CORRUPT' }, JSON.stringify(contents))
     }
     const whole = replica.state.snapshot()
     for (let end = 0; end < whole.length; end++) {
-      assert.throws(() => ground().state.restore(whole.subarray(0, end)), { code: 'ERR_CORRUPT' })
+      assert.throws(() => fixture().state.restore(whole.subarray(0, end)), { code: 'ERR_CORRUPT' })
     }
-    ground().state.restore(whole)
+    fixture().state.restore(whole)
   })
 
   it('is captured at one moment and encoded a little at a time', () => {
-    const replica = ground()
+    const replica = fixture()
     for (let i = 0; i < 1_000; i++) replica.tell('machine', { put: `key-${i}`, value: i })
     const whole = replica.state.snapshot()
     const frames: Uint8Array[] = []

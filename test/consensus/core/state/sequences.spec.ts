@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { lastOf, numberIn, REMEMBERED_IDS, Sequences } from '../../../../src/consensus/core/state/sequences.ts'
 import { codeOf, LoneReplica, told } from './fixtures.ts'
 
-const ground = () => {
+const fixture = () => {
   const replica = new LoneReplica(() => ({ sequences: new Sequences() }))
   const next = (key: string, id: string) => told(replica.tell('sequences', { next: key, id, data: { id } }))
   const ask = (question: unknown) => replica.state.query('sequences', question)
@@ -12,14 +12,14 @@ const ground = () => {
 
 describe('a sequence', () => {
   it('assigns contiguous numbers per key', () => {
-    const { next, ask } = ground()
+    const { next, ask } = fixture()
     assert.deepEqual([next('a', 'x'), next('b', 'x'), next('a', 'y'), next('a', 'z'), next('b', 'z')], [1, 1, 2, 3, 2])
     assert.deepEqual([ask({ last: 'a' }), ask({ last: 'b' }), ask({ last: 'c' })], [3, 2, 0])
     assert.deepEqual([ask({ number: 'a', id: 'y' }), ask({ number: 'b', id: 'y' })], [2, undefined])
   })
 
   it('returns the same number for a repeated ID', () => {
-    const { replica, next, ask } = ground()
+    const { replica, next, ask } = fixture()
     next('a', 'x')
     next('a', 'y')
     assert.deepEqual(next('a', 'x'), { again: 1 })
@@ -28,7 +28,7 @@ describe('a sequence', () => {
   })
 
   it('does not mistake keys and ids for each other', () => {
-    const { next } = ground()
+    const { next } = fixture()
     next('ab', 'x')
     next('1', 'x')
     assert.deepEqual([next('a', 'bc'), next('ab', 'c'), next('', 'abc')], [1, 2, 1])
@@ -36,7 +36,7 @@ describe('a sequence', () => {
   })
 
   it('remembers the documented number of IDs', () => {
-    const { replica, next } = ground()
+    const { replica, next } = fixture()
     for (let i = 0; i < 2 * REMEMBERED_IDS; i++) next('a', `${i}`)
     next('a', 'one more')
     const again = { next: 'a', id: `${REMEMBERED_IDS}`, data: 1 }
@@ -74,7 +74,7 @@ describe('a sequence', () => {
   })
 
   it('refuses unknown commands', () => {
-    const { replica, ask } = ground()
+    const { replica, ask } = fixture()
     const before = replica.state.snapshot()
     for (const body of [{}, undefined, { next: 'a' }, { next: 1, id: 'x' }]) {
       assert.equal(codeOf(replica.tell('sequences', body)), 'ERR_MALFORMED')

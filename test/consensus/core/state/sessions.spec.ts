@@ -33,12 +33,12 @@ class Adder implements StateMachine {
   }
 }
 
-const ground = () => new LoneReplica(() => ({ machine: new Adder() }))
+const fixture = () => new LoneReplica(() => ({ machine: new Adder() }))
 const sumOf = (replica: LoneReplica) => replica.state.query('machine', undefined)
 
 describe('a session', () => {
   it('applies a command once and repeats its outcome', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     assert.equal(session, 1)
     assert.equal(told(replica.in(session, 1, 'machine', { add: 2 })), 2)
@@ -49,7 +49,7 @@ describe('a session', () => {
   })
 
   it('has its own command numbers', () => {
-    const replica = ground()
+    const replica = fixture()
     const [a, b] = [replica.open(), replica.open()]
     assert.notEqual(a, b)
     for (const session of [a, b, a, b]) replica.in(session, 1, 'machine', { add: 1 })
@@ -57,7 +57,7 @@ describe('a session', () => {
   })
 
   it('is opened once for a nonce', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open('mine')
     replica.open('another')
     assert.equal(replica.open('mine'), session)
@@ -69,7 +69,7 @@ describe('a session', () => {
   })
 
   it('takes numbers out of order, within the window', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     const numbers = Array.from({ length: SESSION_WINDOW }, (_, i) => SESSION_WINDOW - i)
     for (const number of numbers) assert.equal(replica.in(session, number, 'machine', { add: number }).ok, true)
@@ -80,7 +80,7 @@ describe('a session', () => {
   })
 
   it('refuses numbers beyond the window until it advances', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     const beyond = SESSION_WINDOW + 1
     assert.equal(codeOf(replica.in(session, beyond, 'machine', { add: 1 })), 'ERR_LIMIT')
@@ -89,7 +89,7 @@ describe('a session', () => {
   })
 
   it('discards settled outcomes and never reapplies them', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     for (let number = 1; number <= 40; number++) replica.in(session, number, 'machine', { add: 1, as: 'steps' })
     const before = replica.state.snapshot().length
@@ -106,7 +106,7 @@ describe('a session', () => {
   })
 
   it('keeps a failure as it keeps a value', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     const failed = { ok: false, code: 'ERR_FULL', message: 'no more' }
     assert.deepEqual(replica.in(session, 1, 'machine', { add: 1, as: 'error' }), failed)
@@ -116,7 +116,7 @@ describe('a session', () => {
   })
 
   it('keeps a result even if the machine later mutates it', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     replica.in(session, 1, 'machine', { add: 7, as: 'steps' })
     replica.in(session, 2, 'machine', { add: 8 })
@@ -125,7 +125,7 @@ describe('a session', () => {
   })
 
   it('reports an unencodable result as a failure', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open()
     const codes = [1, 2].map(() => codeOf(replica.in(session, 1, 'machine', { add: 1, as: 'unrepresentable' })))
     assert.deepEqual(codes, ['ERR_UNREPRESENTABLE', 'ERR_UNREPRESENTABLE'])
@@ -133,7 +133,7 @@ describe('a session', () => {
   })
 
   it('is evicted in LRU order at the limit', () => {
-    const replica = ground()
+    const replica = fixture()
     const [first, second] = [replica.open(), replica.open()]
     for (let i = 2; i < MAX_SESSIONS; i++) replica.open()
     replica.in(first, 1, 'machine', { add: 1 })
@@ -148,7 +148,7 @@ describe('a session', () => {
   })
 
   it('gets a new ID when its nonce is reused after eviction', () => {
-    const replica = ground()
+    const replica = fixture()
     const session = replica.open('mine')
     for (let i = 0; i < MAX_SESSIONS; i++) replica.open()
     assert.equal(codeOf(replica.in(session, 1, 'machine', { add: 1 })), 'ERR_SESSION_EXPIRED')
@@ -156,7 +156,7 @@ describe('a session', () => {
   })
 
   it('must have been opened', () => {
-    const replica = ground()
+    const replica = fixture()
     assert.equal(codeOf(replica.in(77, 1, 'machine', { add: 1 })), 'ERR_SESSION_EXPIRED')
     assert.equal(sumOf(replica), 0)
   })

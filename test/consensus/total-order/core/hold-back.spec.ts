@@ -12,7 +12,7 @@ interface Item extends SequencedItem {
 
 const GAP = 100
 
-function ground(waiting = 10, sequences = 10) {
+function fixture(waiting = 10, sequences = 10) {
   const machine = new HoldBack<Item>({ gapTimeout: GAP, waiting, sequences })
   const told: string[] = []
   const sink = {
@@ -48,7 +48,7 @@ function ground(waiting = 10, sequences = 10) {
 
 describe('a hold-back queue', () => {
   it('delivers a number once the previous one is settled', () => {
-    const { machine, arrive, ended, item } = ground()
+    const { machine, arrive, ended, item } = fixture()
     assert.deepEqual(arrive(item(3)), [])
     assert.deepEqual(arrive(item(1)), ['deliver s1'])
     assert.deepEqual(arrive(item(2)), [])
@@ -59,14 +59,14 @@ describe('a hold-back queue', () => {
   })
 
   it('keeps sequences apart', () => {
-    const { arrive, item } = ground()
+    const { arrive, item } = fixture()
     assert.deepEqual(arrive(item(2, 0, 'a')), [])
     assert.deepEqual(arrive(item(1, 0, 'b')), ['deliver b1'])
     assert.deepEqual(arrive(item(1, 0, 'a')), ['deliver a1'])
   })
 
   it('waits up to the gap timeout for the retry of a failed message', () => {
-    const { arrive, ended, tick, item, machine } = ground()
+    const { arrive, ended, tick, item, machine } = fixture()
     arrive(item(1))
     arrive(item(2))
     assert.equal(machine.wakeAt, Number.POSITIVE_INFINITY)
@@ -79,7 +79,7 @@ describe('a hold-back queue', () => {
   })
 
   it('voids a number after the gap timeout and refuses it later', () => {
-    const { arrive, ended, tick, item, machine } = ground()
+    const { arrive, ended, tick, item, machine } = fixture()
     arrive(item(4), 5)
     arrive(item(6), 50)
     assert.deepEqual(tick(5 + GAP - 1), [])
@@ -92,7 +92,7 @@ describe('a hold-back queue', () => {
   })
 
   it('skips the numbers that a sender reports as settled', () => {
-    const { arrive, ended, item, machine } = ground()
+    const { arrive, ended, item, machine } = fixture()
     assert.deepEqual(arrive(item(8, 7)), ['deliver s8'])
     assert.deepEqual(ended(8, true), [])
     assert.deepEqual(arrive(item(10)), [])
@@ -103,14 +103,14 @@ describe('a hold-back queue', () => {
   })
 
   it('runs one handler at a time regardless of settled numbers', () => {
-    const { arrive, ended, item } = ground()
+    const { arrive, ended, item } = fixture()
     arrive(item(1))
     assert.deepEqual(arrive(item(3, 2)), [])
     assert.deepEqual(ended(1, false), ['deliver s3'])
   })
 
   it('holds only one copy of a number', () => {
-    const { arrive, ended, item, machine } = ground()
+    const { arrive, ended, item, machine } = fixture()
     arrive(item(1))
     arrive(item(2, 0, 's', 'a'))
     assert.deepEqual(arrive(item(2, 0, 's', 'b')), ['full s2a'])
@@ -121,7 +121,7 @@ describe('a hold-back queue', () => {
   })
 
   it('accepts the next number even when it is full', () => {
-    const { arrive, item, machine } = ground(2)
+    const { arrive, item, machine } = fixture(2)
     arrive(item(3))
     arrive(item(2, 0, 'b'))
     assert.deepEqual(arrive(item(4)), ['full s4'])
@@ -134,7 +134,7 @@ describe('a hold-back queue', () => {
   })
 
   it('forgets the sequence that was idle longest', () => {
-    const { arrive, ended, item } = ground(10, 2)
+    const { arrive, ended, item } = fixture(10, 2)
     for (const name of ['a', 'b']) {
       arrive(item(1, 0, name))
       ended(1, true, 0, name)

@@ -7,7 +7,7 @@ import { bytes, logOf } from '../lone-node.ts'
 import { configurationText, entryText } from './sentences.ts'
 
 /** Receives an actor's messages and log lines. */
-export interface Around {
+export interface ActorEnvironment {
   readonly options: Partial<RaftOptions>
   send(message: Message): void
   tell(text: string): void
@@ -20,11 +20,11 @@ export class Actor {
   raft: Raft | undefined
   readonly #disk: Disk
   readonly #patience: number
-  readonly #around: Around
+  readonly #around: ActorEnvironment
   #applied: string[] = []
 
   /** `patience` lengthens the election timeout by this fraction. */
-  constructor(id: string, snapshot: Snapshot, terms: readonly number[], patience: number, around: Around) {
+  constructor(id: string, snapshot: Snapshot, terms: readonly number[], patience: number, around: ActorEnvironment) {
     this.id = id
     this.#disk = new Disk(snapshot)
     this.#disk.entries = logOf(...terms)

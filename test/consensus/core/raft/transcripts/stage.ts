@@ -1,7 +1,7 @@
 import type { RaftOptions } from '../../../../../src/consensus/core/raft/options.ts'
 import type { Message } from '../../../../../src/consensus/core/raft/types.ts'
 import { bytes, first } from '../lone-node.ts'
-import { Actor, type Around } from './actor.ts'
+import { Actor, type ActorEnvironment } from './actor.ts'
 import { messageText } from './sentences.ts'
 
 /** Matches lines that describe a message rather than its effect. */
@@ -77,7 +77,7 @@ export class Stage {
     const { voters, learners, outside, options } = parts as Record<string, string[]>
     const names = (list: readonly string[]): string[] => list.map((word) => word.split('=')[0]!)
     const snapshot = first(names(voters!), names(learners!))
-    const around: Around = {
+    const around: ActorEnvironment = {
       options: Object.fromEntries(
         options!.map((word) => [word.split('=')[0]!, Number(word.split('=')[1])])
       ) as Partial<RaftOptions>,
