@@ -54,7 +54,8 @@ export class SimulationRun {
   }
 
   /**
-   * Draws network conditions with up to `maxLoss` packet loss. Above `HEALTHY_LOSS`, repeated losses can close a connection
+   * Draws network conditions with up to `maxLoss` packet loss. Above `HEALTHY_LOSS`, repeated losses can close a
+   * connection
    * and drop at-most-once messages.
    */
   network(maxLoss = 0.1): Pick<MeshOptions, 'latency' | 'loss' | 'fragmentation'> {

@@ -4,7 +4,8 @@ import type { Agent, MeshError, Node } from '../../src/index.ts'
 
 export type Guarantee = 'at-least-once' | 'exactly-once'
 
-// ---- the receiver ----------------------------------------------------------------------------------------------------
+// ---- the receiver
+// ----------------------------------------------------------------------------------------------------
 
 let worker: Agent | undefined
 
@@ -33,7 +34,8 @@ export async function effects(): Promise<Map<number, number>> {
   return counts
 }
 
-// ---- the sender ------------------------------------------------------------------------------------------------------
+// ---- the sender
+// ------------------------------------------------------------------------------------------------------
 
 let source: Agent | undefined
 

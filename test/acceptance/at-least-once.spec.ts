@@ -6,7 +6,7 @@ import { createMesh, type Mesh } from '../../src/testing/index.ts'
 const AT_LEAST_ONCE = { delivery: 'at-least-once' } as const
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
-/** Reads for ever, also behind gaps; what was read, and the errors. */
+/** Collects a subscription's data and errors, continuing after gaps. */
 function collect(subscription: Subscription): { data: unknown[]; errors: MeshError[] } {
   const read = { data: [] as unknown[], errors: [] as MeshError[] }
   const loop = async (): Promise<void> => {
@@ -39,7 +39,7 @@ describe('at-least-once subscriptions', () => {
     return subscription
   }
 
-  /** One publication after another, `pause` ms of virtual time apart. */
+  /** Publishes sequentially, `pause` ms of virtual time apart. */
   async function publish(from: number, to: number, pause: number): Promise<void> {
     for (const number of numbers(from, to)) {
       await mesh.run(publisher.publish('orders.eu', number))

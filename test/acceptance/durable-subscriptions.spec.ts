@@ -12,7 +12,7 @@ async function take(subscription: Subscription, count: number): Promise<unknown[
   return taken
 }
 
-/** Like `take`, and what was taken last is acknowledged. */
+/** Like `take`, but also acknowledges the last message. */
 async function work(mesh: Mesh, subscription: Subscription, count: number): Promise<unknown[]> {
   const messages = subscription[Symbol.asyncIterator]()
   const taken: unknown[] = []

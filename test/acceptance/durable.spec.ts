@@ -13,7 +13,7 @@ import { until } from '../kit/until.ts'
 const DURABLE = { durable: true } as const
 const ONCE = { delivery: 'exactly-once' } as const
 
-/** What became of a promise that nobody awaits yet. */
+/** Records the outcome of a promise that is not awaited yet. */
 function watched<T>(promise: Promise<T>): { value?: T; error?: MeshError } {
   const outcome: { value?: T; error?: MeshError } = {}
   promise.then(

@@ -14,7 +14,7 @@ import { restartableNodes } from '../kit/restartable-nodes.ts'
 import { until } from '../kit/until.ts'
 
 const ONCE = { delivery: 'exactly-once' } as const
-/** Outlasts whatever a test does to the receiver. */
+/** Retries for longer than any receiver outage in these tests. */
 const LONG_WAIT = { ...ONCE, maxRetries: 100, retryStrategy: 'fixed' } as const
 
 async function add(message: { data: number }, ctx: Context): Promise<void> {
@@ -22,12 +22,12 @@ async function add(message: { data: number }, ctx: Context): Promise<void> {
   await ctx.commit([{ type: 'put', key: 'total', value: total + message.data }])
 }
 
-/** All connections break; what is under way in them is lost. */
+/** Aborts all connections, which loses the data in flight. */
 function cut(node: Node): void {
   for (const connection of node.libp2p.getConnections()) connection.abort(new Error('cut'))
 }
 
-/** A folder whose fsyncs fail while it is told so. */
+/** A disk whose fsyncs can be made to fail. */
 class FailingDisk implements Disk {
   failing = false
   failed = 0
@@ -66,7 +66,7 @@ class FailingDisk implements Disk {
 describe('exactly-once over loopback, with data folders', () => {
   const { dataDir, life, settle, end } = restartableNodes()
 
-  /** A life on a disk that can be made to fail. */
+  /** Starts a node on a disk that can be made to fail. */
   async function lifeOnFailingDisk(name: string): Promise<{ node: Node; disk: FailingDisk }> {
     const identity = await loadIdentity(dataDir(name))
     const network = await createLibp2pNetwork({ identity, listen: ['/ip4/127.0.0.1/tcp/0'] })

@@ -50,14 +50,14 @@ describe('mailbox overflow', () => {
       { code: 'ERR_BACKPRESSURE', retryable: true }
     )
     assert.ok((await events.first(({ kind }) => kind === 'slow-consumer')).kind)
-    // What is worthless before its receiver takes more is not waited for.
+    // A message whose ttl expires during backpressure stops waiting.
     await assert.rejects(agent.send('worker', -1, { ...ONCE, ttl: 50, timeout: 60_000 }), { code: 'ERR_TTL' })
     open()
     await until('all that was sent', () => handled.length === sent)
     assert.deepEqual(handled, numbers(sent))
   })
 
-  it('spill-to-disk: order kept, across a restart; redirect: to a named agent', async () => {
+  it('spill-to-disk keeps the order across a restart, and redirect sends to the named agent', async () => {
     await using folder = await temporaryFolder()
     await using mesh = await meshOf({}, {})
     const [other] = mesh.nodes
@@ -71,17 +71,17 @@ describe('mailbox overflow', () => {
     const agent = await other.agent('sender')
     for (const i of numbers(2_000)) await agent.send('worker', i, ONCE)
     await until('the rest on disk', () => first.counters().spilled >= 1_989)
-    // It stops, and does not wait for what its handler never finishes.
+    // Stop without waiting for the blocked handler.
     await first.stop({ drain: false })
     await using second = await createNode({ dataDir: folder.path, bootstrap })
     await second.ready()
     await second.agent('worker', { receive: ({ data }) => void taken.push(data), ...options })
     await until('what was left', () => taken.at(-1) === 1_999)
-    // The handler's, and those in memory, have gone with the first life.
+    // The running message and those in memory were lost in the restart.
     assert.deepEqual(taken, numbers(taken.length, 2_000 - taken.length))
     assert.ok(taken.length >= 1_989, `${taken.length} were left`)
     assert.equal(second.counters().reclaimed, taken.length)
-    // And nothing is left for a third life.
+    // Nothing remains for a second restart.
     await agent.send('worker', -1, { delivery: 'at-least-once' })
     assert.equal(taken.at(-1), -1)
 
@@ -122,11 +122,11 @@ describe('subscription overflow', () => {
     await publisher.publish('ticks.a', 1_000)
     await until('the last', () => read.all.at(-1)?.data === 1_000)
     const data = read.all.map((message) => message.data)
-    // Those that were read ahead into memory have gone with it.
+    // Messages that were read ahead into memory were lost in the restart.
     assert.deepEqual(data, numbers(data.length, 1_001 - data.length))
     assert.ok(data.length > 0)
     await again.close()
-    // Closing says that nobody reads on.
+    // Closing discards the unread messages.
     const third = (await second.agent('listener')).subscribe('ticks.>', options)
     const begun = record(third)
     await third.ready
@@ -159,7 +159,7 @@ describe('a node whose event loop cannot keep up', () => {
   it('sheds low-priority messages, reports it and recovers', async () => {
     await using mesh = await meshOf({}, {})
     const [server, client] = mesh.nodes
-    // The loop that is late is this process's: both nodes', and the test's.
+    // Both nodes and the test share the lagging event loop.
     let late = true
     const block = (): void => {
       const end = performance.now() + 700

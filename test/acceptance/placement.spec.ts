@@ -13,7 +13,7 @@ describe('the default control plane', () => {
   it('places and moves agents over real links, and preserves their state across hosts', async () => {
     await using folder = await temporaryFolder()
     const dataDir = (i: number): string => join(folder.path, String(i))
-    // A PeerId is in the folder from the first start on.
+    // The first start stores a PeerId in the folder.
     const voters: string[] = []
     for (const i of [0, 1, 2]) {
       await using node = await createNode({ dataDir: dataDir(i), start: false })

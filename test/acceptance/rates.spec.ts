@@ -41,7 +41,7 @@ describe('rate limit API', () => {
       assert.equal((await node.rateLimits.acquire('slow', tokens, { wait: true })).granted, true)
       order.push(i)
     })
-    // Nobody passes them.
+    // A new request cannot overtake the waiting ones.
     assert.equal((await node.rateLimits.acquire('slow', 1)).granted, false)
     await Promise.all(waiting)
     assert.deepEqual(order, [0, 1, 2])
@@ -106,7 +106,8 @@ describe('rate limit API', () => {
       granted += sum
       return sum
     }
-    // Each node's part of the capacity comes with its first pledge. What a node was lent while the machine stood still has lapsed.
+    // Each node contributes its share of the capacity with its first pledge. Leased tokens may expire if the machine
+    // stalls.
     await until('more than the parts of two to be granted', async () => (await round()) >= 0 && granted > 200)
     await until('nothing to be left', async () => (await round()) === 0)
     assert.ok(granted <= 300, `${granted} granted`)
@@ -141,7 +142,7 @@ describe('rate limit API', () => {
     await using mesh = await meshOf({})
     const [alone] = mesh.nodes
     alone.rateLimits.create('shared', { capacity: 1, refillRate: NEVER, distributed: true })
-    // Nobody else is there, so it need not wait for anybody.
+    // A node without peers need not wait for any.
     assert.equal((await alone.rateLimits.acquire('shared')).granted, true)
     const waiting = assert.rejects(alone.rateLimits.acquire('shared', 1, { wait: true }), { code: 'ERR_STOPPED' })
     await alone.stop({ drain: false })

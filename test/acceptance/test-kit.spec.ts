@@ -124,7 +124,7 @@ describe('test kit API', () => {
   })
 })
 
-/** Mean virtual ms of a request's way there and back. */
+/** The mean round-trip time of a request, in virtual ms. */
 async function roundTrip(mesh: Mesh, requests: number): Promise<number> {
   await mesh.nodes[1]!.agent('worker', { handle: { echo: ({ data }) => data } })
   const caller = await mesh.nodes[0]!.agent('caller')
@@ -138,7 +138,7 @@ async function roundTrip(mesh: Mesh, requests: number): Promise<number> {
   return Math.round(total / requests)
 }
 
-/** Readers in the background, every pattern, a partition: nothing but awaits. Returns the trace. */
+/** Runs background readers, every pattern and a partition using only awaits. Returns the trace. */
 async function script(seed: number): Promise<readonly string[]> {
   await using mesh = await createMesh({ nodes: 4, seed, latency: [1, 20], loss: 0.05 })
   const [a, b, c, d] = mesh.nodes

@@ -15,7 +15,7 @@ async function listOf(entries: AsyncIterable<unknown>): Promise<unknown[]> {
   return list
 }
 
-/** A node on a simulated disk, and a producer beside it. */
+/** A node on a simulated disk, and a test producer. */
 async function fixture(options: { disk?: (disk: Disk) => Disk; syncLatency?: [number, number] } = {}) {
   const world = new World({ seed: 3, latency: [1, 1], disks: { syncLatency: options.syncLatency ?? [1, 1] } })
   const { time } = world
@@ -275,7 +275,7 @@ describe('an exactly-once handler', () => {
       )
     await count(node)
     assert.equal(await time.run(producer.send('counter', 5, { number: 1 }), 60_000), 'done')
-    // On disk after 40 ms; the acknowledgement would take one more.
+    // The commit is on disk after 40 ms, and the acknowledgement would arrive 1 ms later.
     conditions.syncLatency = [40, 40]
     const lost = producer.send('counter', 7, { number: 2 })
     await time.advance(41.5)
@@ -290,7 +290,7 @@ describe('an exactly-once handler', () => {
     assert.equal(await time.run(agent.state.get('total'), 60_000), 12)
   })
 
-  it('acknowledges nothing while the disk fails, has no effect then, and one when it works again', async () => {
+  it('neither acknowledges nor commits while the disk fails, and commits once after it recovers', async () => {
     const { time, node, producer, conditions } = await fixture()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
@@ -337,7 +337,7 @@ describe('an exactly-once handler', () => {
 })
 
 describe('a handler without exactly-once delivery', () => {
-  it('gets a numbered message until it has returned once, and never after', async () => {
+  it('receives a numbered message until its handler succeeds, and never afterwards', async () => {
     const { time, node, producer, restart } = await fixture()
     const runs: number[] = []
     const register = (one: Node) =>

@@ -32,7 +32,7 @@ export function gate(): Gate {
   return { open: resolve, passed: promise }
 }
 
-/** Collects what happens on a node from now on. */
+/** Collects a node's events from now on. */
 export function eventsOf(mesh: Mesh, i: number): NodeEvent[] {
   const all: NodeEvent[] = []
   const events = mesh.nodes[i]!.events()

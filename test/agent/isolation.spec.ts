@@ -92,7 +92,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is never shared: neither side sees what the other does to it', async () => {
+    it("is copied, so neither side sees the other's mutations", async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const got: unknown[] = []
         const receive = ({ data }: { data: Order }) => {

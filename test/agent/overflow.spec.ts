@@ -7,7 +7,7 @@ import { eventsOf, gate, settlementOf, withMesh } from './fixtures.ts'
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 const ONCE = { delivery: 'at-most-once' } as const
 
-/** The receiver lives on node 0; its sender there too, or on node 1. */
+/** The receiver runs on node 0. The sender runs on node 0 or node 1. */
 for (const [where, sender] of [
   ['the same node', 0],
   ['another node', 1]
@@ -208,7 +208,7 @@ for (const [where, sender] of [
 }
 
 describe('a mailbox that spills', () => {
-  it('is read after a restart: at-most-once messages once, acknowledged ones when they are sent again', async () => {
+  it('is read after a restart: at-most-once messages from disk, acknowledged ones by redelivery', async () => {
     await withMesh({ nodes: 2, disks: true }, async (mesh) => {
       const never = new Promise(() => {})
       const host = mesh.nodes[0]!
@@ -264,7 +264,7 @@ describe('a mailbox that spills', () => {
   })
 })
 
-describe('a burst in one turn between two agents of one node', () => {
+describe('a synchronous burst between two agents of one node', () => {
   it('loses nothing, slows senders that await and eventually rejects those that do not', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const closed = gate()

@@ -133,7 +133,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('carries the deadline to the handler, and ends both sides at it', async () => {
+    it('passes the deadline to the handler and cancels both sides when it expires', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const contexts: { left: number; signal: AbortSignal }[] = []
         const epoch = Date.UTC(2026, 0, 1)
@@ -188,7 +188,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('brings back large replies to many requests, in bounded memory', async () => {
+    it('returns large replies to many requests in bounded memory', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const handle = { fetch: () => new Uint8Array(2 ** 16) }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
@@ -285,7 +285,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('streams what a plain generator yields, at the reader’s pace, and ends it when the reader leaves', async () => {
+    it("streams a synchronous generator at the reader's pace and closes it when the reader stops", async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         let made = 0
         let finished = 0

@@ -7,7 +7,7 @@ const LIMITS = { mailbox: { messages: 8, highWatermark: 4, lowWatermark: 1 } }
 /** More than the initial concurrency limit. */
 const MANY = 1_100
 
-/** The handler is busy with the first of many when something urgent comes. */
+/** An urgent message arrives while the handler is busy with the first of many. */
 for (const [where, sender] of [
   ['on the same node', 0],
   ['on another node', 1]

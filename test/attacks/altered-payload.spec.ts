@@ -30,7 +30,7 @@ describe('attack: an altered payload', () => {
         assert.equal('code' in refused && refused.code, 'ERR_UNTRUSTED')
         assert.ok(altered > 0)
         assert.deepEqual(got, [{ pay: 5 }])
-        // Once nobody is between them any more the message comes, once.
+        // Once the tampering stops, the message arrives exactly once.
         altering = false
         assert.equal((await lost).status, 'delivered')
         assert.deepEqual(got, [{ pay: 5 }, { pay: 6 }])

@@ -12,14 +12,14 @@ describe('a broadcast peer that is not a mesh member', () => {
   let other: Node
   let events: Recording<NodeEvent>
 
-  /** Those of whom more came than gossipsub was to read. */
+  /** The peers that exceeded the gossipsub rate limit. */
   const tooMuch = (): unknown[] =>
     events.all.flatMap((event) =>
       event.kind === 'refused' && 'protocol' in event && event.protocol === 'gossipsub' ? [event.peer] : []
     )
 
   beforeEach(async () => {
-    // Links carry a topic that few want.
+    // Force broadcast, because a topic with few subscribers would use links.
     const limits = { directFanout: 0 }
     mesh = await meshOf({ limits }, { limits })
     node = mesh.nodes[0]

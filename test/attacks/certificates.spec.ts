@@ -50,10 +50,10 @@ describe('attack: the TLS handshake rejects a client that', function () {
     await folder[Symbol.asyncDispose]()
   })
 
-  /** Resolves once the server has ended it. `port`: of whoever stands between. */
+  /** Resolves once the server closes the connection. `port` can name a proxy. */
   async function shake(options: ConnectionOptions, port = Number(new URL(url).port)): Promise<void> {
     const socket = connect({ host: '127.0.0.1', port, ...options }).on('error', () => {})
-    // A server that let it in would wait for its first word.
+    // A server that accepted the client would wait for its first bytes.
     await over(socket.resume())
   }
 
@@ -99,7 +99,7 @@ describe('attack: the TLS handshake rejects a client that', function () {
     const wire = createServer((near) => {
       far = connectTcp(Number(new URL(url).port), '127.0.0.1').on('error', () => {})
       far.pipe(near.on('error', () => {}))
-      // Its first word goes through; what proves who it is waits.
+      // Forward the client's hello, and hold back its certificate.
       near.once('data', (hello: Buffer) => {
         far!.write(hello)
         near.on('data', (bytes: Buffer) => void held.push(bytes))

@@ -13,7 +13,7 @@ import { connectRawPeer, RawPeer } from '../kit/raw-peer.ts'
 import { type Recording, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-/** Counts those that servers of this process make. */
+/** Counts the sockets that servers in this process accept. */
 class Sockets implements Disposable {
   count = 0
   readonly #made = () => void this.count++
@@ -41,7 +41,7 @@ describe('attack: unwanted connections', () => {
     )
 
   beforeEach(async () => {
-    // Loopback has no bounds by default.
+    // Loopback has no connection limits by default.
     mesh = await meshOf(
       { security: { connections: { unlimited: [], handshakes: 8, perSecond: 1, perPeer: 2, refusals: 20 } } },
       {}
@@ -73,7 +73,7 @@ describe('attack: unwanted connections', () => {
       })
     })
     assert(refused('ERR_LIMIT'))
-    // Four times what one address may have: 8 at once, and 1 a second.
+    // Four times the limit per address, which is a burst of 8 and 1 per second.
     const seconds = (performance.now() - began) / 1_000
     assert(sockets.count <= 4 * (8 + seconds + 1), `${sockets.count} sockets in ${seconds} s`)
   })

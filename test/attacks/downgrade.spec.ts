@@ -15,7 +15,7 @@ describe('attack: protection downgrade', () => {
     let changed = 0
     tapSecure(sender.services.host, (bytes) => {
       const at = Buffer.from(bytes).indexOf('bank')
-      // Behind the name stands what protects the channel: encrypted becomes authenticated.
+      // The protection flags follow the name. Change encrypted to authenticated.
       if (at > 0 && bytes[at + 4] === 5) {
         bytes[at + 4] = 1
         changed++

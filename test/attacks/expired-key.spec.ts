@@ -11,7 +11,7 @@ describe('attack: an expired key', () => {
     await thief.node.agent('planner')
     const { blob, id, until } = await victim.services.keys.of(thief.peer, 'planner')
     await withHonestTraffic(victim.node, thief.node, async () => {
-      // The thief keeps the key; time goes on for everybody else.
+      // The thief keeps the key while the victim's clock advances.
       victim.clock.ahead = until - Date.now() + victim.node.config.security.clockSkew + 1
       assert.equal(victim.services.keys.byId(id), undefined)
       await assert.rejects(victim.services.keys.admit(blob), { code: 'ERR_UNTRUSTED' })

@@ -6,7 +6,7 @@ import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type NodeInternals, openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
-/** What the agent of another host would say, said by this one. */
+/** Makes this host send with the source of another host's agent. */
 function speakingAs(victim: NodeInternals, agent: string, { node, services }: NodeInternals): Templates {
   const { lineage } = services.messageBuilder
   return new Templates(sourceOf(victim.peer, agent), lineage, 'point-to-point', node.config.limits)
@@ -39,7 +39,7 @@ describe('attack: a forged source', () => {
     assert.deepEqual(heard, [])
   })
 
-  it('is read by no subscription', async () => {
+  it('reaches no subscription', async () => {
     await using reader = await openInternals()
     await using victim = await openInternals({ bootstrap: reader.node.multiaddrs })
     await using forger = await openInternals({ bootstrap: reader.node.multiaddrs })

@@ -18,7 +18,7 @@ const COUNTED = 0x80
 const PROTOCOL_KINDS = Array.from({ length: 16 }, (_, i) => 0x10 + i)
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)
-/** What a stranger says on a stream, and the code of the refusal that it earns. */
+/** The bytes that an attacker sends on a stream, and the expected error code. */
 const attacks: Record<string, { says: Uint8Array[]; code: string }> = {
   'nothing at all': { says: [], code: 'ERR_LIMIT' },
   'half a length': { says: [bytes(0xff)], code: 'ERR_LIMIT' },
@@ -64,9 +64,9 @@ describe('attack: a peer that sends garbage', () => {
   const over = ({ status }: Stream): boolean => status !== 'open'
 
   before(async () => {
-    // Long enough that a busy machine reads what was said before it is too late.
+    // Long enough for a busy machine to read the input before the timeouts.
     const limits = { handshakeTimeout: 2_000, readTimeout: 2_000 }
-    // It is to be refused more often than peers are borne with.
+    // Raise the ban threshold, because the attacker is refused many times.
     const security = { connections: { refusals: 100_000 } }
     mesh = await meshOf({ limits, security }, {})
     node = mesh.nodes[0]
@@ -82,13 +82,13 @@ describe('attack: a peer that sends garbage', () => {
     stranger = await connectRawPeer(node)
   })
   afterEach(async () => {
-    // Whatever it was: it cost the stranger its streams, not its connection, and nobody else anything.
+    // The attacker lost its streams but kept its connection, and other peers were unaffected.
     assert.equal(stranger.connection.status, 'open')
     assert.equal((await caller.request('worker', 21, { type: 'double' })).data, 42)
     await stranger[Symbol.asyncDispose]()
   })
 
-  it('finds our protocols, each with its lanes', () => {
+  it('discovers the mesh protocols and their lanes', () => {
     const names = new Set(ours.map((id) => id.split('/')[2]))
     assert.deepEqual([...names].sort(), [
       ...['causality', 'consensus', 'discovery', 'gossip', 'hyparview', 'keys', 'overlay', 'plumtree'],

@@ -21,7 +21,7 @@ describe('attack: a peer that poisons or floods the DHT', () => {
       let said = 0
       await withHonestTraffic(other, node, async () => {
         await until('it to be cut off', async () => {
-          // Whoever does not notice that in time, on a busy machine, loses the connection.
+          // On a busy machine, a peer that does not notice the reset in time loses the connection.
           const stream = await stranger.open(KAD_PROTOCOL).catch(() => undefined)
           if (stream === undefined) return true
           stream.send(batch)
@@ -42,7 +42,7 @@ describe('attack: a peer that poisons or floods the DHT', () => {
     })
   }
 
-  /** Where the host is to be found, as somebody else has signed it. */
+  /** A host record signed by a different peer. */
   async function forgedRecord(peer: string): Promise<Uint8Array> {
     const incarnation = Date.now()
     const bytes = encodeRecord({

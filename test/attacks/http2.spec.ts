@@ -33,12 +33,14 @@ describe('attack: over HTTP/2', function () {
       for (;;) yield new Uint8Array(2 ** 15)
     }
     await node.agent('worker', { handle: { '*': ({ type }) => void asked.push(type), flood } })
-    // It has no other way to the node than the one that is attacked.
+    // The honest client uses the listener that is under attack.
     honest = await createNode({ transports: { http2: { peers: { [url]: { ca, token: TOKEN } } } } })
   })
   after(() => Promise.all([honest?.stop(), node?.stop()]))
 
-  /** The attack is refused, counted and told of, holds no memory, and somebody else is served meanwhile. */
+  /**
+   * Asserts that the attack is refused, counted and reported, retains no memory, and does not block an honest client.
+   */
   async function refused(code: RegExp, attack: () => Promise<unknown>): Promise<void> {
     const [counted, since, memory] = [node.counters().outsidersRefused, events.all.length, process.memoryUsage().rss]
     const told = (): boolean =>
@@ -52,7 +54,7 @@ describe('attack: over HTTP/2', function () {
     assert.ok(process.memoryUsage().rss - memory < MAX_MEMORY)
   }
 
-  /** What a client says over and over, until the server has had enough. */
+  /** Frames that a client repeats until the server closes the connection. */
   const floods: Record<string, (frames: Frames, round: number) => void> = {
     'streams that are reset as soon as they are open (CVE-2023-44487)': (frames, round) => {
       const stream = 2 * round + 1
@@ -92,7 +94,7 @@ describe('attack: over HTTP/2', function () {
     const bombs = async (): Promise<void> => {
       const bomb = Buffer.concat([literal(RAW), repeated('x-bomb', 'x'.repeat(3_900), 4_000)])
       for (let i = 0; i < 100; i++) say(2 * i + 1, bomb)
-      // What comes over one connection is read in its order.
+      // Frames on one connection are read in order.
       say(201, literal({ ...RAW, 'ce-type': 'last' }))
       await until('the last to be asked', () => asked.length > before)
     }

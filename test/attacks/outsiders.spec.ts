@@ -35,7 +35,7 @@ describe('attack: connections to gateways', function () {
     const erlang = { name: 'phoenix@127.0.0.1', cookie: 'secret', epmdPort: mapper.port }
     // Loopback has no bounds by default.
     const security = { connections: { unlimited: [], perSubnet: MAX } }
-    // Fewer places than the attacker asks for.
+    // Allow fewer connections than the attacker opens.
     const served = await http2Node({ connections: 2 * MAX }, { security }, { erlang })
     ;({ node, url } = served)
     ca = served.trust.ca

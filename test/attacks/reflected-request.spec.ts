@@ -20,7 +20,7 @@ describe('attack: a request reflected to its sender', () => {
       return [bytes]
     })
     await planner.request('bank', 5, { type: 'pay.now', authenticate: true })
-    // The victim has an agent of that name as well: it could take it.
+    // The victim has an agent of the same name, which could accept the reflected request.
     await victim.node.agent('bank', bank)
     const events = record(victim.node.events())
     await withHonestTraffic(victim.node, mirror.node, async () => {

@@ -14,7 +14,7 @@ import { record } from '../kit/record.ts'
 const TOPIC = 'news.now'
 const CHANNEL = channelOf(TOPIC)
 
-/** A packet of a wide channel as the insider's node would make it. */
+/** Builds a broadcast packet as the insider's node would. */
 async function packetOf({ peer, message, network, services }: Insider, data: string): Promise<Uint8Array> {
   const batch = new BatchWriter()
   batch.add(TOPIC, encodeStandalone(message(sourceOf(peer, 'reporter'), TOPIC, data).draft))
@@ -43,7 +43,7 @@ describe('attack: a relay that replaces payloads', () => {
     await withHonestTraffic(victim, other, async () => {
       const genuine = await packetOf(publisher, 'genuine')
       const altered = genuine.slice()
-      // What it says, behind the bytes that its beginning is known by.
+      // Alter the payload after the prefix that identifies the packet.
       altered[genuine.length - 70]! ^= 1
       pass(relay, altered)
       await refusals.first((event) => 'reason' in event && event.reason === 'forged')

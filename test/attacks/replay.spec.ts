@@ -9,7 +9,7 @@ import { until } from '../kit/until.ts'
 import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: a replayed message', () => {
-  /** The host that sent it says all of it once more, without its agent's key. */
+  /** Replays the recorded bytes from the sending host, without its agent's key. */
   async function replay(
     from: NodeInternals,
     to: Node,
@@ -51,7 +51,7 @@ describe('attack: a replayed message', () => {
       })
       const planner = await sender.node.agent('planner')
       await planner.send('bank', { pay: 5 }, asked)
-      // What is said again is heard by the tap as well.
+      // Copy the recording, because the tap also records the replay.
       const said = [...recorded]
       await withHonestTraffic(sender.node, victim, () => replay(sender, victim, protocol, said))
       await victim.stop()

@@ -7,9 +7,9 @@ import { insiderAmong } from '../kit/insider.ts'
 import { record } from '../kit/record.ts'
 import { restartableNodes } from '../kit/restartable-nodes.ts'
 
-/** ms of a rumour: it comes within that, however busy the machine. */
+/** The rumour's ttl in ms, long enough for delivery on a busy machine. */
 const LIFE = 1_000
-/** Clocks of one machine: what is over is over at once. */
+/** All nodes share one clock, so rumours can expire without a skew allowance. */
 const exact = { security: { clockSkew: 0 } }
 
 describe('attack: replaying an expired rumour', function () {
@@ -47,7 +47,7 @@ describe('attack: replaying an expired rumour', function () {
       await withHonestTraffic(node, origin, async () => {
         const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(kept[0]!), hops: 1, age: 0 })
         insider.services.links.to(String(node.peerId), GOSSIP, 'bulk').send(kind, body, kind === FRAME.packet)
-        // Who has heard a later one of that life knows that this one is over, and drops it unseen.
+        // A node that has a later rumour of this incarnation knows that this one expired, and drops it silently.
         if (name === 'victim') await refusals.first((event) => 'reason' in event && event.reason === 'stale')
         await origin.gossip.spread('alarm.over', name)
         await heard.first(({ message }) => message.data === name)

@@ -7,7 +7,7 @@ import { record } from '../kit/record.ts'
 
 const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 
-/** `planner` may read and write the ledger, and has let `helper` read it. */
+/** `planner` may read and write the ledger, and has delegated read access to `helper`. */
 async function fixture() {
   const bank = await openInternals()
   const owner = await openInternals({ bootstrap: bank.node.multiaddrs })
@@ -55,14 +55,14 @@ describe('attack: a stolen delegation', () => {
     const signed = ({ host }: NodeInternals, held: string | undefined, constraints: object): string =>
       writeDelegation(from, held, { ...grant, type: undefined, ...constraints }, host.sign)
     await withHonestTraffic(owner.node, bank.node, async () => {
-      // Signed by who has it, not by who gave it.
+      // The grant is signed by its holder instead of its issuer.
       await assert.rejects(ask(friend, 'helper', 'write', signed(friend, undefined, {})), FORBIDDEN)
       await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it is forged')
       const onward = signed(friend, delegation, { peer: thief.peer, agent: 'helper' })
       assert.equal(await ask(thief, 'helper', 'read', onward), 'read')
       await assert.rejects(ask(thief, 'helper', 'write', onward), FORBIDDEN)
       await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it does not cover this action')
-      // Taken out of its chain.
+      // The grant is detached from its chain.
       const alone = signed(thief, delegation, { peer: thief.peer, agent: 'helper' })
       await assert.rejects(ask(thief, 'helper', 'read', alone), FORBIDDEN)
     })

@@ -18,13 +18,13 @@ import { until } from '../kit/until.ts'
 
 const ids = { ms: 0, counter: 0, time: undefined, trace: undefined, extra: undefined }
 
-/** A message to the agent `victim`, as a stream's first. */
+/** Encodes a message to the agent `victim` as the first of a stream. */
 function message(data: Uint8Array, type = 'note', compression = 0): Uint8Array {
   const attributes = { source: '/stranger', type, routing: { target: 'victim' } }
   return encodeStandalone({ ...ids, attributes, id: '1', code: compression | DataCode.bytes, data })
 }
 
-/** Five million zeros, in five thousand bytes that say they are a thousand. */
+/** Five million zeros, compressed to 5,000 bytes that declare a length of 1,000. */
 function bomb(): Uint8Array {
   const packed = gzipSync(new Uint8Array(5_000_000), { level: 9 })
   const data = new Uint8Array(4 + packed.length)
@@ -68,7 +68,7 @@ describe('attack: a stream that is abused', () => {
         text.test(event.message)
     )
 
-  /** Plays it beside honest requests until the stream is reset, which has to be told of and counted. */
+  /** Runs the attack alongside honest requests until the stream is reset. The reset must be reported and counted. */
   async function costs(
     code: string,
     text: RegExp,
@@ -98,7 +98,7 @@ describe('attack: a stream that is abused', () => {
   it('by a slow writer that stops mid-frame', () =>
     costs('ERR_LIMIT', /unfinished/, (stream) => stream.send(frame(Kind.message | COUNTED, bomb()).subarray(0, 100))))
 
-  /** So many requests, 100 at a time. */
+  /** Sends up to `most` requests in batches of 100. */
   const asking = (type: string, most: number) => async (stream: Stream) => {
     let call = 0
     const ask = (): Uint8Array => {
@@ -111,7 +111,7 @@ describe('attack: a stream that is abused', () => {
     })
   }
 
-  it('by more than its credit allows, while nothing is answered', () =>
+  it('by exceeding its credit while no request is answered', () =>
     costs(
       'ERR_PROTOCOL',
       /exceeded its flow-control credit/,
@@ -126,7 +126,7 @@ describe('attack: a stream that is abused', () => {
       /does not read/,
       async (stream) => {
         stream.pause()
-        // More than the handler takes at once, and no more than its credit allows.
+        // Exceeds the handler's concurrency, but stays within the stream's credit.
         const reading = asking('large', 600)(stream)
         for (let i = 0; i < 5; i++) await client.request('victim', i, { type: 'large', timeout: 15_000 })
         await reading

@@ -19,7 +19,7 @@ describe('attack: a signature stripped off', () => {
     })
     const mallory = await attacker.node.agent('mallory')
     await withHonestTraffic(attacker.node, victim.node, async () => {
-      // The attacker's node has no such policy, and sends as it likes.
+      // The attacker's node has no such policy, so it can send unsigned messages.
       const refused = { code: 'ERR_UNTRUSTED' }
       for (const weaker of [{}, { authenticate: true }, { encrypt: true }]) {
         await assert.rejects(mallory.send('bank', 1, { type: 'pay.now', ...weaker }), refused)

@@ -12,7 +12,7 @@ import { meshOf } from '../kit/mesh.ts'
 import { connectRawPeer } from '../kit/raw-peer.ts'
 import { record } from '../kit/record.ts'
 
-/** A member that never was, with a record that its own key has signed. */
+/** A fabricated member with a valid self-signed record. */
 async function madeUp(): Promise<DeltaItem> {
   const key = await generateKeyPair('Ed25519')
   const peer = peerIdFromPrivateKey(key).toString()

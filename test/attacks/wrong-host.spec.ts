@@ -30,7 +30,7 @@ describe('attack: a host impersonates another', () => {
       const { membership } = forger.services
       const version = membership.set(`${ENTRY_PREFIX}planner`, keys.own('planner').certificate.blob)
       await membership.announced(version)
-      // What is announced is wrong; what the host answers itself is its own.
+      // The announced certificate is forged, but the one that the host returns is its own.
       assert.equal((await keys.of(forger.peer, 'planner')).peer, forger.peer)
     })
   })
@@ -48,7 +48,7 @@ describe('attack: a host impersonates another', () => {
       link.send(Kind.revocations, encodeKeysMessage({ kind: 'revocations', blobs }), false)
       await events.first((event) => event.kind === 'refused' && 'code' in event && event.code === 'ERR_UNTRUSTED')
       assert.ok(honest.services.keys.ownById(id))
-      // In its own name it says nothing about keys of others.
+      // A revocation that the forger issues does not affect other hosts' keys.
       const own = [signRevocation({ ...said, issuer: forger.peer }, forger.host.sign)]
       const again = forger.services.links.to(honest.peer, KEYS, 'control')
       again.send(Kind.revocations, encodeKeysMessage({ kind: 'revocations', blobs: own }), false)
@@ -69,7 +69,7 @@ describe('attack: a host impersonates another', () => {
     await orders.ready
     await withHonestTraffic(honest.node, bank.node, async () => {
       const { said } = readCertificate(honest.services.keys.own('planner').certificate.blob)
-      // Good for another moment, and shown before the agent has shown its own.
+      // The certificate is valid for another moment, and is presented before the agent presents its own.
       const until = Date.now() - CLOCK_SKEW + 500
       const copied = { ...said, peer: thief.peer, agent: 'copy', from: until - 2, renewal: until - 1, until }
       const { id } = await bank.services.keys.admit(signCertificate(copied, thief.host.sign))

@@ -3,7 +3,7 @@ import type { Clock } from '../../src/base/ports.ts'
 /** A clock whose timers can be counted. */
 export class CountingClock {
   now = 0
-  /** Timers that have run out. */
+  /** The number of timers that have fired. */
   rung = 0
   readonly #timers = new Set<{ at: number; run: () => void }>()
   readonly clock = {
@@ -19,7 +19,7 @@ export class CountingClock {
     return this.#timers.size
   }
 
-  /** Lets a ms pass. */
+  /** Advances the clock by 1 ms. */
   tick(): void {
     this.now++
     for (const timer of [...this.#timers]) {

@@ -26,7 +26,7 @@ describe('the benchmark harness', () => {
     assert.equal(median([4, 1, 3, 2]), 2.5)
   })
 
-  it('cuts frames again however the bytes were split', async () => {
+  it('reassembles frames from arbitrary chunks', async () => {
     const frames = [0, 1, 3, 200, 70_000, 5].map((length, i) => Buffer.alloc(length, i))
     for (const framing of [eachFrame, batchedFrames]) {
       const { pipe, written } = recorder()
@@ -43,7 +43,7 @@ describe('the benchmark harness', () => {
     }
   })
 
-  it('cuts packets of MQTT again however the bytes were split', async () => {
+  it('reassembles MQTT packets from arbitrary chunks', async () => {
     const bodies = [0, 1, 127, 128, 16_384, 5].map((length, i) => Buffer.alloc(length, i))
     const bytes = Buffer.concat(bodies.map((body) => packet(Kind.publish, body)))
     for (const step of [1, 2, 3, 7, 200, bytes.length]) {
@@ -60,25 +60,25 @@ describe('the benchmark harness', () => {
     }
   })
 
-  it('counts processor time and memory of another process as that process does', function () {
+  it("measures another process's CPU time and memory as that process does", function () {
     if (process.platform !== 'linux') this.skip()
     const seconds = (): number => {
       const { user, system } = process.cpuUsage()
       return (user + system) / 1e6
     }
-    // Each of the two figures of /proc is cut to whole ticks of 10 ms.
+    // Both /proc figures are truncated to ticks of 10 ms.
     const least = seconds() - 0.02
     const counted = cpuSecondsOf(process.pid)
     assert.ok(counted > 0 && counted >= least && counted <= seconds(), `${least} ≤ ${counted} ≤ ${seconds()}`)
     const { rss } = process.memoryUsage()
     const peak = peakMiBOf(process.pid)
     const most = process.resourceUsage().maxRSS / 1024
-    // The kernel keeps these counts by processor and adds them up now and then.
+    // The kernel keeps these counts per CPU and sums them only periodically.
     assert.ok(peak > (0.9 * rss) / 2 ** 20 && peak < 1.1 * most, `${peak} MiB where ${rss} bytes are resident`)
     assert.throws(() => cpuSecondsOf(2 ** 22 + 1), { code: 'ENOENT' })
   })
 
-  it('prints what a case tells beside its figure', () => {
+  it("prints a case's notes next to its figure", () => {
     const both = { value: 1, baseline: 1 }
     const plain: Row = {
       case: 'a',
@@ -95,7 +95,7 @@ describe('the benchmark harness', () => {
     assert.match(table([{ ...plain, extra: { 'read/s': 1_234, MB: 5 } }]), /read\/s 1,234, MB 5\.00$/)
   })
 
-  it('batches what one turn writes', async () => {
+  it('batches the writes of one event-loop iteration', async () => {
     const { pipe, written } = recorder()
     const writer = batchedFrames(pipe)
     for (let i = 0; i < 100; i++) writer.write(Buffer.alloc(1000))
@@ -104,7 +104,7 @@ describe('the benchmark harness', () => {
     assert.equal(written.length, 2, 'the rest leaves with the turn')
   })
 
-  it('tells a lost, a doubled and an altered message', () => {
+  it('detects lost, duplicated and altered messages', () => {
     const make = envelopes('/a', 'b')
     const messages = [1, 2, 3].map((value) => make(new Uint8Array(128).fill(value)))
     const account = (read: typeof messages) => {

@@ -7,7 +7,7 @@ import { nameOf } from '../../scripts/bench/harness/compare.ts'
 const run = promisify(execFile)
 
 describe('npm run bench -- --short --json', () => {
-  // Both ends compare what they sent with what they read: a run whose counts or checksums differ ends with an error.
+  // A run fails if the counts or checksums of the sent and received data differ.
   it('runs every kind of case and loses nothing', async function () {
     this.timeout(600_000)
     const { stdout } = await run(process.execPath, ['scripts/bench/main.ts', '--short', '--json'])
@@ -30,7 +30,7 @@ describe('npm run bench -- --short --json', () => {
     }
   })
 
-  it('names the cases there are when none fits', async () => {
+  it('lists the cases when none matches', async () => {
     await assert.rejects(run(process.execPath, ['scripts/bench/main.ts', '--only', 'nothing']), {
       code: 2,
       stderr: /one-way, acknowledged, /

@@ -14,7 +14,7 @@ const MODULES: Record<string, string> = {
     export default async (node) => { await node.agent('two') }`
 }
 
-describe('a module of agents', () => {
+describe('an agents module', () => {
   for (const [name, text] of Object.entries(MODULES)) {
     it(`registers exports by name: ${name}`, async () => {
       await using folder = await temporaryFolder()

@@ -191,7 +191,7 @@ describe('the CLI', function () {
       assert.deepEqual(JSON.parse((await piped.ended).stdout).data, { plan: { piped: true } })
     })
 
-    it('prints a stream of replies, one a line', async () => {
+    it('prints a stream of replies, one per line', async () => {
       const { stdout } = await done(
         'request',
         'planner',
@@ -423,7 +423,7 @@ describe('the CLI', function () {
       })
     }
 
-    it('puts bad usage into JSON too', async () => {
+    it('reports bad usage as JSON', async () => {
       const { error } = JSON.parse((await within(['peers', '--nonsense', '--json'])).stderr)
       assert.deepEqual([error.code, /--nonsense/.test(error.message)], ['ERR_USAGE', true])
     })
@@ -435,7 +435,7 @@ describe('the CLI', function () {
       assert.match((await done('--version')).stdout, /^\d+\.\d+\.\d+\n$/)
     })
 
-    it('keeps its modules compiled for the next command', async () => {
+    it('reuses the compile cache in the next command', async () => {
       await phoenix(['--version'], { TMPDIR: folder, NODE_COMPILE_CACHE: undefined }).ended
       assert.notDeepEqual(await readdir(join(folder, 'node-compile-cache')), [])
     })
@@ -465,7 +465,7 @@ describe('the CLI', function () {
       assert.match(stderr, /looping\.mjs.* threw: enough/)
     })
 
-    it('names the module of agents, and the export, that cannot be loaded', async () => {
+    it('names the module and export that cannot be loaded', async () => {
       await writeFile(join(folder, 'wrong.mjs'), 'export const planner = 7')
       const wrong = await failure('start', '--data', 'wrong', '--agents', './wrong.mjs')
       assert.deepEqual([wrong.code, wrong.error.code], [1, 'ERR_CONFIG'])
@@ -480,14 +480,14 @@ describe('the CLI', function () {
       assert.match(threw.error.message, /throwing\.mjs.* threw: no database/)
     })
 
-    it('names the data folder that cannot be made', async () => {
+    it('names the data folder that cannot be created', async () => {
       await writeFile(join(folder, 'taken'), '')
       const { code, error } = await failure('start', '--data', 'taken')
       assert.deepEqual([code, error.code], [1, 'ERR_CONFIG'])
       assert.match(error.message, /taken cannot be made \(EEXIST\)/)
     })
 
-    it('makes, shows and exports an identity, and never replaces one', async () => {
+    it('generates, shows and exports an identity, and never replaces one', async () => {
       assert.equal((await failure('keys', 'show', '--data', 'own')).error.code, 'ERR_IDENTITY')
       const made = (await json('keys', 'generate', '--data', 'own')) as { peerId: string }
       assert.deepEqual(await json('keys', '--data', 'own'), made)
@@ -536,13 +536,13 @@ describe('the CLI', function () {
       return { code, findings: JSON.parse(stdout) }
     }
 
-    it('finds nothing wrong with the node that runs, and reaches its bootstrap peer', async () => {
+    it('passes for a running node and reaches its bootstrap peer', async () => {
       const { code, findings: found } = await findings('--data', 'second', '--bootstrap', address)
       assert.equal(code, 0, JSON.stringify(found))
       assert.match(found.find(({ check }) => check === 'bootstrap')?.found ?? '', /answers as 12D3/)
     })
 
-    it('says what is wrong and what to do, and fails', async () => {
+    it('reports each problem with a remedy, and fails', async () => {
       const taken = createServer()
       await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve))
       const { port } = taken.address() as { port: number }

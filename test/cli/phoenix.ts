@@ -14,7 +14,7 @@ export interface Ended {
   stderr: string
 }
 
-/** The real command in a process of its own. */
+/** Runs the real CLI in a child process. */
 export class Phoenix {
   readonly process: ChildProcess
   readonly ended: Promise<Ended>

@@ -4,20 +4,20 @@ import { loadIdentity } from '../../src/network/identity.ts'
 import { createLibp2pNetwork, type NetworkOptions } from '../../src/network/network.ts'
 import { World, type WorldOptions } from '../../src/testing/world.ts'
 
-/** Networks that know each other's addresses, and the way to wait where they live. */
+/** A set of networks that know each other's addresses, with wait helpers for their clock. */
 export interface Backend {
   networks: Network[]
   run<T>(promise: Promise<T>): Promise<T>
-  /** Lets time pass until the condition holds; the test's own time-out bounds it. */
+  /** Waits until the condition holds. The test's timeout bounds the wait. */
   until(condition: () => boolean): Promise<void>
-  /** Tries until it does not throw. */
+  /** Retries `work` until it succeeds. */
   eventually<T>(work: () => Promise<T>): Promise<T>
-  /** Lets everything that is under way arrive. */
+  /** Waits for all data in flight to arrive. */
   quiet(): Promise<void>
   stop(): Promise<void>
 }
 
-/** Every test of the ports runs on both: what holds for libp2p on loopback holds for the simulation, and the reverse. */
+/** Every port test runs on libp2p over loopback and on the simulation, so that the two behave alike. */
 const QUIC = '/ip4/127.0.0.1/udp/0/quic-v1'
 const TCP = '/ip4/127.0.0.1/tcp/0'
 

@@ -4,7 +4,7 @@ import type { Node } from '../../src/node/node.ts'
 import type { SimulatedNodeOptions } from '../../src/testing/mesh.ts'
 import { type MeshBackend, meshes } from './meshes.ts'
 
-/** What a node hears, as it comes. */
+/** Collects the rumours that a node receives. */
 function hear(node: Node, pattern: string): Rumour[] {
   const heard: Rumour[] = []
   void (async () => {
@@ -13,7 +13,7 @@ function hear(node: Node, pattern: string): Rumour[] {
   return heard
 }
 
-/** What carries the broadcast, and the configuration by which nodes take it. */
+/** Node options that select each broadcast protocol. */
 const broadcasts: Record<string, SimulatedNodeOptions> = {
   gossipsub: { overlay: { type: 'full-mesh' } },
   Plumtree: { overlay: { type: 'hyparview' } }

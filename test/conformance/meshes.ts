@@ -4,7 +4,7 @@ import type { Node } from '../../src/node/node.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import type { SimulatedNodeOptions } from '../../src/testing/mesh.ts'
 
-/** Nodes that know each other, and the way to wait where they live. */
+/** A set of connected nodes, with wait helpers for their clock. */
 export interface MeshBackend {
   nodes: readonly Node[]
   run<T>(promise: Promise<T>): Promise<T>
@@ -13,10 +13,10 @@ export interface MeshBackend {
   stop(): Promise<void>
 }
 
-/** `options` are each node's. */
+/** `options` apply to every node. */
 type CreateBackend = (count: number, options?: SimulatedNodeOptions) => Promise<MeshBackend>
 
-/** Every scenario runs on both: what a program sees of the simulated mesh is what it will see of a real one. */
+/** Every scenario runs on a simulated and a real mesh, so that programs see the same behaviour on both. */
 export const meshes: Record<string, CreateBackend> = {
   'the simulated mesh': simulated,
   'nodes on loopback': loopback

@@ -12,7 +12,7 @@ async function collect<T>(items: AsyncIterable<{ data: T }>): Promise<T[]> {
 
 const sizeOf = ({ data }: Message): number => (data as { size: number }).size
 
-/** And on one whose nodes have a few neighbours each. */
+/** Also run on a partial mesh, where each node has few neighbours. */
 const grounds: typeof meshes = {
   ...meshes,
   'the simulated mesh over HyParView': (count) =>

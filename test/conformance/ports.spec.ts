@@ -108,7 +108,7 @@ for (const [name, lay] of Object.entries(backends)) {
       assert.deepEqual(b.addresses(), [])
     })
 
-    it('verifies what the peer has signed, and nothing else', async () => {
+    it('verifies only data that the peer has signed', async () => {
       const signature = await a.sign(text('mine'))
       assert.equal(await b.verify(a.peer, text('mine'), signature), true)
       assert.equal(await b.verify(a.peer, text('yours'), signature), false)
@@ -131,7 +131,7 @@ for (const [name, lay] of Object.entries(backends)) {
       await fixture.run(a.dial(b.peer))
       await fixture.until(() => one!.subscribers('news').length > 0)
       assert.deepEqual(one!.subscribers('news'), [b.peer])
-      // Who was met just now may not have a way for it yet: what is broadcast then is lost.
+      // A newly connected peer may not have a broadcast stream yet, so early broadcasts can be lost.
       for (let published = 1; heard.length === 0; published++) {
         await fixture.run(one!.publish('news', new Uint8Array(32).fill(published)))
         await fixture.quiet()
@@ -147,7 +147,7 @@ for (const [name, lay] of Object.entries(backends)) {
       }
       await fixture.run(a.dial(b.peer))
       await fixture.eventually(() => one!.provide('/phoenix-test/key'))
-      // Whoever was told may not have written it down yet.
+      // The receiving peer may not have stored the record yet.
       await fixture.eventually(async () => {
         const found: string[] = []
         for await (const peer of two!.findProviders('/phoenix-test/key')) found.push(peer)

@@ -19,7 +19,7 @@ for (const [name, lay] of Object.entries(crossings)) {
     })
     afterEach(() => fixture.stop())
 
-    /** Hosts of libp2p dial each other unasked, sometimes both at once. */
+    /** libp2p hosts dial each other spontaneously, sometimes simultaneously. */
     const transports = (host: Host, peer: string): string[] =>
       [...new Set(host.connections(peer).map(({ transport }) => transport))].sort()
 

@@ -26,7 +26,7 @@ describe('the control plane', () => {
     assert.deepEqual(mesh.nodes[0]!.consensusGroups(), [])
   })
 
-  it('of one real node starts and stops with it', async () => {
+  it('starts and stops with a single real node', async () => {
     await using named = await createNode({ start: false })
     const node = await createNode({ controlPlane: { voters: [named.peerId] } })
     const [group] = node.consensusGroups()

@@ -23,7 +23,7 @@ describe('consensus: faults', () => {
     await assert.rejects(groups[0]!.changeVoters([mesh.nodes[0]!.peerId], { timeout: 1_000 }), {
       code: 'ERR_NO_QUORUM'
     })
-    // The majority goes on.
+    // The majority keeps committing.
     await groups[3]!.propose('y', 3)
     // Pending calls complete after the partition heals.
     const waiting = groups[0]!.propose('z', 4, { timeout: 60_000 })
@@ -52,7 +52,7 @@ describe('consensus: faults', () => {
     assert.equal(groups[leader]!.status().leader, String(mesh.nodes[leader]!.peerId))
   })
 
-  it('applies a retry once, whatever answers are lost', async () => {
+  it('applies a retried proposal once despite lost replies', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 11, latency: [1, 40] })
     const voters = mesh.nodes.slice(0, 3).map(({ peerId }) => peerId)
     const groups: MachineGroup[] = await Promise.all(

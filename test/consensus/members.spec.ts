@@ -33,7 +33,7 @@ describe('consensus: members', () => {
     assert.equal(await groups[3]!.read('x', { consistency: 'eventual' }), 1)
   })
 
-  it('changes voters: clients become members, members clients, and nothing is lost', async () => {
+  it('swaps voters and clients without losing data', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)
@@ -129,7 +129,7 @@ describe('consensus: members', () => {
     for (const i of [1, 2]) mesh.crash(i)
     mesh.heal()
     for (const i of [6, 0]) await groups[i]!.propose('x', i, { timeout: 60_000 })
-    // It has its vote again.
+    // The node is a voter again.
     await until(mesh, () => groups[0]!.status().voters.includes(String(ids[4])) && rolesOf(groups)[0] === 'follower')
   })
 

@@ -28,7 +28,7 @@ describe('consensus: proposals and reads', () => {
     assert.equal(await groups[3]!.read('nothing'), undefined)
   })
 
-  it('compares and sets, and deletes', async () => {
+  it('supports compare-and-set and delete', async () => {
     const [a, , , client] = groups as [KeyValueGroup, KeyValueGroup, KeyValueGroup, KeyValueGroup]
     assert.equal(await a.compareAndSet('n', undefined, 1), true)
     assert.equal(await client.compareAndSet('n', 2, 3), false)

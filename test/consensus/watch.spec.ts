@@ -132,16 +132,16 @@ describe('consensus: watch', () => {
   it('starts with a snapshot if the log is compacted', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1, disks: true })
     const groups = await openGroups(mesh, 3)
-    // More than a frame holds.
+    // The values exceed one frame.
     const textOf = (i: number): string => String(i).repeat(100_000)
     for (let i = 0; i < 5; i++) await groups[0]!.propose(`key ${i}`, textOf(i))
-    // On each member: it has all of it.
+    // Every member has all the data.
     for (const group of groups) assert.equal(await group.read('key 4'), textOf(4))
     for (const group of groups) {
       const { index, term } = await group.snapshot()
       assert(index > 0 && term > 0)
     }
-    // What went before a snapshot is not read again.
+    // Entries before a snapshot are not replayed.
     for (const i of [0, 1, 2]) await mesh.restart(i)
     for (const group of await openGroups(mesh, 3)) {
       await group.propose('key 0', 'new', { timeout: 20_000 })
@@ -178,7 +178,7 @@ describe('consensus: watch', () => {
     }
   })
 
-  it('ends with its signal, its loop and its node', async () => {
+  it('ends on abort, on break and when its node stops', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1 })
     const groups = await openGroups(mesh, 3)
     await groups[0]!.propose('x', 1)

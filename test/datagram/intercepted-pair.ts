@@ -16,7 +16,7 @@ export class InterceptedPair {
   readonly world = new World()
   readonly nodes: Node[] = []
   meddle: Interceptor = pass
-  /** Where a datagram seems to come from. */
+  /** The apparent source address of a datagram. */
   seemsFrom: (source: To) => To = (source) => source
 
   static async create(): Promise<InterceptedPair> {
@@ -64,7 +64,7 @@ export class InterceptedPair {
     return this.world.time.run(promise, 60_000)
   }
 
-  /** Lets time pass. */
+  /** Advances the clock. */
   advance(ms: number): Promise<void> {
     return this.world.time.advance(ms)
   }

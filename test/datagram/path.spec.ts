@@ -49,7 +49,7 @@ describe('DatagramPath', () => {
     const { it, clockwork, sent, lost, probe, acknowledge, pass } = path()
     it.send(contentsOf(Content.cancel, encodeNumber(1)))
     const first = sent.length - 1
-    // Each was overtaken, so it is acknowledged at once.
+    // Each packet arrives out of order, so it is acknowledged immediately.
     it.arrive(1_000, probe, PEER)
     for (let number = 999; sent.length < first + 256; number--) it.arrive(number, probe, PEER)
     pass(400)

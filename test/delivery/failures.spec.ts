@@ -6,7 +6,8 @@ const told = (code: string, thrown: boolean): RemoteError =>
   new RemoteError({ name: 'MeshError', code, message: '', retryable: true, thrown })
 
 describe('errors that mean an unavailable receiver', () => {
-  // "A receiver MAY refuse a number with ERR_LIMIT", protocols/point-to-point: the one at the floor is always taken.
+  // protocols/point-to-point lets a receiver refuse a number with ERR_LIMIT, but the number at the floor is always
+  // accepted.
   for (const code of ['ERR_NO_RESPONDERS', 'ERR_QUEUE_FULL', 'ERR_OVERLOADED', 'ERR_LIMIT', 'ERR_STORAGE'] as const) {
     it(`include ${code}, unless a handler threw it`, () => {
       assert.equal(isUnavailable(told(code, false)), true)

@@ -6,7 +6,7 @@ describe('directory activation', () => {
   let mesh: Mesh
   afterEach(() => mesh.stop())
 
-  /** Hosts an agent where `caller` does not see it, and asks for it from there. */
+  /** Hosts an agent outside the view of `caller`, and calls it from there. */
   const asks = async (caller: Node): Promise<unknown> => {
     const known = new Set(caller.peers().map(({ peerId }) => peerId))
     const stranger = mesh.nodes.find((node) => node !== caller && !known.has(String(node.peerId)))!

@@ -33,7 +33,7 @@ describe('the directory', () => {
   }
 
   describe('announcing', () => {
-    it('stores our record first, then names, no more than 20 a second', async () => {
+    it('stores the host record first, then at most 20 names per second', async () => {
       for (let i = 0; i < 100; i++) directory.provide(`agent-${i}`)
       assert.equal(table.calls.length, 0, 'nothing before the start')
       directory.start()
@@ -73,7 +73,7 @@ describe('the directory', () => {
       await announced
     })
 
-    it('stores our record within a minute when it changes, though no name is due', async () => {
+    it('stores a changed host record within a minute, even if no name is due', async () => {
       directory.start()
       directory.provide('worker')
       await clock.advance(10 * MINUTE)
@@ -173,7 +173,7 @@ describe('the directory', () => {
       assert.equal((await find('nobody')).length, 3)
     })
 
-    it('keeps what it found before a search failed', async () => {
+    it('keeps partial results when a search fails', async () => {
       table.failure = unreachable
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
     })

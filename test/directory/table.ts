@@ -77,7 +77,7 @@ export class TableInMemory implements ProviderTable {
   }
 }
 
-/** Signatures are the signer's name: enough to tell a forgery here. */
+/** A fake host that signs with its name, which is enough to detect forgery here. */
 export const hostOf = (peer: string): Host =>
   ({
     peer,

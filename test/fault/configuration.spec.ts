@@ -23,7 +23,7 @@ describe('a misconfigured node', () => {
     assert.deepEqual([nested.code, nested.details?.key], ['ERR_CONFIG', 'limits.messageByte'])
   })
 
-  it('names the address it cannot listen on, and leaves nothing behind', async () => {
+  it('names the address it cannot listen on, and leaks no resources', async () => {
     await using taken = await createNode()
     const listen = taken.multiaddrs.map((address) => String(address).replace(/\/p2p\/.*/, '')).slice(0, 1)
     const error = await refusal({ listen })
@@ -45,7 +45,7 @@ describe('a misconfigured node', () => {
     }
   })
 
-  it('starts without its bootstrap peer, says so, works alone, and joins once the peer is there', async () => {
+  it('starts and works without its bootstrap peer, reports that, and joins when the peer appears', async () => {
     await using folder = await temporaryFolder()
     const first = await createNode({ dataDir: folder.path })
     const bootstrap = first.multiaddrs.map(String)

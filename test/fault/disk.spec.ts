@@ -19,7 +19,7 @@ function parcel(number: number, size: number): Parcel {
   return { number, bytes: new Uint8Array(size).fill(number) }
 }
 
-/** Sends for an agent that nobody knows. Returns the numbers of those that were stored, and the error of the first that was not. */
+/** Sends to an unknown agent. Returns the numbers of the stored messages and the first error. */
 async function store(node: Node, count: number, size: number): Promise<{ stored: number[]; error?: MeshError }> {
   const sender = await node.agent('sender')
   const stored: number[] = []
@@ -35,7 +35,7 @@ async function store(node: Node, count: number, size: number): Promise<{ stored:
   return { stored }
 }
 
-/** What comes once there is a receiver, each as it was sent. */
+/** Registers the receiver and collects the messages, checking that each is intact. */
 async function receive(node: Node): Promise<Set<number>> {
   const received = new Set<number>()
   await node.agent('receiver', {
@@ -47,7 +47,7 @@ async function receive(node: Node): Promise<Set<number>> {
   return received
 }
 
-/** The segment in which the messages are. */
+/** The segment that holds the messages. */
 async function segmentOf(dataDir: string): Promise<string> {
   const folder = join(dataDir, 'store')
   const names = (await readdir(folder)).filter((name) => name.endsWith('.log'))
@@ -122,7 +122,7 @@ describe('a disk that is full, read-only or damaged', () => {
     await truncate(await segmentOf(folder.path), 100_000)
     await using node = await startAfterRepair(folder.path)
     const received = await receive(node)
-    // About 1,500 bytes a message are before it.
+    // Each message before the damage takes about 1,500 bytes.
     const gapless = (): boolean => received.size >= 60 && [...received].every((number) => number < received.size)
     await until('all before the cut', gapless)
     const { status } = await (await node.agent('sender')).send('receiver', parcel(500, 10), DURABLE)

@@ -5,7 +5,7 @@ import { collect, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
 const KIB = 1_024
-/** One delivery attempt, and with it a handler's time, takes so many ms. */
+/** The timeout of one delivery attempt, which also limits the handler. */
 const limits = { deliveryTimeout: 300, maxRetries: 1 }
 
 const failure = (promise: Promise<unknown>): Promise<MeshError> =>
@@ -20,7 +20,7 @@ describe('faulty agents', () => {
   let server: Node
   let caller: Agent
 
-  /** The node serves whoever is well. */
+  /** Checks that the node still serves a healthy agent. */
   const well = async (): Promise<void> => {
     assert.equal((await caller.request('healthy', 7, { type: 'echo', timeout: 10_000 })).data, 7)
     const { status } = await caller.send('healthy', 7, { delivery: 'at-least-once' })
@@ -88,7 +88,7 @@ describe('faulty agents', () => {
         echo: ({ data }) => data
       }
     })
-    // More than a handler may have at once, so that those abandoned must not count.
+    // Exceed the handler's concurrency, to show that abandoned calls free their slots.
     for (let round = 0; round < 2; round++) {
       const agents = await Promise.all(Array.from({ length: 2 }, () => client.agent('crowd')))
       const calls = Array.from({ length: 300 }, (_, i) =>
@@ -162,7 +162,7 @@ describe('faulty agents', () => {
     await assert.rejects(server.agent('x'.repeat(10_000)), { code: 'ERR_CONFIG' })
   })
 
-  it('a source or a filter that throws harms its own message only', async () => {
+  it('a throwing source or filter affects only its own message', async () => {
     const subscription = caller.subscribe('weather.*', {
       filter: ({ data }) => {
         if (data === 2) throw new Error('no filter for that')

@@ -5,7 +5,7 @@ import type { Authority } from '../kit/certificates.ts'
 import { Client, EVENT, http2Node, over } from '../kit/http2-node.ts'
 import { until } from '../kit/until.ts'
 
-/** What clients can do to a node below HTTP/2. */
+/** Client faults below the HTTP/2 layer. */
 describe('an HTTP/2 server with a stalled client', () => {
   let node: Node
   let url: string

@@ -10,7 +10,7 @@ import { until } from '../kit/until.ts'
 
 const TOKEN = 'a token of sixteen or more'.replaceAll(' ', '-')
 
-/** Bytes of a message. */
+/** The message size limit. */
 const MAX = 2 ** 16
 
 describe('a node that serves HTTP/2', () => {
@@ -49,7 +49,7 @@ describe('a node that serves HTTP/2', () => {
 
   const KNOWN = { authorization: `Bearer ${TOKEN}` }
 
-  /** Resolves with the protocol, the suite and what ALPN agreed on, or rejects. */
+  /** Resolves with the TLS version, cipher suite and ALPN protocol. */
   async function shake(options: ConnectionOptions): Promise<[string | null, string, string | false | null]> {
     const { hostname: host, port } = new URL(url)
     const socket: TLSSocket = connectTls({ host, port: Number(port), ca: trust.ca, ...options })
@@ -67,7 +67,7 @@ describe('a node that serves HTTP/2', () => {
     const older: ConnectionOptions = { ALPNProtocols: ['h2'], maxVersion: 'TLSv1.2' }
     const suite = 'TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384'
     assert.deepEqual(await shake(older), ['TLSv1.2', suite, 'h2'])
-    // The order is the server's, whatever a client likes best.
+    // The server's cipher order wins over the client's preference.
     const reversed = ['ECDHE-ECDSA-CHACHA20-POLY1305', 'ECDHE-ECDSA-AES256-GCM-SHA384'].join(':')
     assert.deepEqual(await shake({ ...older, ciphers: reversed }), ['TLSv1.2', suite, 'h2'])
     const weakest = ['TLS_AES_128_GCM_SHA256', 'TLS_CHACHA20_POLY1305_SHA256', 'TLS_AES_256_GCM_SHA384'].join(':')
@@ -137,7 +137,7 @@ describe('a node that serves HTTP/2', () => {
     stream.on('error', () => {})
     const [{ ':status': status }] = await once(stream, 'response')
     assert.equal(status, 401)
-    // Four times what a stream may have under way.
+    // Four times the stream's flow-control window.
     const sent = new Promise((resolve) => stream.write(new Uint8Array(2 ** 22), (error) => resolve(error ?? 'sent')))
     assert.equal(await Promise.race([sent, over(stream)]), 'sent')
   })

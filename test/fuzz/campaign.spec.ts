@@ -26,7 +26,7 @@ describe('a campaign', function () {
     return faults
   }
 
-  it('finds what a decoder crashes or hangs on', async () => {
+  it('finds inputs that crash or hang a decoder', async () => {
     const [crash, hang] = await faultsOf(['crashes behind the fourth door', 'hangs'], { hang: 1_000 })
     assert.match(crash!.text, /nobody was to come here/)
     assert.deepEqual([...crash!.input!.subarray(0, 4)], [0xc1, 0x07, 0x99, 0x5a])
@@ -34,7 +34,7 @@ describe('a campaign', function () {
     assert.equal(hang!.input![0], 0x68)
   })
 
-  it('notices a decoder that takes too much memory, or holds more and more, and goes on with the next', async () => {
+  it('detects excessive and growing memory use, then continues with the next decoder', async () => {
     const names = ['takes all memory', 'keeps what it reads', 'sound']
     const [memory, growth, sound] = await faultsOf(names, { runs: 1_000, memory: 768 })
     assert.match(memory!.text, /out-of-memory/)

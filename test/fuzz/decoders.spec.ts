@@ -7,7 +7,7 @@ import { nodeForJazzer } from '../../scripts/fuzz/glibc.ts'
 import { targets } from '../../scripts/fuzz/targets/index.ts'
 import { ROOT } from '../kit/project.ts'
 
-/** Inputs for each decoder; `npm run fuzz` is the long form. */
+/** Inputs per decoder. `npm run fuzz` runs longer. */
 const RUNS = 250
 
 const DECODER = /^export (?:function|class) ((?:decode|read|parse|open|from[A-Z])\w*|\w*(?:Reader|Decoder))\b/gm
@@ -18,9 +18,9 @@ function sources(folder: string): string[] {
     .map((name) => readFileSync(join(ROOT, folder, name), 'utf8'))
 }
 
-describe('whatever a stranger sends', () => {
+describe('arbitrary network input', () => {
   for (const target of targets) {
-    it(`is read or refused, and read again as it was: ${target.name}`, () => {
+    it(`is rejected or survives a round trip: ${target.name}`, () => {
       for (const seed of target.seeds()) assert.ok(target.play(seed), 'an input to begin with is refused')
       for (const input of readCorpus(target.name)) {
         try {
@@ -32,7 +32,7 @@ describe('whatever a stranger sends', () => {
     })
   }
 
-  it('has nothing in it that Jazzer.js finds a decoder to fail on', async function () {
+  it('crashes no decoder under Jazzer.js', async function () {
     this.timeout(600_000)
     const node = nodeForJazzer()
     if (node === undefined) this.skip()
@@ -45,13 +45,13 @@ describe('whatever a stranger sends', () => {
     assert.deepEqual(faults, [])
   })
 
-  it('is tried on every decoder of the wire, by itself or as a part of another', () => {
+  it('is tried on every wire decoder, directly or through another', () => {
     const tried = sources('scripts/fuzz/targets').join('\n')
     const protocols = sources('protocols').join('\n')
     const times = (name: string, text: string): number => text.match(new RegExp(`\\b${name}\\b`, 'g'))?.length ?? 0
     const decoders = [...protocols.matchAll(DECODER)].map(([, name]) => name!)
     assert.ok(decoders.length > 50)
-    // Beside its declaration.
+    // Do not count the declaration itself.
     const forgotten = decoders.filter((name) => times(name, tried) === 0 && times(name, protocols) < 2)
     assert.deepEqual(forgotten, [])
   })

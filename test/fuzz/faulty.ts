@@ -6,10 +6,10 @@ function faulty(name: string, play: (bytes: Uint8Array) => void): Target {
 
 const kept: Uint8Array[] = []
 
-/** Decoders that do what none may, and one that does not. */
+/** Several deliberately faulty decoders and one correct decoder. */
 export const targets: readonly Target[] = [
   faulty('sound', () => {}),
-  // By chance it would take four thousand million inputs.
+  // Random search would need four billion inputs.
   faulty('crashes behind the fourth door', (bytes) => {
     if (bytes[0] !== 0xc1) return
     if (bytes[1] !== 0x07) return

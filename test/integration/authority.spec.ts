@@ -109,7 +109,7 @@ describe('authorization over libp2p', () => {
     assert.equal((await client.post('/topics/payments', bearer(TOKEN), '1')).status, 403)
     const { authorization } = bearer(TOKEN)
     assert.equal((await client.get('/topics/payments', { authorization, accept: 'text/event-stream' })).status, 403)
-    // This node's own rights are not theirs whom it lets in.
+    // External callers do not inherit the node's own permissions.
     node.authority.use([...rules, allow('request', node.peerId.toString(), 'ledger')])
     assert.equal((await client.post('/agents/ledger/requests', bearer(`${TOKEN}!`), '1')).status, 403)
   })

@@ -3,10 +3,10 @@ import { createNode, type Message, type Ordering } from '../../src/index.ts'
 import { delayProxy } from '../kit/delay-proxy.ts'
 
 const LISTEN = ['/ip4/127.0.0.1/tcp/0']
-/** ms that each byte takes longer from a to c and back. */
+/** The extra delay between a and c in each direction, in ms. */
 const SLOW = 100
 
-/** Three hosts; between a and c all is slow. */
+/** Three hosts with a slow path between a and c. */
 async function triangle() {
   const stack = new AsyncDisposableStack()
   const c = stack.use(await createNode({ name: 'c', listen: LISTEN }))
@@ -71,7 +71,7 @@ describe('causal order over libp2p', () => {
     const first = await a.agent('first')
     const sent = [first.send('last', 'm1'), first.send('middle', 'm1')]
     await relayed.promise
-    // On the same stream, and in no such order: once it is answered the message before it is there and waits.
+    // This unordered request uses the same stream. Its reply proves that the earlier message has arrived and is held.
     await middle.request('last', undefined, { type: 'here' })
     assert.deepEqual(came, [])
     await c.stop()

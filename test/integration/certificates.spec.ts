@@ -13,7 +13,7 @@ import { until } from '../kit/until.ts'
 
 const run = promisify(execFile)
 
-/** As an operator has it: files made by the command, on a node that nobody restarts, with clients of other makes. */
+/** Tests as an operator would: files from the CLI, a node that keeps running, and third-party clients. */
 describe('certificates of a running node', function () {
   this.timeout(60_000)
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
@@ -39,10 +39,10 @@ describe('certificates of a running node', function () {
     const event = Object.entries(EVENT).flatMap(([header, value]) => ['-H', `${header}: ${value}`])
     return run('curl', ['-sS', '--http2', ...own, ...event, '-X', 'POST', `${url}/agents/who/requests`])
   }
-  /** What OpenSSL says of a connection as `shop`. */
+  /** OpenSSL's output for a connection as `shop`. */
   const shake = async (...given: string[]): Promise<string> => {
     const own = ['-CAfile', at('ca.crt'), '-cert', at('shop.crt'), '-key', at('shop.key'), '-alpn', 'h2']
-    // It waits for what the server says last, its tickets among it, until its input ends.
+    // OpenSSL reads the server's last messages, including session tickets, only until its input ends.
     const command = `sleep 0.5 | openssl s_client -connect ${new URL(url).host} ${[...own, ...given].join(' ')} 2>&1 || true`
     return (await run('sh', ['-c', command])).stdout
   }

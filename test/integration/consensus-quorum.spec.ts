@@ -11,7 +11,7 @@ describe('five voters, three of which are killed', function () {
   })
   after(() => voters[Symbol.asyncDispose]())
 
-  it('refuse writes, strong reads, locks and coordinated deliveries, go on with eventual reads, and heal when the three are back', async () => {
+  it('reject writes, strong reads, locks and coordinated deliveries, serve eventual reads, and recover', async () => {
     const client = voters.clients[0]!
     assert.equal(await client.call('attempt', 'write', 'before', 60_000), 'done')
     await Promise.all(
@@ -42,7 +42,7 @@ describe('five voters, three of which are killed', function () {
 
     assert.equal(await client.call('attempt', 'deliver', 'nowhere', 5_000), 'ERR_COORDINATION_TIMEOUT')
 
-    // Asked while there is nobody to answer, and not again.
+    // These calls start without a quorum and are not retried.
     const waiting = asking.map((host, i) => host.call('attempt', 'write', `waits ${i}`, 300_000))
     await voters.restart(...dead)
     assert.deepEqual(await Promise.all(waiting), ['done', 'done', 'done'])

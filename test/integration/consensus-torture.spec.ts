@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { verdictText } from '../../scripts/simulate/linearizability/report.ts'
 import { Trial } from '../../scripts/torture/consensus/trial.ts'
 
-/** Each ordeal once; `npm run torture:consensus` is the long form. */
+/** Injects each fault once. `npm run torture:consensus` runs longer. */
 const ROUNDS = 8
 
-describe('five voters in processes of their own, killed, stopped and cut off', function () {
+describe('five voter processes that are killed, suspended and partitioned', function () {
   this.timeout(600_000)
 
   it('lose no acknowledged write and produce a linearizable history', async function () {
@@ -17,7 +17,7 @@ describe('five voters in processes of their own, killed, stopped and cut off', f
     assert.deepEqual(lost, [])
     assert.equal(faults.length, ROUNDS)
     assert.ok(acknowledged > 100 && operations > 100, `hardly anything happened: ${operations} operations`)
-    // Where no namespaces can be made nobody was cut off: that part is skipped, which fails a run that may skip nothing.
+    // Without network namespaces no partition was tested. The skip fails a run that forbids skips.
     if (network === undefined) this.skip()
   })
 })

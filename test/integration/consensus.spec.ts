@@ -31,7 +31,7 @@ describe('consensus over libp2p', () => {
     await rm(folder, { recursive: true, force: true })
   })
 
-  it('commits, reads, compares and sets, from members and a client', async () => {
+  it('serves writes, reads and compare-and-set to members and a client', async () => {
     for (const [i, group] of groups.entries()) {
       await group.propose(`of ${i}`, { by: i, bytes: new Uint8Array(1_000) }, LONG_WAIT)
       for (const other of groups) assert.equal(((await other.read(`of ${i}`, LONG_WAIT)) as { by: number }).by, i)
@@ -43,7 +43,7 @@ describe('consensus over libp2p', () => {
     assert.equal(new Set(reads).size, 1)
   })
 
-  it('holds locks one at a time', async () => {
+  it('grants a lock to one holder at a time', async () => {
     let held = 0
     const tokens: number[] = []
     const rounds = [0, 1, 2, 3, 3, 2, 1, 0].map(async (i) => {

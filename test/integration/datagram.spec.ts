@@ -31,7 +31,7 @@ describe('integration: datagrams over UDP', () => {
     const options = { delivery: 'at-most-once', latency: 'realtime', type: 'tick' } as const
     assert.equal((await asker.send('worker', 'now', options)).transport, 'datagram')
     await until('the message', () => heard.includes('now'))
-    // What the one opened serves the other as well.
+    // The association also works in the opposite direction.
     const answering = await a.agent('answering')
     const back = await answering.request('asker', 1, { ...REALTIME, type: 'back' })
     assert.equal(back.data, 1)

@@ -24,7 +24,7 @@ describe('a node among Erlang nodes that speak TLS', function () {
   let events: Recording<NodeEvent>
 
   const ca = (): string => join(folder.path, AUTHORITY.cert)
-  /** A real Erlang node that has a certificate for these names, and checks those of others. */
+  /** Starts a real Erlang node with a certificate for these names. It verifies its peers. */
   const startSecure = async (name: string, ...names: string[]): Promise<Beam> => {
     const { cert, key } = await authority.issue(name.split('@')[0]!, names, 9)
     const options = ['server', 'client'].flatMap((side) => [

@@ -14,7 +14,7 @@ const COOKIE = 'a secret'
 const erlangNode = (name: string, env: NodeJS.ProcessEnv, cookie = COOKIE) =>
   startBeam(['-name', name, '-setcookie', cookie], env)
 
-/** A process that keeps what it is told, and answers calls as a `gen_server` does. */
+/** A process that stores its messages and answers calls like a `gen_server`. */
 const KEEPER = `
   Keeper = fun Loop(Kept) -> receive
     {'$gen_call', From, kept} -> gen_server:reply(From, lists:reverse(Kept)), Loop([]);
@@ -98,7 +98,7 @@ describe('a node among Erlang nodes', () => {
       assert.deepEqual(received, [{ id: 1, sku: ['a', ['ok', 1.5]], at: new Date(0) }, ['order.placed', [null]]])
     })
 
-    it('answers calls, and tells failures apart from answers', async () => {
+    it('answers calls and distinguishes failures from replies', async () => {
       const call = (what: string) => shop.run(`gen_server:call({planner, '${PHOENIX}'}, ${what})`)
       assert.equal(await call('{double, 21}'), 42)
       assert.deepEqual(await call('#{<<"x">> => 1}'), new Map([[new Uint8Array([120]), 1]]))
@@ -227,7 +227,7 @@ describe('a node among Erlang nodes', () => {
       for (const beam of [shop, depot]) assert.deepEqual(await kept(beam), [new Uint8Array(Buffer.from('closing'))])
     })
 
-    it('moves messages of some MiB both ways, beside small ones', async () => {
+    it('transfers multi-MiB messages in both directions alongside small ones', async () => {
       const bytes = new Uint8Array(3 * 2 ** 20).fill(0xab)
       const large = planner.request(stock, { bytes })
       assert.equal((await planner.request(stock, 1)).data, 1)

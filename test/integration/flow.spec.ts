@@ -35,7 +35,7 @@ describe('a receiver that does not keep up', () => {
     assert.ok(taken < 2_000, `${taken} messages were taken for a receiver that handles none`)
     const slow = await events.first(({ kind }) => kind === 'slow-consumer')
     assert.equal(slow.kind === 'slow-consumer' && 'agent' in slow && slow.agent, 'slow')
-    // It holds up nobody but its own senders.
+    // The slow agent blocks only its own senders.
     assert.equal((await sender.request('quick', 1, { type: 'echo' })).data, 1)
     gate.resolve()
     await sender.send('slow', -1, { delivery: 'at-most-once', timeout: 10_000 })
@@ -61,7 +61,7 @@ describe('a receiver that does not keep up', () => {
     const sender = await client.agent('sender')
     const send = (n: number) => sender.send('slow', n, { delivery: 'at-most-once', timeout: 100 })
     const fates = await Promise.allSettled(Array.from({ length: 4_000 }, (_, n) => send(n)))
-    // On a busy machine there may be room yet when the burst is over.
+    // On a busy machine the queue may still have capacity after the burst.
     do fates.push(...(await Promise.allSettled([send(fates.length)])))
     while (fates.at(-1)!.status === 'fulfilled')
     const taken = [...fates.keys()].filter((n) => fates[n]!.status === 'fulfilled')

@@ -69,7 +69,7 @@ describe('ordinary HTTP clients', function () {
     assert.equal((await http.post('/agents/desk/requests?type=echo', large)).body, large)
   })
 
-  it('are told what is wrong with a query', async () => {
+  it('get a descriptive error for an invalid query', async () => {
     for (const [query, detail] of [
       ['', /needs a type/],
       ['tpye=a', /"tpye" is unknown/],

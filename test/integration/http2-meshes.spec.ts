@@ -3,7 +3,7 @@ import { type Agent, createNode, type Node } from '../../src/index.ts'
 import { type Authority, authority, LOOPBACK } from '../kit/certificates.ts'
 import { until } from '../kit/until.ts'
 
-/** Two meshes that have nothing in common but an HTTP/2 address of each other. */
+/** Two meshes that are connected only through each other's HTTP/2 address. */
 describe('two meshes joined by HTTP/2', () => {
   let trust: Authority
   let east: Node

@@ -11,7 +11,7 @@ import { until } from '../kit/until.ts'
 
 const run = promisify(execFile)
 
-/** What an agent in another language has: an HTTP client, and nothing of ours. */
+/** Uses only an HTTP client, as an agent in another language would. */
 describe('agents of any language, over HTTP/2', () => {
   let node: Node
   let url: string
@@ -22,7 +22,7 @@ describe('agents of any language, over HTTP/2', () => {
   const senders: string[] = []
 
   before(async () => {
-    // Its client is idle while others talk.
+    // The shared client is idle during other tests.
     const served = await http2Node({ timeout: 600_000 })
     ;({ node, url } = served)
     client = new Client(url, served.trust.ca)
@@ -159,7 +159,7 @@ describe('agents of any language, over HTTP/2', () => {
 
   it('h2load reports no errors', async () => {
     await writeFile(join(folder.path, 'body.json'), '{"a":1}')
-    // A machine that is busy sheds what is less.
+    // A busy machine sheds lower priorities.
     const urgent = { 'ce-phoenixrouting': '{"priority":"critical"}' }
     const headers = Object.entries({ ...EVENT, 'content-type': 'application/json', ...urgent }).flatMap(([k, v]) => [
       '-H',
@@ -261,7 +261,7 @@ describe('agents of any language, over HTTP/2', () => {
     assert.deepEqual(JSON.parse((await next).body).agents, ['newcomer', 'worker'])
   })
 
-  it('transfer in bulk as lines of JSON and as bytes', async () => {
+  it('stream bulk data as JSON lines and as bytes', async () => {
     const streams = '/agents/worker/streams'
     const bytes = { ...EVENT, 'ce-type': 'count', 'content-type': 'application/octet-stream' }
     const counted = await client.post(streams, bytes, new Uint8Array(3_000_000))

@@ -60,7 +60,7 @@ describe('joining over libp2p', () => {
     const second = await start({ name: 'seed', dataDir: folder.path, listen: [place], ...fast })
     assert.equal(String(second.peerId), String(first.peerId))
     await until('the reunion', () => lonely.peers().length === 1)
-    // The agents of the former life are gone for good: what this one hosts is what counts.
+    // The agents of the earlier incarnation are gone.
     assert.equal(lonely.agents('oracle').length, 0)
     const caller = await lonely.agent('caller')
     await assert.rejects(caller.request('oracle', 0, { type: 'ask' }), { code: 'ERR_NO_RESPONDERS' })
@@ -74,7 +74,7 @@ describe('joining over libp2p', () => {
 
   it('distinguishes a quickly restarted node from its previous incarnation', async () => {
     await using folder = await temporaryFolder()
-    // A folder belongs to one node at a time, and the former life goes on here: the identity is what they share.
+    // The earlier node still locks its folder, so the new one shares only the identity.
     await using next = await temporaryFolder()
     const seed = await start({ name: 'seed' })
     const options = { name: 'phoenix', bootstrap: seed.multiaddrs.map(String) }
@@ -83,7 +83,7 @@ describe('joining over libp2p', () => {
     await before.agent('old', { handle: { who: () => 'old' } })
     await before.ready()
     await until('the old agent', () => seed.agents('old').length === 1)
-    // No farewell: only the connections go, as with a crash.
+    // Close the connections without a leave message, as in a crash.
     await before.libp2p.stop()
     const after = await start({ ...options, dataDir: next.path })
     assert.equal(String(after.peerId), String(before.peerId))

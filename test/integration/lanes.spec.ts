@@ -37,7 +37,7 @@ describe('a streamed transfer of 50 MB', () => {
     }
     const { bytes, sha256 } = (await transfer).data
     assert.deepEqual([bytes, sha256], [PARTS * PART, sent.digest('hex')])
-    // Had one waited for the transfer, none but it would have been answered.
+    // If a control request had waited for the transfer, it would be the only one answered.
     assert.ok(answered >= 5, `${answered} control requests were answered while ${PARTS * PART} bytes were on their way`)
   })
 })

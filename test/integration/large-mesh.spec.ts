@@ -5,13 +5,13 @@ import { until } from '../kit/until.ts'
 type Scripts = typeof import('./many-nodes.ts')
 
 const script = new URL('./many-nodes.ts', import.meta.url)
-/** `npm run test:large-mesh` has a hundred; so many handshakes take a minute and more of two busy processors. */
+/** `npm run test:large-mesh` uses 100 nodes, whose handshakes take over a minute on two busy cores. */
 const NODES = Number(process.env['NODES'] ?? 16)
 const PROCESSES = 4
 const EACH = NODES / PROCESSES
-/** Small enough that the mesh outgrows it soon. ms that a busy machine may take are no failure. */
+/** A small limit that the mesh soon outgrows, and timeouts that tolerate a busy machine. */
 const limits = { fullMesh: 8, failureTimeout: 30_000, resolveTimeout: 15_000, requestTimeout: 30_000 }
-/** ms that bound a failure, and nothing else. */
+/** Only bounds the duration of a failing run. */
 const TIMEOUT_MS = NODES * 10_000
 
 describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
@@ -26,7 +26,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
     const options = { bootstrap: first.addresses, limits }
     const names = Array.from({ length: PROCESSES - 1 }, (_, i) => `host-${i + 1}`)
     hosts = [first, ...(await Promise.all(names.map((name) => hostProcess<Scripts>(script, { name, ...options }))))]
-    // Through the first of each process: all through one would wait for that one.
+    // Nodes join through the first node of their process, because a single bootstrap node would be a bottleneck.
     const populated = hosts.map((host) => host.call('populate', EACH, { bootstrap: host.addresses, limits }))
     await Promise.all(populated)
   })
@@ -44,7 +44,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
   it('resolve an agent from every node and receive a publication once each', async () => {
     const home = await hosts[1]!.call('residents')
     await hosts[1]!.call('register', EACH - 1, 'oracle')
-    // A node on a busy machine may refuse a request, which is then asked again.
+    // A node on a busy machine may shed a request, so retry.
     for (const host of hosts) {
       const found = async () => (await host.call('ask', 0, 'oracle')) === home[EACH - 1]!.peerId
       await until('an answer of the oracle', found, TIMEOUT_MS)

@@ -9,7 +9,7 @@ type Scripts = typeof import('./scripts.ts')
 type Events = Recording<{ kind: string; at: number; peer?: string; reason?: string }>
 
 const script = new URL('./scripts.ts', import.meta.url)
-/** ms; far above what a busy machine delays, far below the test's own bound. */
+/** Well above the delays of a busy machine, and well below the test timeout. */
 const limits = { failureTimeout: 3_000 }
 
 describe('a peer that falls silent', () => {
@@ -75,7 +75,7 @@ describe('a peer that falls silent', () => {
     )
   })
 
-  it('does not hold up a node that stops', async () => {
+  it("does not delay another node's shutdown", async () => {
     const sender = await node.agent('sender')
     host.freeze()
     const unfinished = sender.send('worker', 1, { delivery: 'at-least-once', maxRetries: 100 })

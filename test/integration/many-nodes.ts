@@ -1,12 +1,12 @@
-/** Many nodes in one process, as the hosts of a mesh: twenty processes would be twenty runtimes. */
+/** Host script that runs many nodes in one process, which is cheaper than one process per node. */
 import { type Agent, createNode, type Node, type NodeOptions } from '../../src/index.ts'
 
 const nodes: Node[] = []
 const hosted = new Map<string, Agent>()
-/** ms: for a machine with more to do than this. */
+/** A timeout that tolerates a busy machine. */
 const wait = { timeout: 240_000 }
 
-/** Starts nodes one after the other until there are `count`, the host's own being the first; each joins before the next. */
+/** Starts nodes sequentially until there are `count`, including the host's own. Each joins before the next starts. */
 export async function populate(node: Node, count: number, options: NodeOptions): Promise<void> {
   nodes.push(node)
   while (nodes.length < count) {
@@ -16,12 +16,14 @@ export async function populate(node: Node, count: number, options: NodeOptions):
   }
 }
 
-/** Each node's PeerId, and whom its view holds. */
+/** Each node's PeerId and the members of its view. */
 export function residents(): { peerId: string; view: string[] }[] {
   return nodes.map((node) => ({ peerId: String(node.peerId), view: node.peers().map(({ peerId }) => peerId) }))
 }
 
-/** An agent that answers 'who' with the PeerId of its host and keeps what it receives; resolves once it can be found. */
+/**
+ * Registers an agent that answers 'who' with its host's PeerId and stores its messages. Resolves once it is announced.
+ */
 export async function register(_: Node, index: number, name: string): Promise<void> {
   const node = nodes[index]!
   const who = () => String(node.peerId)
@@ -32,7 +34,7 @@ export async function withdraw(_: Node, name: string): Promise<void> {
   await hosted.get(name)!.close()
 }
 
-/** What 'who' is answered, or the code of the error. */
+/** Returns the reply to 'who', or the error code. */
 export async function ask(_: Node, index: number, name: string): Promise<unknown> {
   const asker = await askerOn(index)
   return asker.request(name, 0, { type: 'who' }).then(
@@ -41,7 +43,7 @@ export async function ask(_: Node, index: number, name: string): Promise<unknown
   )
 }
 
-/** Where an acknowledged message was handled. */
+/** Sends an acknowledged message and returns the peer that handled it. */
 export async function send(_: Node, index: number, name: string): Promise<string> {
   const asker = await askerOn(index)
   return (await asker.send(name, 0, { delivery: 'at-least-once' })).peer
@@ -53,7 +55,7 @@ async function askerOn(index: number): Promise<Agent> {
   return hosted.get(name)!
 }
 
-/** Whom each node knows, its overlay, and through how many neighbours broadcasts go. */
+/** Each node's member count, overlay type and number of broadcast neighbours. */
 export function overlays(): { members: number; type: string; neighbours: number }[] {
   return nodes.map((node) => ({
     members: node.peers().length,
@@ -64,7 +66,7 @@ export function overlays(): { members: number; type: string; neighbours: number 
 
 const heard = new Map<Node, unknown[]>()
 
-/** Each node subscribes; resolves once none of them misses anything. */
+/** Subscribes on every node and resolves once all subscriptions are ready. */
 export async function listen(_: Node, topic: string): Promise<void> {
   const ready = nodes.map(async (node) => {
     const listener = await node.agent(`listener-${node.name}`, {}, wait)
@@ -79,7 +81,7 @@ export async function listen(_: Node, topic: string): Promise<void> {
   await Promise.all(ready)
 }
 
-/** What each node that is left has heard. */
+/** The publications that each remaining node has received. */
 export function news(): unknown[][] {
   return nodes.map((node) => heard.get(node) ?? [])
 }
@@ -88,7 +90,7 @@ export async function publish(_: Node, topic: string, data: unknown): Promise<vo
   await (await askerOn(0)).publish(topic, data)
 }
 
-/** The last `count` nodes of this process leave in good order. */
+/** Stops the last `count` nodes of this process gracefully. */
 export async function leave(_: Node, count: number): Promise<void> {
   await Promise.all(nodes.splice(-count).map((node) => node.stop({ drain: false })))
 }

@@ -11,7 +11,7 @@ const SHOP = 'shop@127.0.0.1'
 const COOKIE = 'a secret'
 const LARGE = new Uint8Array(300_000).map((_, i) => i)
 
-/** A row of the specification's matrix: what is said there, and what lies between two nodes of the mesh. */
+/** A row of the selection matrix: the message, and the expected choices for each kind of receiver. */
 interface Scenario {
   data?: unknown
   options?: SendOptions

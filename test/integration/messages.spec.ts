@@ -18,7 +18,7 @@ const values = {
   list: [true, false, [{}]]
 }
 
-/** What names one may be written in another format. */
+/** A message with a dataschema may use another format. */
 const SCHEMA = 'https://example.com/schema'
 
 describe('messages between nodes', () => {
@@ -30,7 +30,7 @@ describe('messages between nodes', () => {
     for (const from of mesh.nodes) {
       const caller = await from.agent('caller')
       for (const to of mesh.nodes) {
-        // Two that have no format in common cannot speak: json and messagepack alone are such a pair.
+        // A JSON-only node and a MessagePack-only node have no format in common.
         if (from !== mesh.nodes[0] && to !== mesh.nodes[0] && from !== to) continue
         for (const sent of [values, large, new Uint8Array(50_000)]) {
           const reply = await caller.request(to.name, sent, { type: 'echo', priority: 'high', dataschema: SCHEMA })

@@ -1,4 +1,4 @@
-/** What hosts behind address translation are asked to do. */
+/** Host script for nodes behind NAT. */
 import type { Node } from '../../src/index.ts'
 
 const received: number[] = []
@@ -11,7 +11,7 @@ export function taken(): number[] {
   return received
 }
 
-/** What carries messages to the peer of that name. */
+/** The transport used for the named peer. */
 export function wayTo(node: Node, name: string): string | undefined {
   return node.peers().find((peer) => peer.name === name)?.transport
 }
@@ -22,7 +22,9 @@ export function reachability(node: Node): Node['reachability'] {
 
 let sending = false
 
-/** Sends numbers, one after the other, until `enough` is called; resolves with how many were acknowledged, and by which ways. */
+/**
+ * Sends numbers sequentially until `enough` is called. Resolves with the acknowledged count and the transports used.
+ */
 export async function count(node: Node, to: string): Promise<{ sent: number; ways: string[] }> {
   const agent = await node.agent('counter')
   const ways = new Set<string>()

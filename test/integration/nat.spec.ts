@@ -17,7 +17,7 @@ class Neighbours implements AsyncDisposable {
   left!: Host
   right!: Host
 
-  /** `apart`: only through the relay, until the left home's router is told to `join`. */
+  /** With `apart`, the hosts can reach each other only through the relay until the left router is told to `join`. */
   static async create(
     translations: readonly [NatType, NatType],
     options: NodeOptions,
@@ -60,7 +60,7 @@ describe('hosts behind NAT', function () {
   this.timeout(300_000)
 
   before(async function () {
-    // Where none can be made this is skipped, which fails a run that may skip nothing.
+    // Skipped without network namespaces. The skip fails a run that forbids skips.
     if (!(await Namespaces.allowed())) this.skip()
   })
 

@@ -12,7 +12,7 @@ type Scripts = typeof import('./many-nodes.ts')
 const script = new URL('./many-nodes.ts', import.meta.url)
 const PROCESSES = 5
 const EACH = 4
-/** Whom a view may hold: the table has to answer for the other 14. ms that a busy machine may take are no failure. */
+/** A view holds five members, so the DHT must find the other 14. The timeouts tolerate a busy machine. */
 const limits = { members: 5, resolveTimeout: 15_000, requestTimeout: 30_000 }
 
 interface Resident {
@@ -22,17 +22,17 @@ interface Resident {
   view: string[]
 }
 
-/** A libp2p host in the mesh's table that is no node of ours: it stores what it likes. */
+/** A plain libp2p host in the mesh's DHT, which can store arbitrary records. */
 async function stranger(address: string): Promise<Libp2pNetwork> {
   const network = await createLibp2pNetwork({ identity: await loadIdentity(), listen: ['/ip4/127.0.0.1/tcp/0'] })
-  // Its own node has no scruples, or it would refuse to send.
+  // Disable its own validation, which would refuse to send forged records.
   network.routing.validate('/phoenix-host/', async () => true)
   await network.host.start()
   await network.host.dial(address)
   return network
 }
 
-describe('twenty nodes whose views hold five', () => {
+describe('twenty nodes with views of five members', () => {
   let hosts: HostProcess<Scripts>[]
   let mesh: Resident[]
 
@@ -43,7 +43,7 @@ describe('twenty nodes whose views hold five', () => {
     return (await Promise.all(all)).flat()
   }
 
-  /** One node of each of the first four processes that does not hold any of these in its view. */
+  /** From each of the first four processes, one node whose view has none of the given nodes. */
   function outsiders(...others: Resident[]): Resident[] {
     const knowsNone = ({ view, host }: Resident): boolean =>
       others.every((other) => host !== other.host && !view.includes(other.peerId))
@@ -109,7 +109,7 @@ describe('twenty nodes whose views hold five', () => {
       const elsewhere = { ...record, addresses: ['/ip4/127.0.0.1/tcp/9'], incarnation: Date.now() + 1_000_000 }
       const forge = (expires: number, peer = home.peerId) =>
         signRecord({ ...elsewhere, peer, expires }, (bytes) => host.sign(bytes))
-      // On a busy machine the table may not answer in time.
+      // On a busy machine the DHT may time out.
       const put = async (under: string, blob: Uint8Array): Promise<number> => {
         for (;;) {
           try {
@@ -124,7 +124,7 @@ describe('twenty nodes whose views hold five', () => {
       assert.equal(await put(own, (await forge(Date.now() - 1, host.peer)).blob), 0, 'expired')
       assert.ok((await put(own, (await forge(Date.now() + 60_000, host.peer)).blob)) > 0, 'its own')
       assert.deepEqual(await routing.get(key), genuine)
-      // Anybody may claim to provide a name: whoever comes to him finds nobody, and goes on to the next.
+      // Any peer can claim to provide a name. A caller finds no agent there and tries the next provider.
       await routing.provide('/phoenix-agent/honest')
       for (const asker of outsiders(home)) assert.equal(await ask(asker, 'honest'), home.peerId)
     } finally {

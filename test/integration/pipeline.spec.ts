@@ -27,7 +27,7 @@ describe('a pipeline across hosts', () => {
       handle: {
         shuffle: async ({ data }) => {
           most = Math.max(most, ++inWork)
-          // The later of each eight finish first.
+          // Within each group of eight, later items finish first.
           await new Promise((resolve) => setTimeout(resolve, (8 - (data % 8)) * 2))
           inWork--
           return data
@@ -77,7 +77,7 @@ describe('a pipeline across hosts', () => {
     }
     const results = collect(pipeline.process(source()))
     await until('the dam to fill', () => pulled >= 18)
-    // Nothing leaves, so nothing enters: longer than all 500 would have taken.
+    // No result is read, so no item enters. The wait is longer than all 500 items would take.
     await new Promise((resolve) => setTimeout(resolve, 200))
     assert.ok(pulled <= 21, `${pulled} were pulled`)
     gate.resolve()
@@ -172,7 +172,7 @@ describe('a pipeline across hosts', () => {
     assert.deepEqual(await collect(pipeline.process(source())), expected)
   })
 
-  it('is fed by its id from any host', async () => {
+  it('accepts items by pipeline id from any host', async () => {
     await using pipeline = await a.pipeline('fed', { stages: [{ name: 'double', agent: 'doubler', concurrency: 4 }] })
     const feeds = mesh.nodes.map((node) => node.pipelines.get('fed'))
     const results = await Promise.all(numbers(60).map((i) => feeds[i % 3]!.send(i)))

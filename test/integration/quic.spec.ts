@@ -10,8 +10,8 @@ import { until } from '../kit/until.ts'
 const SCRIPTS = new URL('./scripts.ts', import.meta.url)
 
 /**
- * What two nodes of these options do with each other, and how many sockets they have meanwhile. Those that the QUIC library dialled from
- * are closed by the collector, so some of former nodes may go at any time.
+ * Exchanges messages between two nodes and counts their sockets. The garbage collector closes the QUIC library's dial
+ * sockets, so those of earlier nodes may close at any time.
  */
 async function talk(options: NodeOptions): Promise<{ tcp: number; udp: number; transport: string | undefined }> {
   const before = { tcp: await socketsOf('tcp'), udp: await socketsOf('udp') }

@@ -54,7 +54,7 @@ describe('two nodes that cannot be dialled', () => {
       for (; ; sent++) await sender.send('slow', sent, { delivery: 'at-most-once', timeout: 1_000 })
     }
     await assert.rejects(flood, { code: 'ERR_BACKPRESSURE' })
-    // The receiver's mailbox, its credit, and the batches that may be on their way: far below what was offered in that time.
+    // The bound covers the receiver's mailbox, its credit and the batches in flight. Far more messages were offered.
     assert.ok(sent < 10_000, `${sent} were taken`)
     gate.resolve()
     await until('all that was taken', () => received.length === sent)

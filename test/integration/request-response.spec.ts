@@ -51,7 +51,7 @@ describe('requests between nodes', () => {
   })
 
   it('fail immediately for an unknown agent or type', async () => {
-    // No timeout could have passed: the request's own is an hour.
+    // The timeout is an hour, so it cannot be what ends the request.
     const patient = { type: 'x', timeout: 3_600_000 }
     await assert.rejects(caller.request('nobody-at-all', 0, patient), { code: 'ERR_NO_RESPONDERS', retryable: true })
     await assert.rejects(collect(caller.stream('nobody-at-all', 0, patient)), { code: 'ERR_NO_RESPONDERS' })
@@ -130,7 +130,7 @@ describe('requests between nodes', () => {
     for (const more of [0, 10, 100]) {
       await take(more)
       let before = -1
-      // Stalled: a round trip of other requests passes, and nothing more was made.
+      // The producer has stalled if it yields nothing during the round trip of another request.
       await until('the producer to stall', async () => {
         const now = made
         await caller.request('mute', 0, { type: 'other' })
@@ -190,7 +190,7 @@ describe('requests between nodes', () => {
     )
   })
 
-  it('tell the handler when the source of its data breaks', async () => {
+  it("notify the handler when the request's data stream fails", async () => {
     let told: MeshError | undefined
     await server.agent('listener', {
       handle: {

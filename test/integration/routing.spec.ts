@@ -10,7 +10,7 @@ type Scripts = typeof import('./scripts.ts')
 const script = new URL('./scripts.ts', import.meta.url)
 const who = { type: 'who' }
 
-/** So many that a member is without one in fewer than one run in ten million. */
+/** With this many keys, a member gets none in fewer than one run in ten million. */
 const KEYS = 64
 
 describe('routing between nodes', () => {
@@ -54,7 +54,7 @@ describe('routing between nodes', () => {
     const caller = await client.agent('caller')
     const replies = Array.from({ length: 90 }, (_, i) => caller.request('worker', i, { ...who, timeout: 20_000 }))
     await until('all to be in work', () => [...count.values()].reduce((sum, n) => sum + n, 0) === 90)
-    // Nothing was answered: two choices by calls in flight keep three members within a few of each other.
+    // No call was answered, so power-of-two choices keeps the three members' in-flight counts close.
     for (const [name, calls] of count) assert.ok(calls >= 15, `${name} got ${calls} of 90`)
     gate.resolve()
     await Promise.all(replies)
@@ -85,7 +85,7 @@ describe('routing between nodes', () => {
     await busy.call('burn', true)
     await until('its load to be known', isBusy, 20_000)
     for (let i = 0; i < 30; i++) assert.equal(await ask(), 'idle')
-    // One that is busy is still better than none, in its zone or out of it.
+    // A busy instance is still used if it is the only one, in any zone.
     await idle.kill()
     await until(
       'an answer of the busy one',

@@ -1,4 +1,4 @@
-/** What the hosts of these tests can be asked to do, each in its own process. */
+/** Host script with the commands that integration tests run in child processes. */
 import { createHash } from 'node:crypto'
 import type { Node } from '../../src/index.ts'
 
@@ -54,7 +54,7 @@ export async function ask(node: Node, name: string, type: string, data: unknown)
   return (await asker.request(name, data, { type })).data
 }
 
-/** Keeps the event loop busy: nothing is read, no timer fires. */
+/** Blocks the event loop, so that no I/O or timer runs. */
 export function block(_: Node, ms: number): void {
   const end = performance.now() + ms
   while (performance.now() < end);
@@ -62,7 +62,7 @@ export function block(_: Node, ms: number): void {
 
 let burning: NodeJS.Timeout | undefined
 
-/** A load of about nine tenths: work for 45 ms of every 50, answers in between. */
+/** Generates about 90 % load by blocking for 45 ms of every 50. */
 export function burn(node: Node, on: boolean): void {
   clearInterval(burning)
   if (on) burning = setInterval(() => block(node, 45), 50)
@@ -70,7 +70,7 @@ export function burn(node: Node, on: boolean): void {
 
 const left: string[] = []
 
-/** Begins to note who leaves the mesh, as this node sees it. */
+/** Starts recording the peers that leave this node's view. */
 export function watch(node: Node): void {
   void (async () => {
     for await (const event of node.events()) if (event.kind === 'peer-left') left.push(event.peer)
@@ -81,14 +81,14 @@ export function whoLeft(): string[] {
   return left
 }
 
-/** ms that `stop` took. */
+/** Stops the node and returns the duration in ms. */
 export async function stop(node: Node, drain: boolean, timeout: number): Promise<number> {
   const before = performance.now()
   await node.stop({ drain, timeout })
   return performance.now() - before
 }
 
-/** Takes a stream of bytes for 'digest' and says what came; answers 'ping' meanwhile. */
+/** Hashes a byte stream for 'digest', and answers 'ping' meanwhile. */
 export async function store(node: Node, name: string): Promise<void> {
   await node.agent(name, {
     handle: {

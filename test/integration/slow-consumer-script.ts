@@ -2,11 +2,11 @@ import type { MeshError } from '../../protocols/errors.ts'
 import type { Node } from '../../src/index.ts'
 import type { Subscription } from '../../src/pubsub/types.ts'
 
-/** Messages that are published before the next are; a guess that keeps the publisher from ever being idle. */
+/** Messages per batch, chosen to keep the publisher busy. */
 const TOGETHER = 64
 const PADDING = 'x'.repeat(4_000)
 
-/** Publishes numbers of 4 KB as fast as it may for so many ms, so many at least; resolves with how many. */
+/** Publishes at least `least` messages of 4 KB at full speed for `ms`. Resolves with the count. */
 export async function flood(node: Node, ms: number, least: number): Promise<number> {
   const agent = await node.agent('source')
   const end = Date.now() + ms
@@ -22,7 +22,7 @@ export async function flood(node: Node, ms: number, least: number): Promise<numb
 
 let lagging: Subscription | undefined
 
-/** Subscribes in both ways that slow nobody, and reads nothing. */
+/** Opens both kinds of subscription that apply no backpressure, and never reads them. */
 export async function ignore(node: Node): Promise<void> {
   const agent = await node.agent('sloth')
   lagging = agent.subscribe('ticks', { durable: true, name: 'lagging' })
@@ -30,7 +30,7 @@ export async function ignore(node: Node): Promise<void> {
   await Promise.all([lagging.ready, dropping.ready])
 }
 
-/** Reads at last what is kept, up to number `last`: how many messages, and how many it was told are missing. */
+/** Reads the retained messages up to number `last`. Returns the counts of read and missing messages. */
 export async function wake(_node: Node, last: number): Promise<{ read: number; missing: number }> {
   let read = 0
   let missing = 0
@@ -52,7 +52,7 @@ export async function wake(_node: Node, last: number): Promise<{ read: number; m
   return { read, missing }
 }
 
-/** Bytes of this process that are resident. */
+/** The resident memory of this process, in bytes. */
 export function memory(): number {
   return process.memoryUsage().rss
 }

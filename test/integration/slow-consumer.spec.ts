@@ -13,16 +13,16 @@ const script = new URL('./slow-consumer-script.ts', import.meta.url)
 const SECONDS = Number(process.env.SOAK_SECONDS ?? 4)
 const MIB = 2 ** 20
 /**
- * What a host may hold by its limits: 16 MiB for each of two queues; or 8 MiB each for the log in memory, for what waits for
- * the disk, for room, and on links; 4 MiB of credit.
+ * The memory that the limits allow: two queues of 16 MiB, or 8 MiB each for the in-memory log, unwritten entries,
+ * blocked publications and links, plus 4 MiB of credit.
  */
 const CONFIGURED = 64 * MIB
-/** What was freed and not collected or given back yet. Measured: 100 MiB, the same after 5 s and after a minute. */
+/** Allowance for garbage that is not yet collected or returned. It measured 100 MiB after both 5 s and a minute. */
 const COLLECTOR = 160 * MIB
-/** Messages that are more than all of that together, so that whoever keeps them is found out. */
+/** Enough messages to exceed both allowances, so that retaining them fails the test. */
 const MIN = 60_000
 
-/** Counts what a subscription is given, all of it in order. */
+/** Counts a subscription's messages and checks their order. */
 function follow(subscription: Subscription): { count: number; ended: Promise<void> } {
   const progress = { count: 0, ended: Promise.resolve() }
   progress.ended = (async () => {
@@ -37,7 +37,7 @@ function follow(subscription: Subscription): { count: number; ended: Promise<voi
 describe('subscriptions that never read, beside a publisher at full speed', function () {
   this.timeout((SECONDS + 240) * 1_000)
 
-  it('cost bounded memory at both ends; the others lose nothing, and a durable one catches up', async () => {
+  it('use bounded memory at both ends, do not affect other subscriptions, and catch up if durable', async () => {
     await using folders = new AsyncDisposableStack()
     const folder = async () => folders.use(await temporaryFolder()).path
     const reader: Node = await createNode({ name: 'reader', dataDir: await folder() })

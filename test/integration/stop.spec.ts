@@ -3,7 +3,7 @@ import { createNode, type Node } from '../../src/index.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { until } from '../kit/until.ts'
 
-/** Lets it run to its end, whatever that is. */
+/** Waits for a promise to settle and returns its outcome. */
 const settled = (promise: Promise<unknown>): Promise<string> =>
   promise.then(
     () => 'resolved',
@@ -11,7 +11,7 @@ const settled = (promise: Promise<unknown>): Promise<string> =>
   )
 
 describe('stopping a node', () => {
-  it('works before it was started, while it starts, and twice, and then it stays stopped', async () => {
+  it('works before start, during start and twice, and is final', async () => {
     const never = await createNode({ start: false })
     await never.stop()
     await assert.rejects(never.start(), { code: 'ERR_STOPPED' })
@@ -53,7 +53,7 @@ describe('stopping a node', () => {
     assert.deepEqual([handled, receipts.map(({ status }) => status)], [[1, 2, 3], Array(3).fill('delivered')])
   })
 
-  it('ends although handlers never return, on this node and on the others', async () => {
+  it('completes although local and remote handlers never return', async () => {
     await using mesh = await meshOf({}, {})
     const [client, server] = mesh.nodes
     let entered = 0
@@ -71,7 +71,7 @@ describe('stopping a node', () => {
       settled(caller.publish('nobody', 1, { waitFor: { subscribers: 9 }, timeout: 3_600_000 }))
     ])
     await until('both to be in work', () => entered === 2)
-    // One after the other: each has the other's unfinished work.
+    // Stop the nodes in turn, so that each has unfinished work from the other.
     await client.stop({ drain: true, timeout: 500 })
     await server.stop({ drain: true, timeout: 500 })
     const codes = await ends
@@ -89,7 +89,7 @@ describe('stopping a node', () => {
     assert.equal(status, 'delivered')
   })
 
-  it('ends every loop that reads from it', async () => {
+  it('ends every iterator that reads from the node', async () => {
     const node = await createNode()
     const agent = await node.agent('reader')
     const subscription = agent.subscribe('news.>')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Torture, type TortureOptions } from '../../scripts/torture/torture.ts'
 
-/** `npm run torture` is the long form. */
+/** `npm run torture` runs longer. */
 const SHORT = { messages: 2_000, kills: 3 }
 
 async function torture(options: Pick<TortureOptions, 'guarantee' | 'faults'>): Promise<{ twice: number[] }> {
@@ -13,8 +13,8 @@ async function torture(options: Pick<TortureOptions, 'guarantee' | 'faults'>): P
   return { twice }
 }
 
-describe('sender and receiver, killed again and again', () => {
-  it('lose nothing that was acknowledged, at least once', async () => {
+describe('a sender and receiver that are killed repeatedly', () => {
+  it('lose no acknowledged at-least-once message', async () => {
     await torture({ guarantee: 'at-least-once' })
   })
 

@@ -87,7 +87,7 @@ describe('tracing', () => {
     const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
     const tracer = provider.getTracer('shop')
     try {
-      // What the node is made in has nothing to do with what comes to it later.
+      // The span in which the node is created must not become the parent of later messages.
       const mesh = await tracer.startActiveSpan('start', async (span) => {
         const observability = { tracing: { sample: 0, exporter } }
         const started = await meshOf({ observability }, {}, { observability })
@@ -117,7 +117,7 @@ describe('tracing', () => {
         [
           'start',
           'visit',
-          // The customer's node does not trace, and passes on what was decided.
+          // The customer's node does not trace, but propagates the sampling decision.
           '? > process clerk',
           '? > process clerk > query',
           '? > process clerk > query > request clerk',

@@ -1,4 +1,7 @@
-/** What the hosts at both ends of a shaped link are asked to do: each has nodes that choose, and one for every road alone. */
+/**
+ * Host script for both ends of a shaped link. Each host runs a node that selects its transport and one node per fixed
+ * transport.
+ */
 import { type Agent, createNode, type Node } from '../../src/index.ts'
 
 export type TransportMode = 'chosen' | 'another' | 'tcp' | 'quic'
@@ -8,7 +11,7 @@ const LISTEN = { tcp: 'tcp/0', quic: 'udp/0/quic-v1' }
 const nodes = new Map<TransportMode, Node>()
 const callers = new Map<TransportMode, Agent>()
 
-/** Returns where the node is to be found. */
+/** Starts a node and returns its address. */
 export async function open(_: Node, road: TransportMode, address: string, bootstrap: string[]): Promise<string[]> {
   const spoken = road === 'tcp' || road === 'quic' ? [road] : (['tcp', 'quic'] as const)
   const node = await createNode({
@@ -26,21 +29,21 @@ export async function serve(_: Node, road: TransportMode): Promise<void> {
   await nodes.get(road)!.agent('worker', { handle: { echo: ({ data }) => data } })
 }
 
-/** ms of each of so many requests, one after the other. */
+/** Sends `count` sequential requests and returns each duration in ms. */
 export async function ask(_: Node, road: TransportMode, count: number): Promise<number[]> {
   const agent = callers.get(road) ?? (await nodes.get(road)!.agent('caller'))
   callers.set(road, agent)
   const all: number[] = []
   for (let i = 0; i < count; i++) {
     const began = performance.now()
-    // Critical: a busy machine sheds what is less.
+    // Use critical priority, because a busy machine sheds lower ones.
     await agent.request('worker', i, { type: 'echo', timeout: 30_000, priority: 'critical' })
     all.push(performance.now() - began)
   }
   return all
 }
 
-/** What would carry a request now, and why. */
+/** The transport that a request would use now, and the reason. */
 export function choice(
   _: Node,
   road: TransportMode,

@@ -8,8 +8,8 @@ type Host = HostProcess<typeof import('./transport-choice-script.ts')>
 
 const SCRIPT = new URL('./transport-choice-script.ts', import.meta.url)
 /**
- * `npm run test:transport-choice` has more of both. A packet that is lost makes a request four times as long, which half of the rounds of
- * twelve are spared: their means scatter by a quarter, those of sixty by a tenth.
+ * `npm run test:transport-choice` uses more rounds and requests. A lost packet makes a request four times slower, and
+ * half of the rounds of twelve requests lose none. Their means vary by 25 %, against 10 % for rounds of sixty.
  */
 const ROUNDS = Number(process.env['TRANSPORT_ROUNDS'] ?? 9)
 const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 12)
@@ -37,7 +37,7 @@ describe('the transport between two hosts', function () {
   })
   after(() => stack.disposeAsync())
 
-  /** Talks until that is what carries requests; returns why. */
+  /** Sends requests until the transport is selected, and returns the reason. */
   async function takes(road: TransportMode, transport: string): Promise<string> {
     let choice = { transport: '', reason: '' }
     await until(
@@ -62,7 +62,7 @@ describe('the transport between two hosts', function () {
     await link.shape({})
     await takes('chosen', 'tcp')
     await link.shape({ delay: 25 })
-    // Where the machine is so busy that answers come late, that is taken for loss.
+    // On a busy machine, late replies can look like loss.
     assert.match(await takes('chosen', 'quic'), /^(distant peer|lossy path).*ms round trip/)
     assert.match((await near.call('choice', 'chosen', 10)).others.join(), /tcp: .*ms round trip/)
     assert.equal((await near.call('choice', 'chosen', 100_000)).transport, 'tcp')
@@ -72,7 +72,7 @@ describe('the transport between two hosts', function () {
     await link.shape({ delay: 15, loss: 0.03 })
     const means: Record<(typeof TRANSPORTS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
     for (let round = 0; round < ROUNDS; round++) {
-      // Each begins as often as the others.
+      // Rotate the order, so that each transport goes first equally often.
       for (const i of TRANSPORTS.keys()) {
         const road = TRANSPORTS[(round + i) % TRANSPORTS.length]!
         const taken = await near.call('ask', road, REQUESTS)
@@ -86,7 +86,7 @@ describe('the transport between two hosts', function () {
     console.log(
       `    ${transport}, chosen, takes ${median(ratios).toFixed(2)} times as long as ${best} alone (${low.toFixed(2)} to ${high.toFixed(2)}, ${ROUNDS} pairs)`
     )
-    // On a busy machine single rounds say little: it fails where they agree that another is better.
+    // Single rounds are noisy, so fail only if they consistently favour another transport.
     assert.ok(low <= WORSE, ratios.join(' '))
   })
 })
@@ -95,7 +95,7 @@ function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1]!
 }
 
-/** Where the median lies with 95 % certainty at least, whatever the distribution: a sign test turned round. */
+/** A distribution-free 95 % confidence interval for the median, from the sign test. */
 function interval(values: readonly number[]): [low: number, high: number] {
   const sorted = values.toSorted((a, b) => a - b)
   const outside = Math.max(0, Math.floor(values.length / 2 - 0.98 * Math.sqrt(values.length)))

@@ -111,7 +111,7 @@ export class Beam implements AsyncDisposable {
   }
 }
 
-/** Resolves when it answers. */
+/** Starts an Erlang VM and resolves once it answers. */
 export async function startBeam(flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<Beam> {
   const beam = new Beam(flags, env)
   await beam.run('ok')

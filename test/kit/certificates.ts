@@ -16,7 +16,7 @@ export interface Certificate {
 
 export interface Authority {
   readonly ca: string
-  /** For alternative names as OpenSSL writes them: `'DNS:planner.example'`. */
+  /** Takes alternative names in OpenSSL syntax, such as `'DNS:planner.example'`. */
   issue(names: string): Promise<Certificate>
 }
 

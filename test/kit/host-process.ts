@@ -57,7 +57,7 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
     return this
   }
 
-  /** Calls an export of the script there; resolves with what it returns. */
+  /** Calls an export of the script in the child process and resolves with its result. */
   call<Name extends keyof S & string>(name: Name, ...args: Arguments<S[Name]>): Promise<Awaited<ReturnType<S[Name]>>> {
     const call = this.#next++
     const answer = Promise.withResolvers<unknown>()

@@ -25,6 +25,6 @@ process.on('message', async ({ call, name, args }: ToHost) => {
 process.on('disconnect', () => process.exit())
 
 if (given.bootstrap !== undefined && given.bootstrap.length > 0) await node.ready({ timeout: 60_000 })
-// Most hosts of tests are killed.
+// Flush now, because most test hosts are killed.
 flushCompileCache()
 tell({ kind: 'up', peerId: String(node.peerId), addresses: node.multiaddrs.map(String) })

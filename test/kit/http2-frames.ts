@@ -58,7 +58,7 @@ export function repeated(name: string, value: string, times: number): Buffer {
   return Buffer.concat([first, Buffer.alloc(times, 0x80 | 62)])
 }
 
-/** With a prefix of seven bits (RFC 7541 §5.1). */
+/** Encodes an integer with a 7-bit prefix (RFC 7541 §5.1). */
 function integer(value: number): Buffer {
   if (value < 127) return Buffer.of(value)
   const bytes = [127]

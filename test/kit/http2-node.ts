@@ -4,7 +4,7 @@ import type { Http2Options } from '../../src/gateways/http2/config.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { type Authority, authority, LOOPBACK } from './certificates.ts'
 
-/** A node that serves HTTP/2 on loopback, and whose certificate `trust.ca` vouches for. */
+/** Starts a node that serves HTTP/2 on loopback with a certificate signed by `trust.ca`. */
 export async function http2Node(
   options: Http2Options = {},
   more: NodeOptions = {},
@@ -22,7 +22,7 @@ export async function http2Node(
 /** Attributes that every event must have, in the binary mode. */
 export const EVENT = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/tests', 'ce-type': 'test' }
 
-/** Resolves when the stream or session is over, however it ended. */
+/** Resolves when the stream or session ends for any reason. */
 export function over(emitter: EventEmitter): Promise<unknown> {
   return new Promise((resolve) => emitter.once('close', resolve))
 }

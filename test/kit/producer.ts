@@ -27,7 +27,7 @@ export interface Numbered {
   attempt?: number
   id?: string
   key?: string
-  /** Default: of this host. */
+  /** Defaults to a source on this host. */
   source?: string
   type?: string
   /** Default `'exactly-once'`. */
@@ -87,7 +87,7 @@ export class TestProducer implements AsyncDisposable {
     return this.#host.peer
   }
 
-  /** Sends to `agent`, once; resolves with the answer, `'ERR_LINK_CLOSED'` where none came. */
+  /** Sends once to `agent`. Resolves with the answer, or `'ERR_LINK_CLOSED'` if there was none. */
   send(agent: string, data: unknown, numbered: Numbered): Promise<Answer> {
     const { number, floor = 1, epoch = 1, attempt = 1, id, key } = numbered
     const draft = new Draft(this.#attributes(agent, numbered))

@@ -14,9 +14,9 @@ import { Namespaces } from './namespaces.ts'
 import { until } from './until.ts'
 
 export interface Shape {
-  /** ms, each way. */
+  /** The one-way delay in ms. */
   delay?: number
-  /** Share of packets that vanish, each way, in [0, 1). */
+  /** The packet loss ratio in each direction, in [0, 1). */
   loss?: number
 }
 

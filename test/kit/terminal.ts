@@ -10,7 +10,7 @@ export interface Typed {
   lines: string[]
 }
 
-/** `$ command`, then what it prints. */
+/** Parses a console block into its `$ command` lines and their output. */
 export function typed(block: string): Typed[] {
   const all: Typed[] = []
   for (const line of block.trimEnd().split('\n')) {

@@ -8,7 +8,7 @@ type FileChange = { readonly bytes: Uint8Array; readonly at: number } | { readon
 export class VolatileFile {
   /** The real file. Undefined until its name is synced. */
   #file: DiskFile | undefined
-  /** In their order. */
+  /** Unsynced changes, oldest first. */
   #withheld: FileChange[] = []
   /** The number of synced operations that wait for the file's name to be synced. */
   #synced = 0
@@ -60,7 +60,7 @@ export class VolatileFile {
     throw Object.assign(new Error('EIO: the sync was made to fail'), { code: 'EIO' })
   }
 
-  /** Its name is on the disk now. */
+  /** Attaches the real file once its name is on disk. */
   async born(file: DiskFile): Promise<void> {
     this.#file = file
     await this.#flush()

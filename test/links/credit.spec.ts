@@ -5,7 +5,7 @@ import { ReceiveCredit, SendCredit } from '../../src/links/credit.ts'
 import { LIMITS, linkHosts, text, WORD } from './fixtures.ts'
 
 describe('credit between two ends', () => {
-  it('never stalls a sender whose receiver consumes, and never lets it pass the window by more than a batch', () => {
+  it('never stalls a sender whose receiver consumes, nor exceeds the window by more than a batch', () => {
     const batch = fc.record({ frames: fc.integer({ min: 1, max: BATCH_FRAMES }), bytes: fc.nat(BATCH_BYTES) })
     fc.assert(
       fc.property(
@@ -71,7 +71,7 @@ describe('a receiver that consumes nothing', () => {
     assert.equal(b.received.length, 5_000)
   })
 
-  it('holds no more than the window of bytes and a batch', async () => {
+  it('buffers at most the byte window plus one batch', async () => {
     const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)

@@ -136,7 +136,7 @@ export const hello = (over: Partial<Hello> = {}): [number, Uint8Array] => [
 export interface Rogue {
   channel: Channel
   frames: { kind: number; body: Uint8Array }[]
-  /** How its stream ended, once it did. */
+  /** The stream's outcome, once it has ended. */
   ended: string | undefined
 }
 

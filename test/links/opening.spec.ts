@@ -86,7 +86,7 @@ describe('opening and closing links', () => {
       for (const fail of failing.splice(0)) fail()
       await time.advance(0)
     }
-    // Three failures of 50 ms, doubling: 200. Nine would be 5 s.
+    // Three failures give a backoff of 200 ms, doubling from 50. Nine would give 5 s.
     assert.ok(longest <= 202, `${longest}`)
   })
 

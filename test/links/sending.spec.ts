@@ -20,7 +20,7 @@ describe('sending over links', () => {
     assert.equal(a.to(b), link)
   })
 
-  it('sends a lone message in the same turn, and a burst in few writes', async () => {
+  it('sends a single message immediately and a burst in few writes', async () => {
     const { world, time, a, b } = await linkHosts(2)
     const link = a.to(b)
     link.send(WORD, text('first'), true)

@@ -99,7 +99,7 @@ export class FakeHost implements Host, Links {
   readonly aborted: MeshError[] = []
   handler: LinkHandler | undefined
   listening = true
-  /** Takes connections and frames, and answers nothing: half-open. */
+  /** Accepts connections and frames but never answers, like a half-open connection. */
   mute = false
   verified = 0
   sent = 0

@@ -59,7 +59,7 @@ function alive(node: Resident): string[] {
 }
 
 describe('membership over links', () => {
-  it('makes one mesh of twelve, with real signatures and framing', async () => {
+  it('forms a mesh of twelve nodes with real signatures and framing', async () => {
     const { world, nodes } = await mesh(12, { seed: 1, latency: [1, 20] })
     await world.time.run(Promise.all(nodes.map(({ membership }) => membership.joined(11))), 20_000)
     for (const node of nodes) {

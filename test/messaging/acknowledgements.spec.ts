@@ -6,7 +6,7 @@ import type { FlushScheduler } from '../../src/links/flush-scheduler.ts'
 import type { StreamLink } from '../../src/links/link.ts'
 import { AckBatch } from '../../src/messaging/ack-batch.ts'
 
-/** A batch over a link that only keeps what it is given. */
+/** An acknowledgement batch on a link that only records its frames. */
 function batch() {
   const bodies: Uint8Array[] = []
   const link = {
@@ -31,7 +31,7 @@ function batch() {
 }
 
 describe('acknowledgements', () => {
-  it('arrive each once, in whatever order they were made', () => {
+  it('arrive exactly once, regardless of their order', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.nat(5_000), { maxLength: 500 }), fc.nat(50), (sequences, every) => {
         const { acks, decoded } = batch()

@@ -8,7 +8,7 @@ import { type Settlement, settlementOf } from '../agent/fixtures.ts'
 const NODES = 4
 const ROUNDS = 25
 
-/** What was started, whom it may have reached, and how it ended. */
+/** A send or request, its possible receivers and its outcome. */
 interface Undertaking {
   what: string
   tag: string
@@ -16,7 +16,7 @@ interface Undertaking {
   fate: Settlement<unknown>
 }
 
-/** One run: agents on every node, messages and requests between them, while hosts die, come back and lose each other. */
+/** One run of messages and requests between agents while hosts crash, restart and are partitioned. */
 class Chaos {
   readonly #mesh: Mesh
   readonly #random: () => number

@@ -3,7 +3,7 @@ import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { decodeNak, encodeNak } from '../../protocols/point-to-point/codec.ts'
 import { decodeFail, encodeFail } from '../../protocols/request-response/codec.ts'
 
-/** Everything that a handler may throw, some of it on purpose. */
+/** Values that a handler may throw, deliberately or not. */
 const THROWN: Record<string, unknown> = {
   'an error': new RangeError('plain'),
   'an error of ours': new MeshError('ERR_TIMEOUT', 'late'),

@@ -48,7 +48,7 @@ describe('messages between nodes', () => {
     })
   })
 
-  it('survive a partition shorter than their retries, and end at their limit in a longer one', async () => {
+  it('survive a short partition, and fail at their retry limit in a long one', async () => {
     await withMesh({ nodes: 2, timeout: 500 }, async (mesh) => {
       let handled = 0
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => void handled++ }))

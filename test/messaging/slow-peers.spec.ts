@@ -31,7 +31,7 @@ function requests(type: string, flags = 0): (id: number) => [number, Uint8Array]
   }
 }
 
-/** A node whose agent answers, and a client that asks and never takes an answer. */
+/** A node with a responder, and a client that sends requests but never reads the replies. */
 async function besieged(type: string, flags = 0) {
   const world = new World({ latency: [1, 1], fragmentation: 0 })
   const { time } = world

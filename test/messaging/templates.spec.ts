@@ -87,7 +87,7 @@ describe('a message template', () => {
     assert.notEqual(all.for('name-0', {}), named)
   })
 
-  it('names the peer and the instance where the target does', () => {
+  it("includes the target's peer and instance when given", () => {
     const { attributes, peer, instance } = templates().for(
       { name: 'worker', peer: { toString: () => 'p' }, instance: 'i' },
       {}

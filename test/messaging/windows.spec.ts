@@ -56,7 +56,7 @@ describe('SentWindow', () => {
     const held = new Set([0, 1, 70_000, 200_001])
     for (let i = 0; i < 1_000_000; i++) {
       assert.equal(window.push(i), i)
-      // Thirty in flight, as a link has them.
+      // Keep thirty entries in flight, as on a link.
       const done = i - 30
       if (done >= 0 && !held.has(done)) assert.equal(window.settle(done), done)
       if (i % 1_000 === 0)
@@ -71,7 +71,7 @@ describe('SentWindow', () => {
   })
 })
 
-/** Stands in for a message: the reader only passes it on. */
+/** A stub message, which the reader passes on unread. */
 const part = (data: unknown): WireMessage => {
   const message = { data, detach: () => message }
   return message as unknown as WireMessage
@@ -88,7 +88,7 @@ describe('a stream of parts', () => {
     return { reader, grants, cancelled: () => cancelled }
   }
 
-  it('holds no more than its window, and grants more as it is read', async () => {
+  it('buffers at most its window and grants more as it is read', async () => {
     const { reader, grants } = open()
     for (let i = 0; i < PART_WINDOW.parts; i++) reader.push(part(i), 10)
     assert.throws(() => reader.push(part('one more'), 10), { code: 'ERR_PROTOCOL' })
@@ -96,13 +96,13 @@ describe('a stream of parts', () => {
     assert.deepEqual(grants, [PART_WINDOW.parts / 2, PART_WINDOW.parts / 2])
   })
 
-  it('bounds its bytes, and takes one part however large', () => {
+  it('bounds its bytes, but accepts a single oversized part', () => {
     const { reader } = open()
     reader.push(part('large'), 16 * PART_WINDOW.bytes)
     assert.throws(() => reader.push(part('x'), 1), { code: 'ERR_PROTOCOL' })
   })
 
-  it('gives what came before a failure, then the failure once, then its end', async () => {
+  it('yields buffered parts, then throws the failure once, then ends', async () => {
     const { reader } = open()
     reader.push(part(1), 1)
     reader.fail(new Error('broken'))
@@ -149,7 +149,7 @@ describe('a stream of parts', () => {
   })
 })
 
-describe('a message that comes to a full queue', () => {
+describe('a message that arrives at a full queue', () => {
   it('pauses its flow once per link, and again after another queue resumes it', () => {
     const sent: string[] = []
     const link = { closed: false, send: (kind: number) => void sent.push(kind === Kind.pause ? 'pause' : 'resume') }

@@ -166,7 +166,7 @@ describe('a channel over libp2p', () => {
     assert.equal((seen.closes[0] as MeshError | undefined)?.code, 'ERR_LINK_CLOSED')
   })
 
-  it('does not wait for ever for a peer that never closes its side', async () => {
+  it('times out a peer that never closes its side', async () => {
     const [near, far] = await connect(a, b, protocol())
     far.channel.pause()
     near.channel.write(new Uint8Array(1_000))

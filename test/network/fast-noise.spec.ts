@@ -55,7 +55,7 @@ describe('fastNoise', () => {
       fc.property(messages, fc.array(fc.nat(20_000)), fc.boolean(), (messages, lengths, lists) => {
         const wire = Buffer.concat(messages.flatMap((m) => [Buffer.from([m.length >> 8, m.length & 0xff]), m]))
         const reader = new NoiseReader()
-        // Each chunk is a buffer of its own, as a socket's are.
+        // Each chunk has its own buffer, as from a socket.
         const chunks = cut(wire, lengths).map((piece) => Uint8Array.from(piece))
         const read: Buffer[] = []
         const take = (chunk: Uint8Array | Uint8ArrayList): void => {

@@ -53,7 +53,7 @@ describe('the identity', () => {
     }
   })
 
-  it('refuses one with a damaged byte, whichever half of the key it is in', async () => {
+  it('refuses a key with a damaged byte in either half', async () => {
     const key = privateKeyToProtobuf(await generateKeyPair('Ed25519'))
     for (let at = key.length - 64; at < key.length; at++) {
       const damaged = Buffer.from(key)

@@ -20,7 +20,7 @@ describe('the cost of a single small message', () => {
     await Promise.all(networks.splice(0).map(({ host }) => host.stop()))
   })
 
-  it('is one write to the socket, and none for its receiver', async () => {
+  it('costs the sender one socket write and the receiver none', async () => {
     const [a, b] = [await network(), await network()]
     const opened = Promise.withResolvers<void>()
     let received = 0

@@ -7,7 +7,7 @@ const ROUNDS = 30
 
 describe('causal order in a mesh', () => {
   for (const delivery of ['at-most-once', 'at-least-once'] as const) {
-    it(`holds along every path, publications included, though segments are lost and come later: ${delivery}`, async () => {
+    it(`holds on every path, including publications, despite retransmissions: ${delivery}`, async () => {
       await withMesh({ nodes: 4, seed: 7, latency: [1, 20], loss: 0.2 }, async (mesh) => {
         const agents = await mesh.run(Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`))))
         const [first, second, third, last] = agents

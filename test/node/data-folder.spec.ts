@@ -20,7 +20,7 @@ function refusesWith(expected: { code: string; details: object }) {
 }
 
 describe('the data folder of a node', () => {
-  it('belongs to one process at a time, and is taken over from one that was killed', async () => {
+  it('is locked by one process, and can be taken over after that process is killed', async () => {
     await using folder = await temporaryFolder()
     await using host = await hostProcess(script, { dataDir: folder.path }, {})
     await assert.rejects(createNode({ dataDir: folder.path }), refusesWith(taken))
@@ -29,7 +29,7 @@ describe('the data folder of a node', () => {
     assert.equal(String(node.peerId), host.peerId)
   })
 
-  it('belongs to one node at a time, and is free again once that has stopped or could not start', async () => {
+  it('is locked by one node, and is released when that node stops or fails to start', async () => {
     await using folder = await temporaryFolder()
     const first = await createNode({ dataDir: folder.path })
     await assert.rejects(createNode({ dataDir: folder.path }), refusesWith(taken))
@@ -40,7 +40,7 @@ describe('the data folder of a node', () => {
     assert.equal(String(second.peerId), String(first.peerId))
   })
 
-  it('is free once a node has stopped that was still starting', async () => {
+  it('is released when a node is stopped during start-up', async () => {
     await using folder = await temporaryFolder()
     const node = await createNode({ dataDir: folder.path, start: false })
     const starting = assert.rejects(node.start(), { code: 'ERR_STOPPED' })

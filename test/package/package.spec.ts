@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 
 const run = promisify(execFile)
 const root = join(import.meta.dirname, '..', '..')
-/** This very Node.js first, whatever else the machine has. */
+/** Put the running Node.js first in PATH. */
 const env = { ...process.env, PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH}` }
 
 const fiveLines = `
@@ -52,7 +52,7 @@ console.log(mesh.nodes.map((node) => node.peers().length).join())
 await mesh[Symbol.asyncDispose]()
 `
 
-/** Prints every subpath that brings nothing. */
+/** Prints every subpath without exports. */
 const subpaths = `
 for (const name of process.argv.slice(2)) {
   const found = await import('phoenix-mesh/protocols/' + name)
@@ -131,7 +131,7 @@ describe('the packed package in an empty project', function () {
     assert.equal(await node('five-lines.js'), 'hello world')
   })
 
-  it('brings the command: one starts a node, another asks its agent', async () => {
+  it('provides the CLI: one command starts a node and another calls its agent', async () => {
     const phoenix = join(project, 'node_modules', '.bin', 'phoenix')
     await inProject(phoenix, 'init')
     const host = spawn(oldestNode(), [phoenix, 'start', '--json'], {
@@ -150,7 +150,7 @@ describe('the packed package in an empty project', function () {
     assert.deepEqual(await ended, [0, null])
   })
 
-  it('brings the test kit', async () => {
+  it('provides the test kit', async () => {
     assert.equal(await inProject(oldestNode(), 'simulation.js'), '1,1')
   })
 
@@ -166,14 +166,14 @@ describe('the packed package in an empty project', function () {
     }
   })
 
-  it('brings each protocol under its name', async () => {
+  it('exports each protocol under its name', async () => {
     const entries = await readdir(join(root, 'protocols'), { withFileTypes: true })
     const names = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name)
     assert.ok(names.length >= 8, names.join())
     assert.equal(await inProject(process.execPath, 'subpaths.js', ...names), '')
   })
 
-  it('brings types that a strict compiler takes', async () => {
+  it('provides types that compile in strict mode', async () => {
     const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
     const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types')]
     const strict = ['--strict', '--exactOptionalPropertyTypes', '--module', 'nodenext', '--target', 'es2024']

@@ -3,7 +3,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { PipelineOptions } from '../../src/pipeline/options.ts'
 import { collect, settle, setUp } from './fakes.ts'
 
-/** A stage that answers when told to. */
+/** A stage that answers when the test releases it. */
 function gate() {
   const waiting: (() => void)[] = []
   return {
@@ -159,7 +159,7 @@ describe('node/pipeline: send', () => {
     await assert.rejects(elsewhere.get('p').send(1), { code: 'ERR_NO_RESPONDERS' })
   })
 
-  it('refuses a coordinator’s garbage with ERR_MALFORMED', async () => {
+  it('rejects a malformed coordinator reply with ERR_MALFORMED', async () => {
     const { mesh, elsewhere } = setUp()
     await mesh.host('phoenix.pipeline.p', {
       'phoenix.pipeline.process': async () => ({ status: 'perhaps' }),
@@ -170,7 +170,7 @@ describe('node/pipeline: send', () => {
   })
 })
 
-describe('node/pipeline: close and reconfigure', () => {
+describe('pipeline close and reconfigure', () => {
   it('drains items in flight, rejects new ones and unregisters', async () => {
     const { mesh, pipelines, elsewhere } = setUp()
     const { stage, open } = gate()
@@ -192,7 +192,7 @@ describe('node/pipeline: close and reconfigure', () => {
     await pipelines.create('p', one())
   })
 
-  it('cancels what does not finish in time', async () => {
+  it('cancels items that do not finish in time', async () => {
     const { mesh, pipelines, clock } = setUp()
     const { stage } = gate()
     mesh.stage('a', 'one', stage)

@@ -79,7 +79,7 @@ describe('node/pipeline: process', () => {
     )
   })
 
-  it('pulls nothing before the first result is asked for, and never more than fits', async () => {
+  it('pulls lazily from its source and never exceeds its capacity', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'one', (n) => n)
     const pipeline = await pipelines.create('p', { stages: [{ name: 'one', agent: 'a' }], highWatermark: 5 })
@@ -96,7 +96,7 @@ describe('node/pipeline: process', () => {
     assert.equal(source.returned, 1)
   })
 
-  it('lets a stuck last stage stop the source', async () => {
+  it('applies backpressure from a blocked last stage to the source', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'one', (n) => n)
     mesh.stage('b', 'two', (_, { signal }) => wait(signal))
@@ -122,7 +122,7 @@ describe('node/pipeline: process', () => {
     await pipeline.close({ drain: false })
   })
 
-  it('cancels what is in flight and closes the source when its reader leaves early', async () => {
+  it('cancels in-flight items and closes the source when its reader stops early', async () => {
     const { mesh, pipelines } = setUp()
     const aborted: number[] = []
     mesh.stage('a', 'one', (n: number, { signal }) => {
@@ -196,7 +196,7 @@ describe('node/pipeline: process', () => {
     assert.deepEqual(three, [0, 1, 2, 3])
   })
 
-  it('retries, and yields as if nothing had happened', async () => {
+  it('retries failed items transparently', async () => {
     const { mesh, pipelines, clock } = setUp()
     mesh.stage('a', 'one', (n: number, { attempt }) => {
       if (n === 1 && attempt <= 3) throw new Error('busy')
@@ -210,7 +210,7 @@ describe('node/pipeline: process', () => {
     assert.deepEqual([stage!.failed, stage!.retried, stage!.out], [3, 3, 3])
   })
 
-  it('stop ends it with ERR_PIPELINE naming stage and item, after the results before it', async () => {
+  it('stop yields the earlier results, then throws ERR_PIPELINE with the stage and item', async () => {
     const { mesh, pipelines, events } = setUp()
     const aborted: number[] = []
     mesh.stage('a', 'one', async (n: number, { signal }) => {
@@ -270,7 +270,7 @@ describe('node/pipeline: process', () => {
     assert.deepEqual(events.map((event) => event.kind).sort(), ['pipeline-dead-letter', 'pipeline-skipped'])
   })
 
-  it('takes new stages while it runs, keeping the order', async () => {
+  it('can be reconfigured while running without reordering', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'mark', async (n) => {
       await settle()

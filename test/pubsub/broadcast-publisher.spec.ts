@@ -153,7 +153,7 @@ describe('broadcast channels', () => {
       ['genuine']
     )
     keep(channelled, kept[0]!, 1)
-    // Its publisher is gone: there is nobody to ask.
+    // The publisher is gone, so no repair can be requested.
     keep(channelled, await packet(publisher, { number: 70, epoch: 7, time: 1 }, 'of a life long ago'), 1)
     await mesh.world.time.advance(10_000)
     assert.equal(read[0]!.length, 1)

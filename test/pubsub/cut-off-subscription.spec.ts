@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 
 describe('a subscription that is closed while its node is cut off', () => {
-  it('is published to no more once the node is back', async () => {
+  it('receives no publications after the node reconnects', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 3 })
     const reader = await mesh.nodes[0]!.agent('reader')
     const shop = await mesh.nodes[1]!.agent('shop')

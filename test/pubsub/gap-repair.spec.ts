@@ -3,7 +3,10 @@ import type { MeshError, Subscription } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 
 const delivery = 'at-least-once'
-/** Long enough for both to hold each other to be dead; and for the publisher to give up what it keeps for the other. */
+/**
+ * Partition lengths after which both nodes declare each other dead, and after which the publisher drops its retained
+ * messages.
+ */
 const [APART, LONG] = [20_000, 120_000]
 
 interface Read {
@@ -11,7 +14,7 @@ interface Read {
   errors: MeshError[]
 }
 
-/** Reads on after every gap. */
+/** Reads a subscription, continuing after gaps. */
 function read(subscription: Subscription): Read {
   const read: Read = { data: [], errors: [] }
   const loop = async () => {
@@ -30,7 +33,7 @@ function read(subscription: Subscription): Read {
 
 describe('repair of gaps for at-least-once subscriptions', () => {
   for (const disks of [true, false]) {
-    it(`gives what was published in a long partition, in order, before anything more is published (disks: ${disks})`, async () => {
+    it(`delivers publications from a long partition in order, without a further publish (disks: ${disks})`, async () => {
       await using mesh = await createMesh({ nodes: 2, seed: 9, disks })
       const shop = await mesh.nodes[0]!.agent('shop')
       const subscriber = await mesh.nodes[1]!.agent('subscriber')
@@ -58,7 +61,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
     })
   }
 
-  it('gives what a publisher that crashed has on its disk, each once, and goes on', async () => {
+  it("delivers a crashed publisher's stored publications once, then continues", async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 9, disks: true })
     const shop = await mesh.nodes[0]!.agent('shop')
     const orders = (await mesh.nodes[1]!.agent('subscriber')).subscribe('orders', { delivery })
@@ -77,7 +80,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
     assert.deepEqual(got, { data: [0, 1, 2, 3, 4, 5, 6], errors: [] })
   })
 
-  it('gives what other subscribers have of a publisher that is gone, and each once when it comes back', async () => {
+  it("recovers a departed publisher's publications from other subscribers, without duplicates on its return", async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 9, disks: true })
     const [shop, near, far] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const subscriptions = [near!, far!].map((agent) => agent.subscribe('orders', { delivery }))
@@ -102,7 +105,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
   })
 
   for (const apart of [1_000, LONG]) {
-    it(`hands nothing twice that came from others when the publisher was only cut off (for ${apart} ms more)`, async () => {
+    it(`does not redeliver publications recovered from others after a partition (for ${apart} ms more)`, async () => {
       await using mesh = await createMesh({ nodes: 3, seed: 9 })
       const [shop, near, far] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
       const subscriptions = [near!, far!].map((agent) => agent.subscribe('orders', { delivery }))
@@ -116,7 +119,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
         await shop!.publish('orders', i)
         await mesh.advance(1_000)
       }
-      // Whoever is between them comes over, the publisher does not.
+      // The intermediate node becomes reachable, but the publisher does not.
       mesh.heal()
       mesh.partition([0], [1, 2])
       await mesh.advance(APART)
@@ -132,7 +135,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
     })
   }
 
-  it('does not let a subscription that nobody reads keep the others from what follows', async () => {
+  it('does not let an unread subscription block the others', async () => {
     const MANY = 50
     await using mesh = await createMesh({ nodes: 2, seed: 9 })
     const shop = await mesh.nodes[0]!.agent('shop')
@@ -158,7 +161,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
     assert.equal(late.data.length + (late.errors[0]!.details as { messages: number }).messages, MANY + 1)
   })
 
-  it('tells how many numbers no log has any more, before what follows them', async () => {
+  it('reports the count of unrecoverable publications before delivering later ones', async () => {
     const MANY = 20_000
     await using mesh = await createMesh({ nodes: 2, seed: 9 })
     const shop = await mesh.nodes[0]!.agent('shop')

@@ -5,7 +5,7 @@ import { createMesh, type Mesh, type SimulatedNodeOptions } from '../../src/test
 const ASKED = [{ sign: true }, { authenticate: true }, { encrypt: true }, { sign: true, encrypt: true }]
 const SECRET = 'what nobody else is to read'
 
-/** Everything that `pattern` brings to an agent, as it comes. */
+/** Subscribes an agent and collects its publications. */
 async function hear(mesh: Mesh, node: Node, agent: string, options: object = {}): Promise<Message[]> {
   const subscription = (await node.agent(agent)).subscribe('orders.>', options)
   await mesh.run(subscription.ready)
@@ -24,7 +24,7 @@ describe('protected publications', () => {
     'in total order': [{}, {}, { ordering: 'total' }]
   }
   for (const [road, [settings, subscribe, publish]] of Object.entries(roads)) {
-    it(`say to their readers what was checked, and nobody on the way can read them: ${road}`, async () => {
+    it(`report their verified protection and are unreadable in transit: ${road}`, async () => {
       const nodes = [settings, settings, settings]
       await using mesh = await createMesh({ nodes, seed: 8, disks: true, controlPlane: { voters: [0, 1, 2] } })
       const [publisher, reader, other] = mesh.nodes as [Node, Node, Node]
@@ -54,7 +54,7 @@ describe('protected publications', () => {
     })
   }
 
-  it('are signed no more once their key is revoked, also for who has asked for it before', async () => {
+  it('are not signed with a revoked key, even for readers that cached it', async () => {
     await using mesh = await createMesh({ nodes: [{}, {}], seed: 8, disks: true })
     const [publisher, reader] = mesh.nodes as [Node, Node]
     const shop = await publisher.agent('shop')

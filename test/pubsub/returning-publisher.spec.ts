@@ -3,7 +3,7 @@ import { withMesh } from '../agent/fixtures.ts'
 import { numbers } from '../kit/numbers.ts'
 
 describe('a durable subscription that has forgotten a publisher', () => {
-  it('gets what that says when it comes back, and nothing twice', async () => {
+  it('receives its new publications without duplicates when it returns', async () => {
     const settings = { limits: { retention: { age: 10_000 } } }
     await withMesh({ nodes: [settings, settings], disks: true }, async (mesh) => {
       const heard: unknown[] = []
@@ -21,7 +21,7 @@ describe('a durable subscription that has forgotten a publisher', () => {
       await publish(1)
       mesh.crash(0)
       await mesh.advance(60_000)
-      // Also to a reader that starts anew.
+      // The same holds for a restarted reader.
       await mesh.restart(1)
       void read()
       await mesh.advance(10_000)

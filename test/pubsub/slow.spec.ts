@@ -21,7 +21,7 @@ function stream({ pubsub, place }: TestNode, count: number): { done: number; fin
 }
 
 describe('a slow subscriber', () => {
-  it('that rejects slows its publisher and loses nothing; its neighbours lose nothing either', async () => {
+  it('with overflow reject slows its publisher, and no subscription loses messages', async () => {
     const mesh = await createTestMesh(3, { window, limits: { stall: 60_000 } })
     const [a, b, c] = mesh.nodes
     const slow = b!.pubsub.subscribe('n', { ...small, overflow: 'reject' }, 'slow')
@@ -145,7 +145,7 @@ describe('a slow subscriber', () => {
     })
   }
 
-  it('that hangs altogether does not stop a publisher for ever', async () => {
+  it('that hangs does not block a publisher indefinitely', async () => {
     const mesh = await createTestMesh(3, { window, limits: { stall: 2_000 }, timeout: 1e9 })
     const [a, b, c] = mesh.nodes
     const dead = b!.pubsub.subscribe('n')

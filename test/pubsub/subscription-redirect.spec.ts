@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import type { Message } from '../../src/index.ts'
 import { withMesh } from '../agent/fixtures.ts'
 
-describe('what a full subscription redirects', () => {
-  it('goes to the host that was named, in its trace, and is worth nothing beyond its time', async () => {
+describe('a message redirected by a full subscription', () => {
+  it('goes to the named host, keeps its trace, and expires with its ttl', async () => {
     await withMesh({ nodes: 3 }, async (mesh) => {
       const taken: Message[][] = [[], [], []]
       for (const host of [1, 2]) {
@@ -34,7 +34,7 @@ describe('what a full subscription redirects', () => {
     })
   })
 
-  it('waits no longer than its time for an agent that takes nothing', async () => {
+  it('waits at most its ttl for a blocked agent', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const handled: unknown[] = []
       let open = () => {}

@@ -9,7 +9,7 @@ const members = 3
 describe('a name beyond a partial view', () => {
   let mesh: Mesh
   let caller: Node
-  /** Two nodes that the caller's view does not hold. */
+  /** Two nodes outside the caller's view. */
   let strangers: [Node, Node]
 
   beforeEach(async () => {
@@ -64,7 +64,7 @@ describe('a name beyond a partial view', () => {
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
   })
 
-  it('that moved is found where it is now, by the next request', async () => {
+  it('that moved is found at its new host by the next request', async () => {
     const agent = await asker()
     const worker = await host(strangers[0])
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
@@ -77,7 +77,7 @@ describe('a name beyond a partial view', () => {
     }
   })
 
-  it('is streamed from where it moved to', async () => {
+  it('streams from its new host after a move', async () => {
     const stream = async (): Promise<unknown[]> => {
       const parts = []
       for await (const { data } of agent.stream('worker', 0, who)) parts.push(data)

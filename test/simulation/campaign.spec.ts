@@ -5,7 +5,7 @@ import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 const echo = { handle: { echo: ({ data }: { data: unknown }) => data } }
 
-/** Claims what holds for even seeds only. */
+/** Asserts an invariant that holds only for even seeds. */
 const evenOnly: Scenario = {
   name: 'even-only',
   async play(sim) {
@@ -36,7 +36,7 @@ describe('a campaign', () => {
     assert.equal(replay(failed[0]!), 'npm run simulate -- --scenario even-only --seed 11 --trace')
   })
 
-  it('traces the network and what the scenario did, the same each time', async () => {
+  it('produces a deterministic trace of network and scenario events', async () => {
     const [first, again] = [await runSeed(evenOnly, 6), await runSeed(evenOnly, 6)]
     assert.ok(first.trace.some((line) => line.endsWith('# the only call: resolved')))
     assert.ok(first.trace.some((line) => line.includes('/phoenix/request-response/')))

@@ -4,15 +4,15 @@ import { patched } from '../../scripts/simulate/mutants/patch.ts'
 import { type MutantResult, runMutant, runMutants } from '../../scripts/simulate/mutants/runner.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 
-/** Of each promise, so many of those that are noticed soon; `npm run mutants` is the long form. */
+/** The number of quickly detected mutants to run per invariant. `npm run mutants` runs all of them. */
 const OF_EACH = 1
 const SEEDS = 8
-/** Several times what any of those with a seed written down took. */
+/** Several times the highest seed that any mutant has needed. */
 const ENOUGH = 1_000
 
 const guarantees = [...new Set(mutants.map(({ guarantee }) => guarantee))]
 const writtenDown = mutants.filter(({ seed }) => seed !== undefined)
-/** The first against each promise: `npm run mutants` plays all. */
+/** The first mutant with a recorded seed for each invariant. */
 const played = guarantees.flatMap((guarantee) =>
   writtenDown.filter((mutant) => mutant.guarantee === guarantee).slice(0, OF_EACH)
 )
@@ -50,7 +50,7 @@ describe('mutants of production code', () => {
     it(`are detected: ${mutant.name} (${mutant.seed} seeds)`, async function () {
       this.timeout(240_000)
       const caught = await runMutant(mutant, mutant.seed!, 1)
-      // What a seed does changes with the code, and with it which one notices.
+      // The detecting seed changes with the code, so fall back to a search.
       assert.notEqual(caught ?? (await runMutant(mutant, 1, ENOUGH)), undefined)
     })
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { compare } from '../../scripts/simulate/scenarios/hyparview/papers.ts'
 import { SimulationRun } from '../../scripts/simulate/simulation-run.ts'
 
-/** `npm run simulate -- --scenario hyparview-10000` is the long form. */
+/** `npm run simulate -- --scenario hyparview-10000` runs the full size. */
 const NODES = 300
 
 describe(`the experiments of the papers on HyParView and Plumtree, with ${NODES} nodes`, () => {

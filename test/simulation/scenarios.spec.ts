@@ -3,7 +3,7 @@ import { campaign } from '../../scripts/simulate/campaign.ts'
 import { failureText } from '../../scripts/simulate/report.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 
-/** Of each scenario; `npm run simulate` is the long form. */
+/** Seeds per scenario. `npm run simulate` runs many more. */
 const SEEDS = 2
 
 describe(`simulations over ${SEEDS} seeds`, () => {

@@ -9,7 +9,7 @@ function text(value: Uint8Array | undefined): string {
   return Buffer.from(value ?? []).toString()
 }
 
-/** A store with a long value in its first file, and what is behind it there. */
+/** A store whose first file holds a long value followed by other records. */
 async function rotten(): Promise<RestartableStore> {
   const lives = new RestartableStore(1)
   await lives.open()

@@ -6,7 +6,7 @@ import { LogFixture } from './log-fixture.ts'
 const RECORD = 'x'.repeat(76)
 /** The report for a truncated file. */
 const END = { bytes: 0 } as const
-/** In the file. */
+/** The size of a record on disk. */
 const RECORD_BYTES = HEADER_BYTES + RECORD.length
 
 /** Fully synced but without an end marker, as after a crash. */
@@ -18,7 +18,7 @@ async function filled(groups: number, records = 1): Promise<LogFixture> {
   return fixture
 }
 
-/** Where the record of an index begins, in the first file of a log. */
+/** The offset of a record in the log's first file. */
 function offsetOf(index: number): number {
   return HEADER_BYTES + (index - 1) * RECORD_BYTES
 }
@@ -89,7 +89,7 @@ describe('a damaged log', () => {
     ['the end of a log that ended in good order', 1],
     ['a file that has a successor', 3]
   ] as const) {
-    it(`detects what was cut off between two records at ${what}`, async () => {
+    it(`detects truncation between two records at ${what}`, async () => {
       const fixture = new LogFixture()
       await fixture.open()
       for (let life = 0; life < lives; life++) {

@@ -76,7 +76,7 @@ describe('the real disk', () => {
     })
   }
 
-  it('loses what was not synced, and nothing else, when its process is killed', async () => {
+  it('loses only unsynced data when its process is killed', async () => {
     await using folder = await temporaryFolder()
     const writer = fork(new URL('./writer.ts', import.meta.url), [folder.path], { serialization: 'advanced' })
     let acknowledged = -1

@@ -28,7 +28,7 @@ export class RestartableStore {
   #clock!: StoppableClock
   #faulty = false
   #acknowledged = new Map<string, string>()
-  /** Since the last acknowledgement. */
+  /** The writes since the last acknowledgement. */
   #later: Written[] = []
 
   constructor(seed: number) {

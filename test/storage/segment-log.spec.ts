@@ -41,7 +41,7 @@ describe('a segment log', () => {
     }
     await fixture.time.advance(5)
     const times = (wave: number) => new Set(ended.filter((end) => end[0] === wave).map(([, at]) => at))
-    // The second and the third wave came while the first was synced.
+    // The second and third batches arrived during the first sync.
     assert.deepEqual([times(1), times(2), times(3)], [new Set([1]), new Set([2]), new Set([2])])
     assert.equal(ended.length, 300)
     assert.deepEqual(
@@ -71,7 +71,7 @@ describe('a segment log', () => {
     assert.equal(second.value?.[0], 2)
   })
 
-  it('without durability survives the process, and waits for no disk', async () => {
+  it('without durability survives a process crash and does not wait for a sync', async () => {
     const fixture = new LogFixture()
     const options = { durable: false }
     await fixture.open(options)

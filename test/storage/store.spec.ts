@@ -53,7 +53,7 @@ async function live(seed: number, steps: readonly Step[]): Promise<void> {
       lives.faults = false
       await lives.open()
     }
-    // A write that the disk refuses at once is refused before anybody reads.
+    // A write that the disk rejects immediately fails before any read.
     await lives.time.advance(0)
     const contents = await lives.contents()
     assert.ok(isEqual(contents, lives.expected), `${show(contents)} is read instead of ${show(lives.expected)}`)
@@ -67,7 +67,7 @@ describe('the store on a disk', () => {
   it('behaves like a map across crashes and restarts', () =>
     fc.assert(fc.asyncProperty(fc.nat(), steps(calm), live), { numRuns: RUNS }))
 
-  it('loses nothing that was acknowledged, and keeps nothing that was refused, when writes and syncs fail', () =>
+  it('keeps acknowledged writes and discards rejected ones when writes and syncs fail', () =>
     fc.assert(fc.asyncProperty(fc.nat(), steps(stormy), live), { numRuns: RUNS }))
 
   it('merges small concurrent batches into one record and reads their values individually', async () => {

@@ -4,7 +4,7 @@ import { WriteBuffer } from '../../src/storage/write-buffer.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 
-/** A key to set in the open group, or what happens to the groups. */
+/** A step sets a key in the open group or changes the groups' state. */
 const step = fc.oneof(fc.constantFrom(...KEYS), fc.constantFrom('write' as const, 'written' as const, 'fail' as const))
 
 describe('WriteBuffer', () => {

@@ -3,7 +3,7 @@ import { systemClock } from '../../src/system/clock.ts'
 import { systemRng } from '../../src/system/random.ts'
 
 describe('the system clock', () => {
-  it('calls once after a wait, and not when cancelled', async () => {
+  it('fires a timer once, unless it is cancelled', async () => {
     const called: string[] = []
     systemClock.after(5, () => called.push('cancelled')).cancel()
     await new Promise<void>((resolve) => {
@@ -18,7 +18,7 @@ describe('the system clock', () => {
     assert.deepEqual(called, ['fired'])
   })
 
-  it('does not fire at once when asked to wait longer than Node can', async () => {
+  it('does not fire immediately for a delay above the Node.js timer limit', async () => {
     let fired = false
     const timer = systemClock.after(2 ** 40, () => {
       fired = true
@@ -41,7 +41,7 @@ describe('the system clock', () => {
     assert.deepEqual(order, ['now', 'promise', 'end'])
   })
 
-  it('has a monotonic time with fractions', () => {
+  it('has fractional monotonic time', () => {
     const first = systemClock.monotonic()
     assert.ok(systemClock.monotonic() >= first)
     assert.ok(systemClock.now() > Date.UTC(2020))
@@ -60,7 +60,7 @@ describe('the system random source', () => {
     for (const count of buckets) assert.ok(Math.abs(count - 2_000) < 425, buckets.join(' '))
   })
 
-  it('gives as many bytes as asked, never the same twice', () => {
+  it('returns the requested number of bytes without repeating', () => {
     assert.equal(systemRng.bytes(16).length, 16)
     assert.notDeepEqual(systemRng.bytes(16), systemRng.bytes(16))
   })

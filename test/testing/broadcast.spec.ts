@@ -65,7 +65,7 @@ describe('a simulated broadcast', () => {
     assert.ok(heard[1]!.length > 650 && heard[1]!.length < 850, `${heard[1]!.length} of 1000 arrived`)
   })
 
-  it('does not cross a cut, not even in flight', async () => {
+  it('does not cross a partition, even when already in flight', async () => {
     const { world, broadcasts, heard } = await line(2, { latency: [10, 10] })
     broadcasts[1]!.join('news')
     await world.time.advance(100)

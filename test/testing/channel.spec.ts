@@ -129,7 +129,7 @@ describe('a simulated channel', () => {
     assert.deepEqual([late.text(), late.closes], ['from the far end', ['good order']])
   })
 
-  it('resets at once: the aborter keeps its own error, the peer sees another', async () => {
+  it('resets immediately, with the local error on one side and a reset error on the other', async () => {
     const { world, near, far } = await pair()
     near.channel.abort(Object.assign(new Error('enough'), { code: 'ERR_OWN' }))
     assert.deepEqual(near.closes, ['ERR_OWN'])

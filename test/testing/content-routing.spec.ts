@@ -34,7 +34,7 @@ describe('a simulated DHT', () => {
     assert.equal(await world.time.run(tables[3]!.get('/host/y'), 1_000), undefined)
   })
 
-  it('prefers the value that the selector calls best', async () => {
+  it('prefers the value that the selector chooses', async () => {
     const { world, tables } = await star(3)
     const latest = (_: string, values: Uint8Array[]) =>
       values.findIndex(([v]) => v === Math.max(...values.map(([w]) => w!)))

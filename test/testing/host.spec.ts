@@ -45,7 +45,7 @@ describe('a simulated host', () => {
     assert.equal(connects, 2)
   })
 
-  it('is not brought back by the answer to its last dial', async () => {
+  it('is not revived by a late answer to its last dial', async () => {
     const { world, hosts: all } = await hosts(3, { latency: [5, 6] })
     const [dialler, stopped, listener] = all
     const late: string[] = []
@@ -61,7 +61,7 @@ describe('a simulated host', () => {
     assert.deepEqual([late, listener!.connected()], [[], []])
   })
 
-  it('cannot reach strangers, wrong identities, stopped hosts, nor itself', async () => {
+  it('cannot dial unknown peers, wrong identities, stopped hosts or itself', async () => {
     const {
       world,
       hosts: [a, b, c]
@@ -95,7 +95,7 @@ describe('a simulated host', () => {
     assert.throws(() => a!.handle('/test', () => undefined), { code: 'ERR_ALREADY_REGISTERED' })
   })
 
-  it('bounds the wait by the signal, and leaves no channel behind', async () => {
+  it('aborts the wait on its signal without leaking a channel', async () => {
     const {
       world,
       hosts: [a, b],

@@ -1,7 +1,7 @@
 import type { Channel } from '../../src/base/ports.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
-/** What happened at one end of a channel. */
+/** The events at one end of a channel. */
 export interface ChannelEnd {
   channel: Channel
   chunks: Uint8Array[]

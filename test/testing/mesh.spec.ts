@@ -127,7 +127,7 @@ describe('a simulated mesh', () => {
     })
   })
 
-  it('notices a crash, and takes a restarted node back under its old identity', async () => {
+  it('detects a crash and readmits a restarted node under its old identity', async () => {
     await withMesh({ nodes: 3, seed: 5 }, async (mesh) => {
       const handle = { echo: ({ data }: { data: unknown }) => data }
       await mesh.run(mesh.nodes[2]!.agent('worker', { handle }))

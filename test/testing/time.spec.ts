@@ -35,7 +35,7 @@ describe('virtual time', () => {
     assert.equal(clock.now(), Date.UTC(2026, 0, 1) + 25)
   })
 
-  it('lets promises settle between two events of one moment', async () => {
+  it('lets promises settle between two simultaneous events', async () => {
     const time = new VirtualTime()
     const clock = time.clock()
     const steps: string[] = []
@@ -48,7 +48,7 @@ describe('virtual time', () => {
     assert.deepEqual(steps, ['continuation of the first', 'second'])
   })
 
-  it('ends a turn after everything that was due at the moment', async () => {
+  it('runs end-of-turn callbacks after all events that are due', async () => {
     const time = new VirtualTime()
     const clock = time.clock()
     const steps: string[] = []
@@ -73,7 +73,7 @@ describe('virtual time', () => {
     assert.deepEqual(fired, ['other'])
   })
 
-  it('throws from advance what an event throws', async () => {
+  it("rethrows an event's error from advance", async () => {
     const time = new VirtualTime()
     time.clock().after(1, () => {
       throw new Error('a driver broke')
@@ -107,7 +107,7 @@ describe('virtual time', () => {
       assert.equal(time.now, 1_000)
     })
 
-    it('gives up when nothing is left to happen', async () => {
+    it('gives up when no events remain', async () => {
       await assert.rejects(new VirtualTime().run(new Promise(() => undefined), 1_000), { code: 'ERR_TIMEOUT' })
     })
 

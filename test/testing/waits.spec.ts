@@ -79,7 +79,7 @@ describe('automatic time advance', () => {
     assert.equal(time.now, 3 * MINUTE - 500 - 500)
   })
 
-  it('does not leap past that minute to an event far away', async () => {
+  it('does not skip past that minute to a distant event', async () => {
     const time = new VirtualTime()
     const waits = new Waits(time)
     time.at(10 * MINUTE, () => assert.fail('time leapt'))

@@ -56,7 +56,7 @@ describe('a simulated node', () => {
     assert(mesh.now > before + 300_000)
   })
 
-  it('coordinates pipelines: process, as a transform, by its id from elsewhere', async () => {
+  it('coordinates pipelines through process, as a transform and remotely by id', async () => {
     const pipeline = await nodes[1]!.pipeline('twice', { stages: [{ name: 'double', agent: 'worker' }] })
     assert.deepEqual(await all(pipeline.process([1, 2, 3])), [2, 4, 6])
     assert.deepEqual(await pipe([4, 5], pipeline, all), [8, 10])
@@ -120,7 +120,7 @@ describe('a simulated node', () => {
     for (const [player, opponent] of [[other, 'worker'] as const, [worker, 'other'] as const]) {
       player.receive(async ({ data }) => {
         rallies++
-        // The last is on its way when the mesh stops.
+        // The last send is still in flight when the mesh stops.
         player.send(opponent, data).catch(() => {})
       })
     }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { hosts, listen, text } from './hosts.ts'
 
-/** A little of everything: chatter, broadcasts, a cut, a crash. */
+/** A mixed workload of messages, broadcasts, a partition and a crash. */
 async function busyDay(seed: number): Promise<{ lines: readonly string[]; digest: string }> {
   const { world, places } = await hosts(3, { seed, loss: 0.1, latency: [1, 30] })
   const [a, b, c] = places.map(({ network, rng }) => ({ ...network, rng }))

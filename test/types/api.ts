@@ -37,7 +37,7 @@ declare const signal: AbortSignal
 declare const source: AsyncIterable<{ line: string }>
 declare const sink: (results: AsyncIterable<unknown>) => Promise<void>
 
-/** Compiles where the types are the same. */
+/** Compiles only if the value has the expected type. */
 function is<Expected>(_value: Expected): void {}
 
 export async function aNodeIsOneAgentHost(): Promise<void> {
@@ -161,7 +161,7 @@ export async function agents(node: Node, data: { total: number }): Promise<void>
   const guarantee = { timeout: 1_000, retryStrategy: 'linear', maxRetries: 9, duplicateDetection: true } as const
   await planner.send('worker', data, { durable: true, delivery: 'exactly-once', guarantee })
   await planner.send('worker', data, { acknowledgmentRequired: false })
-  const carrier: Record<string, string> = {} // as a tracer's propagation takes it
+  const carrier: Record<string, string> = {} // The carrier format of OpenTelemetry propagation.
   await planner.send('worker', data, { trace: carrier })
   // @ts-expect-error delivery is an option of its own
   await planner.send('worker', data, { guarantee: { mode: 'exactly-once' } })

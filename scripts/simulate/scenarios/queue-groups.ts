@@ -14,7 +14,8 @@ const PUBLISHERS = [0, 1]
 const LONG_JOB_MS = 600_000
 
 /**
- * Two publishers feed a queue group whose members crash, resubscribe and are cut off. At least once, every job finishes.
+ * Two publishers feed a queue group whose members crash, resubscribe and are cut off. At least once, every job
+ * finishes.
  * At most once, none starts twice. After the faults, each job runs once and none waits behind a long job. A poison
  * job is given up and reported.
  */

@@ -33,7 +33,7 @@ describe('AgentRegistry', () => {
     assert.deepEqual(got, [0, 1, 3, 0])
   })
 
-  it('shares evenly among equals', () => {
+  it('distributes messages evenly among equal instances', () => {
     const { got, deliver } = group(Array<number>(100).fill(7))
     for (let i = 0; i < 500; i++) deliver()
     assert.ok(Math.min(...got) >= 3 && Math.max(...got) <= 7, `${got}`)

@@ -6,7 +6,7 @@ import { seededRng } from '../../../src/testing/random.ts'
 const MESSAGES = 60
 const SEEDS = (process.env['PLACEMENT_SEEDS'] ?? '1,2,3').split(',').map(Number)
 
-/** Crashes, cuts and moves while messages are sent; whatever happens, each is booked once. */
+/** Sends messages during crashes, partitions and moves. Each message must be counted once. */
 async function storm(seed: number): Promise<unknown[]> {
   const { random } = seededRng(`placement/${seed}`)
   const below = (n: number): number => Math.floor(random() * n)
@@ -67,7 +67,7 @@ async function storm(seed: number): Promise<unknown[]> {
 
 describe('placement under random faults', () => {
   for (const seed of SEEDS) {
-    it(`has each effect once: PLACEMENT_SEEDS=${seed}`, async () => {
+    it(`applies each effect once: PLACEMENT_SEEDS=${seed}`, async () => {
       const booked = await storm(seed)
       const expected = Array.from({ length: MESSAGES }, (_, i) => i)
       assert.deepEqual(

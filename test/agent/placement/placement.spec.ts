@@ -25,7 +25,7 @@ function peer(mesh: Mesh, host: number): string {
   return String(mesh.nodes[host]!.peerId)
 }
 
-/** How often each number was booked, and how many bookings there were. */
+/** Counts each number and the total in the agent's state. */
 async function book(...[{ data }, ctx]: Parameters<Receiver>): Promise<void> {
   const times = (await ctx.state.get(`times-${data}`)) ?? 0
   const count = (await ctx.state.get('count')) ?? 0
@@ -58,7 +58,7 @@ function record(streams: AsyncIterable<NodeEvent>[]): NodeEvent[] {
   return told
 }
 
-/** Hosts at which the agent is found, as node 5 knows it. */
+/** The hosts of the agent according to node 5. */
 function found(mesh: Mesh): string[] {
   return mesh.nodes[5]!.agents('ledger').map(({ peer }) => peer)
 }
@@ -101,7 +101,7 @@ describe('placement', () => {
     assert.equal((await mesh.nodes[0]!.placement.of('ledger'))?.peer, peer(mesh, 4))
   })
 
-  it('moves an agent under load: each effect once, nothing lost, its state goes with it', async () => {
+  it('moves an agent and its state under load, applying each effect exactly once', async () => {
     const hosts = new Map<number, number>()
     const { mesh, ledgers, placement, sender } = await fixture((host, mesh) => async (message, ctx) => {
       hosts.set(host, (hosts.get(host) ?? 0) + 1)
@@ -241,7 +241,7 @@ describe('placement', () => {
     assert.deepEqual(places.toSorted(), [1, 1, 2, 2].map((host) => peer(mesh, host)).toSorted())
   })
 
-  it('stays where it is when there is no such agent at the new host', async () => {
+  it('stays on its host if the agent is not registered on the destination', async () => {
     const { mesh, ledgers, placement, sender } = await fixture()
     await using _ = mesh
     await assert.rejects(placement.move('ledger', peer(mesh, 1)), { code: 'ERR_NO_RESPONDERS' })
@@ -282,7 +282,7 @@ describe('placement', () => {
   })
 })
 
-describe('the record of members in the control plane', () => {
+describe("the control plane's member registry", () => {
   it('records joins and departures, survives a minority failure and is reported once per node', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 3, controlPlane: { voters: [0, 1, 2] } })
     const told: string[] = []

@@ -98,7 +98,7 @@ describe('bounded queue', () => {
     }
   })
 
-  it('stays pressed between the watermarks', () => {
+  it('stays under pressure between the watermarks', () => {
     const limits = { highWatermark: 6, lowWatermark: 2, maxQueue: { messages: 10, bytes: 1_000 } }
     const queue = new BoundedQueue<number>(limits, 'reject', () => {})
     const seen: boolean[] = []

@@ -11,7 +11,7 @@ function whole(keys = 100): KeyedBuckets {
 }
 
 describe('KeyedBuckets', () => {
-  it('begins with the capacity, and collects the burst only when left alone', () => {
+  it('starts at its capacity and accumulates the burst only while idle', () => {
     const buckets = whole()
     assert.equal(buckets.level('a'), 10)
     assert.equal(buckets.take('a', 11), false)

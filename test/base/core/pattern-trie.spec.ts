@@ -18,7 +18,7 @@ const pattern = fc
   .map(([tokens, tail]) => (tail ? [...tokens.slice(0, -1), '>'] : tokens).join('.'))
 
 describe('pattern trie', () => {
-  it('matches what the definition matches, through additions and removals', () => {
+  it('agrees with the reference matcher through additions and removals', () => {
     const step = fc.record({ pattern, remove: fc.boolean() })
     fc.assert(
       fc.property(

@@ -4,7 +4,7 @@ import { channelOf, channelOfPattern, validatePattern, validateTopic } from '../
 const invalid = { code: 'ERR_INVALID_TOPIC' }
 
 describe('topics', () => {
-  it('takes 16 tokens and 256 characters, and no more', () => {
+  it('accepts at most 16 tokens and 256 characters', () => {
     validateTopic(Array(16).fill('a').join('.'))
     validateTopic('x'.repeat(256))
     assert.throws(() => validateTopic(Array(17).fill('a').join('.')), invalid)

@@ -295,7 +295,7 @@ describe('causal order', () => {
     assert.deepEqual(c.handed, ['awaited', '1', '2'])
   })
 
-  it('a fill waits for what the lost message waited for', () => {
+  it('a fill inherits the dependencies of the lost message', () => {
     const [a, b, c, d] = [new Host('a'), new Host('b'), new Host('c'), new Host('d')]
     const first = a.send('d')
     b.get('a', a.send('b'), 'm')

@@ -7,8 +7,8 @@ const HOSTS = 1_000
 const TOPICS = 100
 const MESSAGES = 5_000
 
-describe('core/causality, at scale', () => {
-  it(`keeps messages small and quick among ${HOSTS} hosts`, () => {
+describe('causal order at scale', () => {
+  it(`keeps stamps small and delays short among ${HOSTS} hosts`, () => {
     const seed = Number(process.env.SEED ?? 1)
     const random = seeded(seed)
     const world = new World({ hosts: HOSTS, topics: TOPICS, delay: [1, 500], random })

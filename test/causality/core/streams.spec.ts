@@ -16,7 +16,7 @@ class Stream {
   readonly #decoder = new BlockDecoder()
   readonly told = new Map<string, number>()
 
-  /** Returns how many bytes the stamp takes. */
+  /** Returns the encoded size of the stamp. */
   carry(stamp: OutgoingStamp): number {
     const out = Buffer.alloc(this.#encoder.measure(stamp))
     const end = this.#encoder.write(out, 0, stamp)

@@ -27,7 +27,7 @@ export interface WorldOptions {
   doomed?: number
 }
 
-/** One transmission with a number of its own. */
+/** One transmission with its own sequence number. */
 export interface Event {
   readonly id: number
   readonly from: string
@@ -49,7 +49,7 @@ interface Stream {
   readonly decoder: BlockDecoder
   last: number
   broken: boolean
-  /** Called when it breaks before they have arrived, or before they are acknowledged. */
+  /** Callbacks for messages that are undelivered or unacknowledged when the stream breaks. */
   readonly failures: Set<() => void>
 }
 
@@ -57,7 +57,7 @@ interface Host {
   readonly name: string
   readonly order: CausalOrder<Packet>
   readonly doomed: boolean
-  /** Of its at-most-once and of its at-least-once subscriptions. */
+  /** The topics of the host's at-most-once and at-least-once subscriptions. */
   readonly topics: ReadonlySet<string>
   readonly reliable: ReadonlySet<string>
   down: boolean
@@ -67,9 +67,9 @@ interface Host {
   readonly followed: Set<number>
   /** By sequence number and delivery path. */
   readonly handed: Set<string>
-  /** Publications for at-least-once subscriptions that each peer has not taken. */
+  /** The number of at-least-once publications that each peer has not consumed. */
   readonly untaken: Map<string, number>
-  /** And those that it has not received, by their numbers. */
+  /** The numbers of the at-least-once publications that each peer has not received. */
   readonly unreceived: Map<string, number[]>
   /** Sends blocked by a full history. */
   readonly backlog: (() => void)[]
@@ -139,7 +139,7 @@ export class World {
     return least + (most - least) * this.#options.random()
   }
 
-  /** At-least-once messages that were not acknowledged, and messages that wait for others. */
+  /** The number of unacknowledged at-least-once messages and held messages. */
   get open(): number {
     return (
       this.#outstanding.size + this.hosts.reduce((sum, { order, down }) => sum + (down ? 0 : order.arrivals.waiting), 0)
@@ -312,7 +312,7 @@ export class World {
     return stream
   }
 
-  /** In order on one stream, unless it breaks first. */
+  /** Delivers in order on one stream, unless the stream breaks first. */
   #carry(from: Host, to: Host, lane: string, arrive: () => void, slower = 1): Stream {
     const stream = this.#stream(from, to, lane)
     stream.last = Math.max(stream.last, this.#now + slower * this.#later())
@@ -395,7 +395,7 @@ export class World {
     host.history.add(event.id)
   }
 
-  /** Every stream from one host to another breaks, with all that is on it. */
+  /** Breaks every stream from one host to another and drops the data in flight. */
   sever(from: Host, to: Host): void {
     for (const lane of ['a', 'b', 'p', 'c']) {
       const key = `${from.name}>${to.name}/${lane}`

@@ -4,7 +4,7 @@ import { LeaderReads } from '../../../src/consensus/client/leader-reads.ts'
 import type { LocalReplica } from '../../../src/consensus/client/types.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 
-/** A leader whose rounds are confirmed when the test says so. */
+/** A fake leader whose heartbeat rounds the test confirms. */
 class Leader {
   applied = 10
   value: unknown = 'before'

@@ -8,7 +8,7 @@ import { VirtualTime } from '../../../src/testing/time.ts'
 
 const TTL = 3_600_000
 
-/** A leader's locks, and how often it was asked who holds one. */
+/** A leader's locks, with a count of the holder queries. */
 function fixture() {
   const time = new VirtualTime()
   const locks = new Locks()

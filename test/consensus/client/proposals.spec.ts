@@ -71,7 +71,7 @@ describe('ClientProposals', () => {
     assert.equal(leader.sent.length, 1)
     await leader.answer(0)
     assert.equal(leader.sent.length, 4)
-    // Twice in the log, once in the state.
+    // The command is in the log twice, but is applied once.
     leader.apply(leader.sent[1]!.command)
     for (const at of [3, 2, 1]) await leader.answer(at)
     const ids = (await Promise.all(all)).map(({ id }) => id)
@@ -85,7 +85,7 @@ describe('ClientProposals', () => {
     await leader.answer(0)
     assert.equal(leader.sent.length, 1 + 1_024)
     await leader.answer(2)
-    // The first is still waited for.
+    // The first proposal is still pending.
     assert.equal(leader.sent.length, 1 + 1_024)
     await leader.answer(1)
     assert.equal(leader.sent.length, 1 + 1_026)

@@ -81,7 +81,7 @@ describe('a replica and its disk', () => {
     const answers = new Set<number>([Kind.appendReply, Kind.heartbeatReplies])
     const answered = (): number =>
       cluster.frames.filter(({ to, kind }) => to === leader.peer && answers.has(kind)).length
-    // Heartbeats came meanwhile: their replies say that the node follows in this term, and wait for the write too.
+    // Heartbeat replies also wait for the write, because they confirm the term.
     assert.equal(answered(), 0)
     assert.equal(leader.replica.status().commit, commit)
     await cluster.run(committed)
@@ -162,7 +162,7 @@ describe('a replica and its disk', () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(3))
     await cluster.world.time.advance(3_000)
-    // It is on disk with whatever is written next.
+    // The next write to the store flushes it.
     await cluster.run(cluster.hosts[0]!.store.write([{ key: 'other', value: Uint8Array.of(1) }]))
     cluster.crash(0)
     const { store } = await cluster.boot(0)
@@ -199,7 +199,7 @@ describe('a replica and its disk', () => {
     await assert.rejects(cluster.open(0), { code: 'ERR_CORRUPT', details: { ...lost, stored: 1, marked: 2 } })
   })
 
-  it('catches up when a leader knows that it had more than it has', async () => {
+  it('catches up after losing entries that it had acknowledged', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -302,7 +302,7 @@ describe('a replica and its disk', () => {
   })
 
   for (let seed = 1; seed <= 6; seed++) {
-    it(`has the former snapshot or the new one after a crash in between (seed ${seed})`, async () => {
+    it(`has either the old or the new snapshot after a crash during the write (seed ${seed})`, async () => {
       await using cluster = await Cluster.of(1, { seed, disks: { syncLatency: [5, 5] } })
       await cluster.propose(...'abcd'.split('').map((letter) => letter.repeat(700_000)))
       await cluster.run(cluster.hosts[0]!.replica.snapshot())
@@ -326,7 +326,7 @@ describe('a replica and its disk', () => {
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
     cluster.crash(i)
-    // One append waits in the link to it meanwhile.
+    // One append stays queued in the link meanwhile.
     for (const line of numbered(30, 3)) await cluster.propose(line)
     await cluster.run(leader.replica.snapshot())
     cluster.frames.length = 0

@@ -82,7 +82,7 @@ export class Host {
   }
 }
 
-/** Some hosts with real drivers, stores and links, over a network and disks in memory under a virtual clock. */
+/** Hosts with real drivers, stores and links on an in-memory network and disks, under a virtual clock. */
 export class Cluster implements AsyncDisposable {
   readonly world: World
   readonly hosts: Host[] = []
@@ -208,7 +208,7 @@ function introduce(one: Host, other: Host): void {
   if (one !== other) one.place.network.host.learn(other.peer, other.place.network.host.addresses())
 }
 
-/** Counts the frames that it gets. */
+/** Wraps a handler to record the frames that it receives. */
 function watched(handler: LinkHandler, to: string, cluster: Cluster): LinkHandler {
   return {
     protocol: handler.protocol,

@@ -13,7 +13,7 @@ import { Ledger } from './ledger.ts'
 const nothing = (): void => {}
 
 describe('many groups', () => {
-  it('share the frames of their heartbeats, and of the replies', async () => {
+  it('batch their heartbeats and heartbeat replies into shared frames', async () => {
     await using cluster = await Cluster.of(3)
     const groups = Array.from({ length: 60 }, (_, i) => `group ${i}`)
     for (const group of groups) await cluster.openAll(group)
@@ -29,7 +29,7 @@ describe('many groups', () => {
       const key = `${from} > ${to}: ${kind}`
       pairs.set(key, (pairs.get(key) ?? 0) + 1)
     }
-    // Ten ticks a second, each one frame to a peer, and one back.
+    // Each of the ten ticks per second sends one frame to a peer and gets one back.
     assert.ok(cluster.frames.length > 0)
     for (const [pair, count] of pairs) assert.ok(count <= SECONDS * 10 + 1, `${pair}: ${count}`)
     assert.ok(led())
@@ -103,7 +103,7 @@ describe('the ticks of a node', () => {
 
   it('ignore an early timer', async () => {
     const { replica, fire } = await lone()
-    // However often it does.
+    // The result does not depend on how often the timer fires.
     for (let i = 0; i < 50; i++) await fire(-1)
     assert.equal(replica.status().term, 0)
     const { replica: other, fire: again } = await lone()

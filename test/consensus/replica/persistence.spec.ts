@@ -13,7 +13,7 @@ const write = (number: number, sync = true, snapshot?: Snapshot): Write => ({
   entries: []
 })
 
-/** A disk that ends each write when the test says so. */
+/** A disk whose writes the test completes. */
 function fixture() {
   const under: PromiseWithResolvers<void>[] = []
   const deeds: string[] = []

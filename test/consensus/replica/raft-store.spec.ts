@@ -33,7 +33,7 @@ const write = (entries: Entry[], hardState?: HardState, snapshot?: Snapshot): Wr
 })
 const terms = ({ entries }: LoadedReplica): string[] => entries.map(({ index, term }) => `${index}:${term}`)
 
-/** All that a store has. */
+/** The store's full contents. */
 async function contents(store: Store): Promise<Map<string, Uint8Array>> {
   const all = new Map<string, Uint8Array>()
   for await (const [key, value] of store.entries('')) all.set(key, value)
@@ -99,7 +99,7 @@ describe('a replica’s store', () => {
     assert.deepEqual([...(await contents(store)).keys()].length, 2)
   })
 
-  it('installs a leader’s snapshot in place of everything, with what follows it', async () => {
+  it("replaces its contents with a leader's snapshot and the following entries", async () => {
     const store = createMemoryStore()
     const { store: log } = await open(store)
     await log.write(write([entry(1, 1), entry(2, 1)], hard(1, 'b')))
@@ -143,7 +143,7 @@ describe('a replica’s store', () => {
     assert.equal(parts.length, 3)
   })
 
-  it('fails what comes after an installation that failed', async () => {
+  it('rejects writes after a failed snapshot installation', async () => {
     const inner = createMemoryStore()
     const { store: log } = await open(inner)
     await log.write(write([entry(1, 1)], hard(1)))
@@ -155,7 +155,7 @@ describe('a replica’s store', () => {
     await assert.rejects(log.write(write([entry(10, 2)])), { message: 'EIO' })
   })
 
-  it('notices that an installation is missing before a later record', async () => {
+  it('detects a missing snapshot installation before a later record', async () => {
     const store = createMemoryStore()
     const { store: log } = await open(store)
     await log.write(write([entry(1, 1)], hard(1)))

@@ -31,7 +31,7 @@ describe('a replica', () => {
     await assert.rejects(follower.reconfigure({ voters: cluster.voters, learners: [] }), refusal)
   })
 
-  it('follows again from its disk after a crash, and applies nothing twice', async () => {
+  it('recovers from disk after a crash without applying an entry twice', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(5))
     await cluster.agree(5)
@@ -76,7 +76,7 @@ describe('a replica', () => {
     await cluster.agree(22)
   })
 
-  it('remembers all that was committed when every host dies at once', async () => {
+  it('keeps all committed entries when every host crashes at once', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(20))
     for (const i of [0, 1, 2]) cluster.crash(i)
@@ -108,7 +108,7 @@ describe('a replica', () => {
     await cluster.run(replica.propose(bytes('there is room again')))
   })
 
-  it('refuses a command that no frame would hold', async () => {
+  it('rejects a command that exceeds the frame limit', async () => {
     await using cluster = await Cluster.of(1, { maxFrame: 66_560 })
     const { replica } = await cluster.leader()
     await assert.rejects(replica.propose(new Uint8Array(33_793)), { code: 'ERR_MESSAGE_TOO_LARGE' })
@@ -116,7 +116,7 @@ describe('a replica', () => {
     assert.equal(outcome.ok, true)
   })
 
-  it('reads what was committed before: a follower waits for the index that the leader gave', async () => {
+  it("serves a follower read once the leader's read index is applied", async () => {
     await using cluster = await Cluster.of(3)
     await cluster.propose(...numbered(4))
     const leader = await cluster.leader()

@@ -96,7 +96,7 @@ describe('a snapshot', () => {
       await settled()
       return deeds.length > before
     }
-    // Each of them counts for ten bytes.
+    // Each entry counts as ten bytes.
     for (let i = 0; i < 20_000; i++) history.add(10, undefined)
     assert.equal(await due(), false)
     for (let i = 0; i < 10_000; i++) history.add(10, undefined)

@@ -20,7 +20,7 @@ describe('PathHealth', () => {
     assert.equal(waits.at(-1), 300_000)
   })
 
-  it('forgets old failures once the path has held for a minute', () => {
+  it('resets its failure count after a minute of stability', () => {
     const standing = new PathHealth(() => 1)
     standing.silent(3, 0)
     standing.silent(3, 0)

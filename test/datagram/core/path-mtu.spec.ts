@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { PathMtu } from '../../../src/datagram/core/path-mtu.ts'
 
-/** Probes until there is nothing to try; returns the sizes tried. */
+/** Runs the MTU search to its end and returns the sizes tried. */
 function search(mtu: PathMtu, passes: number, now: number): number[] {
   const tried: number[] = []
   for (let size = mtu.probe(now); size !== undefined; size = mtu.probe(now)) {

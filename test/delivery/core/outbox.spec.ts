@@ -130,7 +130,7 @@ describe('the outbox', () => {
   })
 })
 
-/** A world in which each attempt is acknowledged, refused, lost, or acknowledged late, by chance. */
+/** Simulates attempts that are randomly acknowledged, refused, lost or acknowledged late. */
 function simulate(seed: string): void {
   const { random } = seededRng(`outbox/${seed}`)
   const chance = (share: number): boolean => random() < share

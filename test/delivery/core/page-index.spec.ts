@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { PageIndex } from '../../../src/delivery/core/page-index.ts'
 import { seededRng } from '../../../src/testing/random.ts'
 
-describe('an index of pages', () => {
-  it('finds each of many names on its page, and none on pages that were forgotten', () => {
+describe('a page index', () => {
+  it("finds each name's page, except on forgotten pages", () => {
     const { random } = seededRng('page-index')
     const index = new PageIndex()
     // The generator gives 32 bits, and only the low bits must be uniform.
@@ -21,7 +21,7 @@ describe('an index of pages', () => {
     assert(index.slots <= 65_536, `${index.slots} slots for at most 13,312 names`)
   })
 
-  it('has two pages for a name that was written twice, and knows 0 and the largest', () => {
+  it('returns both pages of a name written twice, and accepts the extreme fingerprints', () => {
     const index = new PageIndex()
     for (const name of [0, 2 ** 48 - 1]) {
       index.add(name, 1)

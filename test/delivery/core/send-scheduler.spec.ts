@@ -126,7 +126,7 @@ describe('SendScheduler', () => {
   })
 
   const only = process.env['SEED']
-  it('keeps its bounds and every order, and loses nothing, over many seeds', () => {
+  it('keeps its bounds and key order without loss over many seeds', () => {
     const seeds = only === undefined ? Array.from({ length: 300 }, (_, i) => `${i}`) : [only]
     for (const seed of seeds) {
       try {

@@ -22,7 +22,7 @@ describe('SequenceAllocator', () => {
     fc.assert(
       fc.property(steps, (given) => {
         let allocator = new SequenceAllocator()
-        /** The bound on disk, and one that is on its way there. */
+        /** The bound on disk, and the bound being written. */
         let written = 1
         let writing: number | undefined
         const left = new Set<number>()

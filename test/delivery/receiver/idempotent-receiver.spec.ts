@@ -11,7 +11,7 @@ import type { Store } from '../../../src/storage/types.ts'
 
 const EPOCH = 1_700_000_000_000
 
-/** One transmission, and how it was answered. */
+/** One transmission and its answer. */
 class Copy implements Inbound {
   readonly message = {} as Message
   readonly target = 'worker'
@@ -43,7 +43,7 @@ class Copy implements Inbound {
   }
 }
 
-/** A store whose writes and reads end when the test says so. */
+/** A store whose writes and reads the test completes. */
 class SlowStore implements Store {
   readonly durable = true
   readonly writes: { changes: readonly Change[]; ended: PromiseWithResolvers<void> }[] = []
@@ -249,7 +249,7 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 4, 'the lost one is handled')
   })
 
-  it('stores a commit and that its message was handled in one write', async () => {
+  it('stores a commit and its delivery record in one write', async () => {
     const store = new SlowStore()
     const { begun, arrive } = receiver(store)
     const copy = new Copy('a', 1)
@@ -314,7 +314,7 @@ describe('the idempotent receiver', () => {
     assert.deepEqual(copy.answers, ['done'])
   })
 
-  it('tells when everything is recorded', async () => {
+  it('signals when all records are stored', async () => {
     const store = new SlowStore()
     const { idempotent, begun, arrive, endTurn } = receiver(store)
     await idempotent.quiet()

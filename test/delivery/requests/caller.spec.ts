@@ -9,7 +9,7 @@ for (const [where, caller] of [
   ['on another node', 1]
 ] as const) {
   describe(`a call to a target ${where} whose circuit has opened`, () => {
-    it('is the probe that closes it, once the cool-down is over', async () => {
+    it('acts as the probe that closes the circuit after the cool-down', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         let well = false
         const handle = { ask: () => (well ? 'well' : new Promise(() => {})) }

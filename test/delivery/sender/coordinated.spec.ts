@@ -66,7 +66,7 @@ describe('the coordinated exactly-once mode', () => {
     assert.deepEqual(why('nobody', 'exactly-once'), { chosen: 'none', reason: 'no receiver is available' })
   })
 
-  it('is handled elsewhere when a host dies in the middle of it, also by a sender that was restarted', async () => {
+  it('fails over when a host dies mid-handler, even after the sender restarts', async () => {
     const begun: number[] = []
     const never = new Promise(() => {})
     const { mesh, counters, sender } = await fixture(
@@ -145,7 +145,7 @@ describe('the coordinated exactly-once mode', () => {
     assert.equal(await counter.state.get('total'), 3)
   })
 
-  it('is never a side effect of having a control plane', async () => {
+  it('is not enabled merely by a control plane', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 2, controlPlane: { voters: [0, 1, 2] } })
     const counters: Agent[] = []
     for (const node of mesh.nodes) counters.push(await node.agent('counter', { receive: [add, EXACTLY_ONCE] }))

@@ -6,7 +6,7 @@ import { seededRng } from '../../../src/testing/random.ts'
 const [SENDER, RECEIVER] = [0, 1]
 const MESSAGES = 40
 
-describe('durable messages across crashes of either side, on disks that drop what was not synced', () => {
+describe('durable messages across sender and receiver crashes that lose unsynced writes', () => {
   const only = process.env['SEED']
   const seeds = only === undefined ? Array.from({ length: 8 }, (_, i) => i + 1) : [Number(only)]
   const over = async (conditions: Conditions): Promise<void> => {
@@ -30,7 +30,7 @@ describe('durable messages across crashes of either side, on disks that drop wha
 })
 
 interface Conditions {
-  /** Share of fsyncs. */
+  /** The fraction of fsyncs that fail. */
   failing: number
   receiverDies: boolean
   /** The receiver counts each message in its agent's state. */

@@ -4,7 +4,7 @@ import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { eventsOf, withMesh } from '../../agent/fixtures.ts'
 
 const ONCE = { delivery: 'exactly-once' } as const
-/** A code of the application's own, so that no circuit opens. */
+/** An application error code, which opens no circuit. */
 const NOT_NOW = Object.assign(new Error('not now'), { code: 'NOT_NOW' })
 const QUICK = { maxRetries: 1, retryStrategy: 'fixed' } as const
 
@@ -71,7 +71,7 @@ describe('dead letters of a node without a data folder', () => {
     })
   })
 
-  it('hold the items that a stage could not process, and feed them again', async () => {
+  it('hold the items that a stage could not process, and replay them', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       let broken = true
       await mesh.nodes[1]!.agent('adder', {
@@ -101,7 +101,7 @@ describe('dead letters of a node without a data folder', () => {
 })
 
 describe('guarantees in memory', () => {
-  it('exactly-once, asked for or implied by a type, and duplicateDetection: a second copy is not handled', async () => {
+  it('discards duplicates with exactly-once (explicit or implied by type) and duplicateDetection', async () => {
     for (const options of [ONCE, { type: 'phoenix.cluster.node.join' }, { duplicateDetection: true }]) {
       await using mesh = await createMesh({ nodes: 2, latency: [1, 1] })
       let handled = 0
@@ -137,7 +137,7 @@ describe('guarantees in memory', () => {
     })
   })
 
-  it('acknowledgmentRequired: false ends when a link has taken it, whatever the handler does', async () => {
+  it('acknowledgmentRequired: false settles once a link accepts the message, regardless of the handler', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const heard: unknown[] = []
       await mesh.nodes[1]!.agent('worker', {
@@ -184,7 +184,7 @@ describe('guarantees in memory', () => {
     })
   })
 
-  it('sends at most half of the window to one name, however much is stored for it', async () => {
+  it('uses at most half of the window for one agent name, regardless of its backlog', async () => {
     await using mesh = await createMesh({ nodes: 2, latency: [1, 1], disks: true })
     let begun = 0
     const worker = await mesh.nodes[1]!.agent('worker')

@@ -6,7 +6,7 @@ const ASK = { type: 'ask', timeout: 100 } as const
 const ONCE = { delivery: 'at-most-once' } as const
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 
-/** An agent on node 0 whose circuit at its sender's node has opened, and cooled down. */
+/** An agent on node 0 whose circuit has opened at the sender and cooled down. */
 async function recovering(mesh: Mesh, at: number) {
   const heard: unknown[] = []
   const held = gate()

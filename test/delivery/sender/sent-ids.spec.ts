@@ -5,7 +5,7 @@ import type { NodeEventBody } from '../../../src/node/events.ts'
 import { createMemoryStore } from '../../../src/storage/memory-store.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 
-/** Ids in a store that outlives them, by a clock that is set by hand. */
+/** Sent IDs on a persistent store, with a manual clock. */
 function fixture(limits = {}) {
   const store = createMemoryStore()
   const events: NodeEventBody[] = []
@@ -38,7 +38,7 @@ const record = (n: number) => ({
 })
 
 describe('caller-supplied ids', () => {
-  it('are found on the page that is being filled and on full ones, before and after a restart', async () => {
+  it('are found on the current page and on full pages, before and after a restart', async () => {
     const { life, add, keys, time } = fixture()
     let ids = await life()
     for (let n = 1; n <= 2_500; n++) await add(ids, n)
@@ -56,7 +56,7 @@ describe('caller-supplied ids', () => {
     assert.equal((await ids.find(nameOf(2_500)))?.attempts, 2_500)
   })
 
-  it('are forgotten after their time, on disk too', async () => {
+  it('expire from memory and disk after the retention period', async () => {
     const { life, add, keys, time, events } = fixture()
     const ids = await life()
     for (let n = 1; n <= 1_100; n++) await add(ids, n)

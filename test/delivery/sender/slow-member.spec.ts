@@ -39,7 +39,7 @@ describe('a full instance', () => {
         await mesh.run(mesh.nodes[1]!.agent('worker', { receive: never, ...SMALL }))
         const agent = await mesh.run(mesh.nodes[2]!.agent('sender'))
         const send = (i: number) => settlementOf(agent.send('worker', i, { delivery, timeout: 60_000 }))
-        // Both are full, and then some wait.
+        // Both instances fill up, so later messages wait.
         for (const i of numbers(60)) {
           send(i)
           await mesh.advance(2)

@@ -20,7 +20,7 @@ describe('throttled messages', () => {
       const receive = async ({ data }: { data: number }): Promise<void> => {
         heard.push(data)
         if (heard.length % 500 === 0) pause = 10 ** (1 + 1.7 * random())
-        // Many are answered together.
+        // Pause so that many messages are acknowledged together.
         if (heard.length % 100 === 0) await mesh.sleep(pause)
       }
       await mesh.nodes[1]!.agent('worker', { receive })

@@ -53,7 +53,7 @@ describe('a durable message and its record', () => {
     })
   }
 
-  it('wait for each other before a second attempt', async () => {
+  it('are synchronised before a second attempt', async () => {
     await using fixture = await slow({ delivery: 'at-least-once' })
     const { mesh, handled, send } = fixture
     const sent = send(-1)

@@ -90,7 +90,7 @@ describe('Http2Peer', () => {
     const warnings: Error[] = []
     const note = (warning: Error) => void warnings.push(warning)
     process.on('warning', note)
-    // Node.js warns of eleven listeners.
+    // Node.js would warn at eleven listeners.
     for (let i = 0; i < 12; i++) await peer.ping()
     await answer()
     process.off('warning', note)

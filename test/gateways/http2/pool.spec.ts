@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { PeerSession } from '../../../src/gateways/http2/client/peer-session.ts'
 import { SessionPool } from '../../../src/gateways/http2/client/session-pool.ts'
 
-/** Connections that take three requests each. */
+/** A fake connection that accepts three requests. */
 class Fake {
   open = 0
   bulk = 0

@@ -40,7 +40,7 @@ describe('PageServer', () => {
   })
 
   it('disconnects clients that are silent, send a partial request or do not read', async () => {
-    // More than the buffers of both ends hold.
+    // The page exceeds the socket buffers of both ends.
     const dial = await serve('x'.repeat(32 * 2 ** 20), 300)
     const said = ['', ASK.slice(0, 20), ASK]
     // The client never reads.

@@ -16,7 +16,7 @@ interface Member {
 class Network {
   readonly members: Member[]
   now = 0
-  /** Frames by kind, and packets among them. */
+  /** Counts of sent frames and packets by kind. */
   readonly sent: Record<string, number> = {}
   readonly #random = seeded(1)
   readonly #under: { at: number; to: number; input: GossipInput }[] = []

@@ -40,7 +40,7 @@ const step = fc.record({
 })
 const history = fc.array(step, { maxLength: 40 })
 
-/** Three replicas after writes, changes heard in any order, and merges. */
+/** Three replicas after random writes, reordered changes and merges. */
 function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]) {
   const maps = WRITERS.map(() => new ObservedRemoveMap())
   const changes: MapChange[] = []
@@ -127,7 +127,7 @@ describe('an observed-remove map', () => {
     assert.equal(large.size, 20)
   })
 
-  it('compares at the cost of the difference', () => {
+  it('exchanges data proportional to the difference', () => {
     const map = new ObservedRemoveMap()
     for (let i = 0; i < 5_000; i++) map.write('a', `key-${i}`, value(i), i)
     const other = copyOf(map)

@@ -3,12 +3,12 @@ import fc from 'fast-check'
 import { MAX_GAPS } from '../../../protocols/gossip/constants.ts'
 import { SeenWrites } from '../../../src/gossip/core/seen-writes.ts'
 
-/** Single numbers with one missing after each. */
+/** Numbers with a gap after each. */
 const scattered = (count: number, from: number): number[] => {
   return Array.from({ length: count }, (_, i) => [from + 4 * i, from + 4 * i]).flat()
 }
 
-describe('the writes that were seen of one writer', () => {
+describe('the seen writes of one writer', () => {
   it('match a plain set', () => {
     const number = fc.integer({ min: 1, max: 3_000 })
     const range = fc.tuple(number, fc.nat({ max: 20 })).map(([first, more]) => [first, first + more])

@@ -20,7 +20,10 @@ interface Multiplexed {
   readonly muxer: StreamMuxer
 }
 
-/** Streams that are reset as soon as they are open, before a protocol is named: 24 bytes each ("rapid reset", CVE-2023-44487, in HTTP/2). */
+/**
+ * Streams that are reset as soon as they are open, before a protocol is named: 24 bytes each ("rapid reset",
+ * CVE-2023-44487, in HTTP/2).
+ */
 export const resets = asRawPeers(async ({ connection }) => {
   const { muxer } = connection as unknown as Multiplexed
   for (let i = 0; i < WAVE && muxer.status === 'open'; i++) (await muxer.createStream()).abort(new Error('reset'))

@@ -5,7 +5,7 @@ import { KAD_PROTOCOL } from '../../../protocols/directory/constants.ts'
 import { behindLength, field } from './protobuf.ts'
 import { asRawPeers } from './raw-peers.ts'
 
-/** Types of Kademlia's messages in libp2p. */
+/** libp2p's Kademlia message types. */
 export const Ask = { addProvider: 2, findNode: 4 } as const
 
 /** A length-prefixed Kademlia message with a random 32-byte key. */

@@ -1,6 +1,6 @@
 /** An attack on a node, connected and ready. */
 export interface Flood extends AsyncDisposable {
-  /** PeerId of the attacker at present, where it has one. */
+  /** The attacker's current PeerId, if any. */
   readonly peer?: string
   /** One iteration of the flood. */
   stroke(): void | Promise<void>

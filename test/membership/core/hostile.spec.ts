@@ -8,7 +8,7 @@ const recordOf = (peer: string) => {
   return { peer, name: peer, region: undefined, zone: undefined, addresses: [], incarnation: 1, expires: 1e12 }
 }
 
-/** A machine that `other` is connected with and has introduced itself to. */
+/** A machine that is connected to `other` and has its record. */
 function meet(maxEntryBytes: number) {
   const effects: MembershipEffect[] = []
   const machine = new MembershipMachine(recordOf('own'), { maxEntryBytes }, () => 0.5)

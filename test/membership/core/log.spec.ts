@@ -128,7 +128,7 @@ function signedBy(peer: string) {
 }
 
 describe('estimated size', () => {
-  it('is never less than what MessagePack takes', () => {
+  it('is never below the MessagePack size', () => {
     const anything = fc.anything({ maxDepth: 3, maxKeys: 4, withDate: true })
     fc.assert(
       fc.property(fc.oneof(anything, fc.string({ unit: 'binary' }), fc.uint8Array()), (value) => {
@@ -139,7 +139,7 @@ describe('estimated size', () => {
   })
 })
 
-/** A value with a prototype of its own, which nobody announces. */
+/** Whether the value contains a custom prototype, which announcements never have. */
 function hasExotic(value: unknown): boolean {
   if (value === null || typeof value !== 'object' || value instanceof Uint8Array || value instanceof Date) return false
   if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return true
@@ -184,7 +184,7 @@ describe('claims', () => {
 })
 
 describe('what a node announces', () => {
-  it('has room for its load however many agents it has', () => {
+  it('has capacity for its load entry regardless of its agent count', () => {
     const record = {
       peer: 'a',
       name: 'a',

@@ -15,7 +15,7 @@ import { seeded } from '../../base/core/seeded.ts'
 
 export interface NetworkOptions {
   seed: number
-  /** ms, one way. */
+  /** The one-way delay range in ms. */
   delay?: [number, number]
   /** Frame loss in both directions. It models full queues, since real links are reliable. */
   loss?: number
@@ -34,7 +34,7 @@ export interface SimulatedNode {
   skew: number
   framesSent: number
   bytesSent: number
-  /** The event loop stands still until then (ms of the network's clock). */
+  /** The node's event loop is stalled until this network time, in ms. */
   stalledUntil: number
 }
 
@@ -132,7 +132,7 @@ export class Network {
     this.#events.run(ms)
   }
 
-  /** Runs until it holds; returns the ms it took, or undefined past `limit`. */
+  /** Runs until the condition holds. Returns the elapsed ms, or undefined after `limit`. */
   runUntil(holds: () => boolean, limit: number, step = 100): number | undefined {
     const begun = this.now
     while (!holds()) {
@@ -150,7 +150,7 @@ export class Network {
     return [...this.nodes.keys()].filter((other) => this.#connections.has(pair(peer, other)))
   }
 
-  /** Every live node holds every other, with its entries, and nobody else. */
+  /** Whether each live node's view has exactly the other live nodes and their entries. */
   converged(): boolean {
     const live = this.live()
     const truth = live.map((node) => node.machine)
@@ -273,7 +273,7 @@ export class Network {
     this.#later(this.nodes.get(a)!, () => this.#feedTo(a, { kind: 'disconnected', peer: b }))
     if (!this.#isCut(a, b)) this.#later(this.nodes.get(b)!, () => this.#feedTo(b, { kind: 'disconnected', peer: a }))
     else {
-      // Its end is half-open until it notices by itself; for the set of connections the pair is gone.
+      // The other end stays half-open until it detects the failure, but the connection is already removed.
       this.#events.at(this.now + this.membership.failureTimeout, () =>
         this.#feedTo(b, { kind: 'disconnected', peer: a })
       )
@@ -300,7 +300,7 @@ function pair(a: string, b: string): string {
   return a < b ? `${a}|${b}` : `${b}|${a}`
 }
 
-/** The pure machine never verifies: any signature does. */
+/** The pure machine does not verify signatures, so any value works. */
 export function sign(record: OverlayRecord): { record: OverlayRecord; blob: Uint8Array } {
   return { record, blob: encodeSignedRecord(encodeRecord(record), new Uint8Array(64)) }
 }

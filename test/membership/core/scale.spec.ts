@@ -77,7 +77,7 @@ describe('membership, at scale', () => {
     }
   })
 
-  it('prefers members of its own zone where it cannot hold all', () => {
+  it('prefers members of its own zone when the view is full', () => {
     const { network } = start(30, { seed: 4, membership: { maxMembers: 6, fullMeshLimit: 4 } }, 3)
     network.run(30_000)
     let near = 0
@@ -146,7 +146,7 @@ describe('membership, at scale', () => {
     )
   })
 
-  it('forgets the dead after the retention', () => {
+  it('forgets dead members after the retention period', () => {
     const { network } = start(3, { seed: 7, membership: { retention: 20_000 } })
     network.run(5_000)
     network.crash('n02')

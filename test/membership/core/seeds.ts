@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { seeded } from '../../base/core/seeded.ts'
 import { Network, type NetworkOptions } from './network.ts'
 
-/** Seeds of each scenario; one of them alone with the environment variable SEED. */
+/** Seeds per scenario. Set SEED to run only one. */
 const SEEDS = 20
 
 /** A scenario over many seeds. A failure names its seed. */
@@ -24,7 +24,7 @@ export function names(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `n${String(i).padStart(2, '0')}`)
 }
 
-/** Nodes started within `spread` ms, in any order, through the first `doors` of them. */
+/** Starts nodes in random order within `spread` ms. The first `doors` nodes are the bootstrap peers. */
 export function begin(
   peers: string[],
   options: NetworkOptions,

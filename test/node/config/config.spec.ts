@@ -31,7 +31,7 @@ describe('configuration of a node', () => {
     })
   })
 
-  it('keeps what is given and takes undefined for absent', () => {
+  it('keeps given values and treats undefined as absent', () => {
     const config = resolveConfig({
       name: 'edge-7',
       region: undefined,
@@ -168,7 +168,7 @@ describe('configuration of a node', () => {
     assert.equal(refusal({ name: 1, zone: 2, region: 3 }).message.split('\n').length, 3)
   })
 
-  it('answers any value at all with a configuration or with ERR_CONFIG that names a key', () => {
+  it('returns a configuration or throws ERR_CONFIG with a key, for any input', () => {
     const keys = fc.constantFrom(
       'name',
       'dataDir',

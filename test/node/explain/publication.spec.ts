@@ -17,7 +17,7 @@ describe('explaining a publication', () => {
       const ways = []
       for (const node of [undefined, ...far]) {
         if (node !== undefined) await subscribe(node)
-        // Until its channel is relied on.
+        // Wait until publishers use the broadcast channel.
         await mesh.advance(5_000)
         const { route, publication } = near!.explain({ data: { total: 1 } }, { topic: TOPIC })
         ways.push([route.chosen, publication!.runnersUp.map(({ chosen }) => chosen).join(), publication!.hosts])

@@ -76,7 +76,7 @@ describe('explaining a sent message', () => {
     })
   })
 
-  it('names the transport that was chosen for it, with the reasons of that time', async () => {
+  it('reports the transport and reasons at the time of sending', async () => {
     await withMesh({ nodes: 2, latency: [20, 25], transports: ['tcp', 'quic'] }, async (mesh) => {
       const [near, far] = mesh.nodes
       await far!.agent('worker', { receive: () => {} })

@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/system/clock.ts'
 import { AgentMetrics } from '../../../src/telemetry/agent-metrics.ts'
 
 describe('metrics of agents', () => {
-  it('have the first 1,000 names, and count all', () => {
+  it('label the first 1,000 names and count all agents', () => {
     const registry = new AgentRegistry('self', 5_000)
     const work = new AgentMetrics(systemClock, false)
     for (let i = 0; i < 1_500; i++) {

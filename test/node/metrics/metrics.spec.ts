@@ -167,7 +167,7 @@ describe('the Prometheus endpoint', function () {
   })
 })
 
-/** As the documentation has them; undefined where nothing was measured yet. */
+/** Formats labels as the documentation does. Returns undefined for a metric without values. */
 function labelsOf({ values }: Metric): string | undefined {
   const [first] = values
   if (first === undefined) return undefined

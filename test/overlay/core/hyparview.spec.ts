@@ -30,7 +30,7 @@ describe('HyParView', () => {
     assert.equal(left.length, 1)
     assert.deepEqual(left[0]![1], { kind: 'disconnect', alive: true, heir: 'new' })
     const told = messages.filter(([, { kind }]) => kind === 'forward-join')
-    // Each of them brings it two neighbours, as we do.
+    // Each of them gains two neighbours, like this node.
     assert.equal(new Set(told.map(([to]) => to)).size, 2)
     assert.ok(told.every(([, message]) => message.kind === 'forward-join' && message.ttl === 6))
     const neighbours = [...machine.neighbours]

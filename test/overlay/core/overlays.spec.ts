@@ -7,7 +7,7 @@ import { attachToTree } from '../../../src/overlay/core/tree.ts'
 const members = (count: number, servers = 0): TopologyMember[] =>
   Array.from({ length: count }, (_, i) => ({ peer: `peer-${i}`, incarnation: 1_000 + i, server: i < servers }))
 
-/** Each member's parent, as it sees it itself. */
+/** The parent that each member chooses. */
 function parents(all: readonly TopologyMember[], options = {}): Map<string, string | undefined> {
   return new Map(all.map((member) => [member.peer, attachToTree(member.peer, options)(all)[0]]))
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from '../../../src/overlay/core/plumtree/plumtree.ts'
 
-/** One machine with neighbours a, b and c, and what it does. */
+/** A machine with the neighbours a, b and c, and its effects. */
 function tree(...neighbours: string[]) {
   const machine = new Plumtree<string>()
   let now = 0
@@ -21,7 +21,7 @@ function tree(...neighbours: string[]) {
 describe('Plumtree', () => {
   const payload = 'news'
 
-  it('pushes a new payload to all but its sender, with one hop more, and delivers it once (algorithm 1)', () => {
+  it('pushes a new payload to all neighbours except its sender, increments hops, and delivers once (algorithm 1)', () => {
     const { tell } = tree('a', 'b', 'c')
     const gossip = { kind: 'gossip', from: 'a', id: 'm', hops: 2, payload } as const
     assert.deepEqual(tell(gossip), [

@@ -80,7 +80,7 @@ describe('core/pipeline: machine', () => {
     ['skip', 'skipped'],
     ['dead-letter', 'dead-lettered']
   ] as const) {
-    it(`${onError} takes the item out and goes on with the next`, () => {
+    it(`${onError} removes the item and continues with the next`, () => {
       const { machine, enter, fail, succeed } = setUp([plan('a', { onError, retries: 0 })])
       enter('x', 'y')
       const effects = fail(0)
@@ -91,7 +91,7 @@ describe('core/pipeline: machine', () => {
     })
   }
 
-  it('stop cancels what is in flight and names it; the next item starts afresh', () => {
+  it('stop cancels and reports the items in flight, and later items run normally', () => {
     const { enter, fail, succeed } = setUp([plan('a', { concurrency: 2, onError: 'stop', retries: 0 })])
     enter(1, 2, 3)
     const effects = fail(1)
@@ -113,7 +113,7 @@ describe('core/pipeline: machine', () => {
     assert.equal(machine.capacity, 1)
   })
 
-  it('finishes what is in flight on the old stages, then works on the new ones', () => {
+  it('finishes in-flight items on the old stages and runs new items on the new ones', () => {
     const { machine, enter, succeed, handle } = setUp([plan('a')])
     enter(1, 2)
     assert.deepEqual(handle({ kind: 'reconfigure', stages: [plan('b')] }), [])
@@ -125,7 +125,7 @@ describe('core/pipeline: machine', () => {
     assert.deepEqual(calls(effects), ['b 2'])
   })
 
-  it('keeps the counters of a stage that stays', () => {
+  it('keeps the counters of a retained stage', () => {
     const { machine, enter, succeed, handle } = setUp([plan('a'), plan('b')])
     enter(1)
     succeed(0, 1)

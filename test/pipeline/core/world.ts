@@ -23,8 +23,8 @@ interface Trip {
 type ItemOutcome = 'result' | 'skipped' | 'dead-lettered' | 'withdrawn' | 'stopped'
 
 /**
- * A pipeline among agents that are slow, fail, and are reconfigured, under a virtual clock. Every rule that the machine
- * promises is checked at every step.
+ * Simulates a pipeline with slow and failing agents and reconfigurations under a virtual clock. It checks the machine's
+ * invariants at every step.
  */
 export class World {
   readonly machine: PipelineMachine
@@ -51,7 +51,7 @@ export class World {
     this.machine = new PipelineMachine({ stages: this.#stages, highWatermark: this.#highWatermark, random })
   }
 
-  /** Feeds `count` items, with taking, withdrawing and reconfiguring in between, until nothing is in flight. */
+  /** Feeds `count` items with interleaved reads, withdrawals and reconfigurations, until none is in flight. */
   run(count: number): void {
     let entered = 0
     while (entered < count || !this.machine.idle || this.#untaken > 0) {

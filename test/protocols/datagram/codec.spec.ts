@@ -21,7 +21,7 @@ const endpoint = fc.record({ address: fc.ipV4(), port: fc.integer({ min: 1, max:
 const malformed = { code: 'ERR_MALFORMED' }
 
 describe('protocols/datagram/codec', () => {
-  it('reads what it wrote', () => {
+  it('round-trips its frames', () => {
     const answer = fc.record({ session, key, offered: session, addresses: fc.array(endpoint, { maxLength: 8 }) }, PLAIN)
     fc.assert(fc.property(answer, (given) => assert.deepEqual(decodeAnswer(encodeAnswer(given)), given)))
     fc.assert(

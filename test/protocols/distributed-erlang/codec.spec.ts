@@ -84,7 +84,7 @@ describe('the Erlang distribution codec', () => {
     assert.deepEqual(read(2, 0x88, 0, 10, 1, 97, 5, 1, 98), ['a', 'b'])
     const header = [5, 0x00, 0x99, 0x09, 10, 5, 236, 3, 114, 101, 103, 9, 4, 99, 97, 108, 108, 238, 2, 111, 107]
     assert.deepEqual(read(...header), ['a', 'b', 'reg', 'call', 'ok'])
-    // two bytes of length where any atom is long
+    // The length takes two bytes if any atom is long.
     assert.deepEqual(read(1, 0x18, 7, 0, 2, 0xc3, 0xa9), ['é'])
     assert.throws(() => read(1, 0x08, 7, 1, 0xff), { code: 'ERR_MALFORMED' })
   })

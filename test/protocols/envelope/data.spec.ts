@@ -155,7 +155,7 @@ describe('envelope: data formats', () => {
       }
     })
 
-    it(`${format} carries 128 levels and no prototype is touched`, () => {
+    it(`${format} supports 128 levels of nesting without touching a prototype`, () => {
       const value = nest(127)
       assert.deepStrictEqual(decodeData(encodeData(value, format), format), value)
       const hostile = JSON.parse(

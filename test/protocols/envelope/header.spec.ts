@@ -177,7 +177,7 @@ describe('envelope: the binary header', () => {
     }
   })
 
-  it('keeps its table bounded and right when every message has a set of its own', () => {
+  it('keeps its table bounded and correct when every message has different attributes', () => {
     const encoder = new HeaderEncoder()
     const decoder = new HeaderDecoder()
     for (let round = 0; round < 2; round++) {
@@ -200,7 +200,7 @@ describe('envelope: the binary header', () => {
     }
   })
 
-  it('takes 15 bytes or less for the next message of a conversation', () => {
+  it('needs at most 15 bytes for a message with repeated attributes', () => {
     const encoder = new HeaderEncoder()
     const set = attributes(1)
     let size = 0

@@ -20,7 +20,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('', 'nothing')
   })
 
-  it('refuses every extension of msgpackr that is not of this protocol', () => {
+  it('rejects msgpackr extensions that the protocol does not use', () => {
     refuses('d4 72 40 91 a1 61 01', 'record definition, which compiles code')
     refuses('d5 72 40 00 91 a1 61 01', 'record definition of two bytes')
     refuses('d6 69 00000001 90', 'reference id')
@@ -108,7 +108,7 @@ describe('envelope: hostile JSON', () => {
     assert.deepEqual(Object.getOwnPropertyDescriptor(value, '__proto__')?.value, new Set([1]))
   })
 
-  it('reads a tag however its key is spelt', () => {
+  it('recognises a tag whose key contains escapes', () => {
     assert.deepEqual(decodeData(Buffer.from('{"\\u0024set":[1]}'), 'json'), new Set([1]))
   })
 })

@@ -49,7 +49,7 @@ describe('envelope: CloudEvents string syntax', () => {
     assert.ok(isUri('urn:a') && isUri('http://a') && !isUri('/a') && !isUri('a') && !isUri('urn:') && !isUri('urn:#a'))
   })
 
-  it('lets nothing through that the SDK refuses', () => {
+  it('accepts nothing that the SDK rejects', () => {
     const piece = fc.constantFrom(
       '/',
       '//',

@@ -6,7 +6,7 @@ const PRODUCERS = ['a', 'b', 'c', '__proto__', 'constructor']
 const counters = fc.uniqueArray(fc.tuple(fc.constantFrom(...PRODUCERS), fc.nat(3)), { selector: ([name]) => name })
 const clock = counters.map((entries) => vectorClock(Object.fromEntries(entries)))
 
-/** The definition, word for word: every counter at most the other's, and one smaller. */
+/** The textbook definition: no counter is greater than the other clock's, and at least one is smaller. */
 function naive(one: VectorClock, other: VectorClock): Comparison {
   const atMost = PRODUCERS.every((name) => one.get(name) <= other.get(name))
   const atLeast = PRODUCERS.every((name) => one.get(name) >= other.get(name))
@@ -17,7 +17,7 @@ const same = (one: VectorClock, other: VectorClock) => assert.deepEqual(sorted(o
 const sorted = (value: VectorClock) => Object.entries(value.toRecord()).sort()
 
 describe('envelope: vector clocks', () => {
-  it('compare as the definition says', () => {
+  it('compare matches the definition', () => {
     fc.assert(fc.property(clock, clock, (a, b) => assert.equal(a.compare(b), naive(a, b))))
   })
 
@@ -43,7 +43,7 @@ describe('envelope: vector clocks', () => {
     )
   })
 
-  it('tick comes after, and two ticks of different producers are concurrent', () => {
+  it('tick produces a later clock, and ticks of different producers are concurrent', () => {
     fc.assert(fc.property(clock, fc.constantFrom(...PRODUCERS), (a, name) => a.compare(a.tick(name)) === 'before'))
     fc.assert(fc.property(clock, (a) => a.tick('a').compare(a.tick('b')) === 'concurrent'))
   })

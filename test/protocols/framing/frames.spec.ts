@@ -84,7 +84,7 @@ describe('framing: frames', () => {
     assert.equal(writer.seal().length, 530_000)
   })
 
-  it('are refused when too long, empty, or with a length that does not end', () => {
+  it('are rejected if oversized, empty or with an unterminated length', () => {
     const codes: [number[], string][] = [
       [[0xff, 0xff, 0x03], 'ERR_MESSAGE_TOO_LARGE'],
       [[0x80, 0x00], 'ERR_MALFORMED'],

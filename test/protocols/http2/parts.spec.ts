@@ -75,7 +75,7 @@ describe('a stream of values as a body', () => {
 })
 
 describe('a failure as a body', () => {
-  it('is the same error on the other side', () => {
+  it('decodes to the same error', () => {
     const problem = problemOf(new MeshError('ERR_NO_RESPONDERS', 'nobody'))
     assert.deepEqual(problem, {
       status: 404,

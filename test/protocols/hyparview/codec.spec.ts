@@ -31,7 +31,7 @@ describe('hyparview frames', () => {
     })
   }
 
-  it('are refused where they break a limit or a type', () => {
+  it('are rejected if they violate a limit or a type', () => {
     const refused = (kind: number, fields: unknown, code = 'ERR_MALFORMED') =>
       assert.throws(() => decodeHyParView(kind, pack(fields), () => {}), { code })
     refused(FRAME.join, [])

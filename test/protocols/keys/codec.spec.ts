@@ -26,7 +26,7 @@ const message: fc.Arbitrary<KeysMessage> = fc.oneof(
 /** A placeholder signature. The parser does not verify it. */
 const sign = (input: Uint8Array): Uint8Array => new Uint8Array(64).fill(input.length % 256)
 
-describe('the codec of keys', () => {
+describe('the keys codec', () => {
   it('round-trips every message', () => {
     fc.assert(
       fc.property(message, (one) => assert.deepEqual(decodeKeysMessage(Kind[one.kind], encodeKeysMessage(one)), one))

@@ -98,7 +98,7 @@ describe('overlay codec', () => {
     )
   })
 
-  it('answers any bytes with a message or a MeshError', () => {
+  it('decodes arbitrary bytes to a message or throws a MeshError', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0x0f, max: 0x18 }), fc.uint8Array({ maxLength: 200 }), (kind, body) => {
         assert.ok(['fine', 'ERR_MALFORMED', 'ERR_PROTOCOL'].includes(decodeOrCode(kind, body)))
@@ -107,7 +107,7 @@ describe('overlay codec', () => {
     )
   })
 
-  it('answers a damaged message with a message or a MeshError', () => {
+  it('decodes a damaged message or throws a MeshError', () => {
     fc.assert(
       fc.property(
         message,

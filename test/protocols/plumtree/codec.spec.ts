@@ -32,7 +32,7 @@ describe('plumtree frames', () => {
     assert.equal(decodeGraft(encodeGraft(undefined)), undefined)
   })
 
-  it('are refused where they break a limit', () => {
+  it('are rejected if they violate a limit', () => {
     const malformed = { code: 'ERR_MALFORMED' }
     assert.throws(() => new Gossip(encodeGossip('a', payload.subarray(0, 0), 1)), malformed, 'no payload')
     assert.throws(() => new Gossip(encodeGossip('a', payload, 0)), malformed, 'no hop')

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import canonicalize from 'canonicalize'
 
-/** RFC 8785, as `canonicalize` does it for us. */
+/** Checks the `canonicalize` package against RFC 8785. */
 describe('the canonical form of JSON (RFC 8785)', () => {
-  it('writes the sample of §3.2.2 as §3.2.3 has it', () => {
+  it('converts the sample of §3.2.2 to the output of §3.2.3', () => {
     const sample = {
       numbers: [333333333.3333333, 1e30, 4.5, 2e-3, 0.000000000000000000000000001],
       string: '\u20ac$\u000F\u000aA\'\u0042\u0022\u005c\\"/',

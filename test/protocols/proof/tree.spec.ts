@@ -6,7 +6,7 @@ import { ARITY, branchOf, HASH_BYTES, rootAbove, rootOf } from '../../../protoco
 const leafAt = (leaves: Buffer, index: number): Buffer => leaves.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES)
 
 describe('the hash tree of messages', () => {
-  it('hashes a byte 1 and the children of each node', () => {
+  it("hashes the prefix byte 1 followed by each node's children", () => {
     const leaves = randomBytes((ARITY + 1) * HASH_BYTES)
     const node = (children: Uint8Array) =>
       createHash('sha256')

@@ -14,7 +14,7 @@ const number = fc.maxSafeNat()
 const bytes = fc.uint8Array({ maxLength: 100 })
 const topic = fc.constantFrom('a', 'a.b', 'ü.b')
 
-describe('the codec of logs', () => {
+describe('the log codec', () => {
   it('round-trips every message', () => {
     const beginnings: StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
     const parts = {

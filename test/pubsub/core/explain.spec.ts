@@ -26,7 +26,7 @@ function explained(
   return explainRoute(route, reliable, partial, LIMITS)
 }
 
-describe('why a topic takes its route', () => {
+describe("the explanation of a topic's route", () => {
   const cases: [string, RouteExplanation, string, RegExp, [string, RegExp] | undefined][] = [
     ['nobody wants it', explained([]), 'local', /^no other host/, undefined],
     [

@@ -23,7 +23,7 @@ describe('patterns', () => {
     .tuple(fc.array(fc.constantFrom('a', 'b', '*'), { minLength: 1, maxLength: 3 }), fc.boolean())
     .map(([tokens, tail]) => (tail ? [...tokens, '>'] : tokens).join('.'))
 
-  it('match as their regular expressions do', () => {
+  it('match the same topics as their regular expressions', () => {
     fc.assert(
       fc.property(pattern, topic, (pattern, topic) => {
         const text = pattern.replaceAll('.', '\\.').replaceAll('*', '[^.]+').replace(/>$/, '.+')
@@ -32,7 +32,7 @@ describe('patterns', () => {
     )
   })
 
-  it('that cover others match all that those match', () => {
+  it('that cover another pattern match all of its topics', () => {
     fc.assert(
       fc.property(pattern, pattern, topic, (wide, narrow, topic) => {
         if (covers(wide, narrow) && matches(narrow, topic)) assert.ok(matches(wide, topic))

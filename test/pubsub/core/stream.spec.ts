@@ -48,7 +48,7 @@ class Bench {
     this.give({ kind: 'timer' })
   }
 
-  /** Fires timers and answers repairs until nothing is asked any more. */
+  /** Fires timers and answers repairs until no more are requested. */
   settle(answer: (number: number) => boolean, rounds = 1_000): void {
     while (this.timer !== undefined) {
       assert.ok(rounds-- > 0, 'never comes to rest')
@@ -68,7 +68,7 @@ class Bench {
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => from + i)
 
 describe('channel stream', () => {
-  it('delivers each packet once and in order, however they are shuffled, repeated and lost, when repairs are answered', () => {
+  it('delivers each packet once and in order despite reordering, duplication and loss, given repairs', () => {
     const run = fc.record({
       start: fc.integer({ min: 1, max: 1_000 }),
       order: fc.array(fc.integer({ min: 0, max: 79 }), { maxLength: 300, size: 'max' })
@@ -129,7 +129,7 @@ describe('channel stream', () => {
     assert.equal(bench.lost, 1)
   })
 
-  it('begins at once with number one', () => {
+  it('starts immediately at number one', () => {
     const bench = new Bench()
     bench.packet(1)
     assert.deepEqual(bench.delivered, [1])

@@ -79,7 +79,7 @@ class Bench {
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
 describe('the publication log', () => {
-  it('is read from the disk, and on from memory, without a gap', async () => {
+  it('is read from disk and then from memory without a gap', async () => {
     const bench = new Bench()
     const log = await bench.log()
     await bench.publish(log, 100)
@@ -104,7 +104,7 @@ describe('the publication log', () => {
     const scans = [log.scan(0), log.scan(0), log.scan(0)]
     const next = (scan = scans[0]!) => bench.time.run(Promise.resolve(scan.next(100)), 1_000)
     for (const scan of scans) await next(scan)
-    // One in the middle of a read, one between two, and one that has come to its end.
+    // One scan is in the middle of a read, one is between reads, and one has finished.
     const reading = next(scans[0])
     scans[0]!.close()
     await reading

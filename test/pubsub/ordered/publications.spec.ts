@@ -161,7 +161,7 @@ describe('total order of publications', () => {
     assert.equal(peers.length, 3)
   })
 
-  it('needs a group and a majority of it', async () => {
+  it('requires a group and a quorum', async () => {
     await start({ nodes: 4, seed: 35 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const subscription = agents[3]!.subscribe('news')
@@ -175,7 +175,7 @@ describe('total order of publications', () => {
       code: 'ERR_NO_QUORUM'
     })
     assert(mesh.now - from <= 4_100)
-    // A subscription that begins without a majority is ready all the same.
+    // A subscription becomes ready even without a quorum.
     const late = agents[3]!.subscribe('news', { delivery: 'at-least-once' })
     await late.ready
     mesh.heal()
@@ -265,7 +265,7 @@ describe('total order of publications', () => {
     await publish('other', 'x')
     await mesh.advance(1_000)
     mesh.partition([3], [0, 1, 2])
-    // The answer to the poll that was open may come all the same.
+    // The open poll may still be answered.
     await publish('other', 'lost')
     await mesh.advance(1_000)
     for (let i = 0; i < 3; i++) await publish('news', 'lost')

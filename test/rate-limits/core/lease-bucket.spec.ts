@@ -99,7 +99,7 @@ describe('core/flow/lease-bucket', () => {
     const granted = (world: LeaseWorld, since = 0): number =>
       world.ended.reduce((sum, { at, tokens, granted }) => sum + (granted && at >= since ? tokens : 0), 0)
 
-    /** Waits for one token after the other, from 5 s on. */
+    /** Requests tokens one at a time, starting at 5 s. */
     function greedy(world: LeaseWorld, node: Node): void {
       const more = (): void => {
         for (let i = 0; i < 10; i++) world.acquire(node, '', 1, true)
@@ -169,7 +169,7 @@ describe('core/flow/lease-bucket', () => {
       }
     })
 
-    it('lets no small request pass a large one', () => {
+    it('does not let a small request overtake a large one', () => {
       const world = new LeaseWorld(seeded(5), definition, 3)
       world.run(5_000)
       for (const node of world.nodes) greedy(world, node)

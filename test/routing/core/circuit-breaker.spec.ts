@@ -28,7 +28,7 @@ describe('CircuitBreaker', () => {
     assert.equal(target.admits(1_100), true)
   })
 
-  it('opens on the failure rate of the window although no five fail in a row', () => {
+  it("opens on the window's failure rate without five consecutive failures", () => {
     const { circuit: target } = circuit()
     let calls = 0
     while (target.state === 'closed' && calls < settings.window) {
@@ -92,7 +92,7 @@ describe('CircuitBreaker', () => {
     assert.deepEqual(coolDowns, [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000, 30_000, 30_000])
   })
 
-  it('jitters the cool-down between half and all of it', () => {
+  it('jitters the cool-down between 50 and 100 percent', () => {
     const seen = new Set<number>()
     for (let seed = 0; seed < 50; seed++) {
       const { circuit: target } = circuit(seeded(seed))
@@ -103,7 +103,7 @@ describe('CircuitBreaker', () => {
     assert.ok(seen.size > 40)
   })
 
-  it('gives an unanswered probe’s slot back after its timeout, an abandoned one’s at once', () => {
+  it('frees a probe slot after a timeout, or immediately if the probe is abandoned', () => {
     const { circuit: target } = circuit()
     fail(target, 5)
     target.enter(1_000)

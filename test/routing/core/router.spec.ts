@@ -89,7 +89,7 @@ describe('Router', () => {
     assert.ok(chiSquared(spread(router, 10_000), 2, 10_000) < 10.83)
   })
 
-  it('keeps the share even among the rest when a circuit is open', () => {
+  it('keeps the distribution even among the other members when a circuit is open', () => {
     const { router } = setUp()
     for (const peer of ['z1', 'z2', 'z3', 'z4', 'z5']) {
       router.place({ ...places.zone, peer })
@@ -101,7 +101,7 @@ describe('Router', () => {
     assert.ok(chiSquared(counts, 4, 12_000) < 16.27)
   })
 
-  it('balances calls in flight within one', () => {
+  it('balances in-flight calls to within one', () => {
     const { router } = setUp({ busyInFlight: 1e9, tolerance: 0 })
     for (const instance of ['a', 'b', 'c']) router.add('worker', 'self', instance)
     for (let i = 0; i < 600; i++) router.began(router.choose('worker', 'job', 0)!, 'job')
@@ -119,7 +119,7 @@ describe('Router', () => {
     assert.deepEqual([...spread(router, 100).keys()], ['far'])
   })
 
-  it('lets a saturated near member lose to an idle far one, and to none that costs more', () => {
+  it('prefers an idle distant member to a saturated near one only if it costs less', () => {
     const { router } = setUp()
     const near = router.add('worker', 'self', 'near')
     router.add('worker', 'zone', 'neighbour')
@@ -232,7 +232,7 @@ describe('Router', () => {
     assert.equal(router.places, before + 1)
   })
 
-  it('keeps its groups equal to a plain list under any adds and removals', () => {
+  it('matches a reference list under arbitrary additions and removals', () => {
     const change = fc.record({
       add: fc.boolean(),
       peer: fc.constantFrom('self', 'zone', 'region', 'far'),
@@ -308,7 +308,7 @@ describe('Router: keys', () => {
 })
 
 describe('Router: explain', () => {
-  it('names the chosen one, the others, and a reason for each', () => {
+  it('lists the chosen member and the others, each with a reason', () => {
     const { router } = setUp()
     router.add('worker', 'self', 'near')
     trip(router, router.add('worker', 'zone', 'broken'))
@@ -331,7 +331,7 @@ describe('Router: explain', () => {
     assert.equal(router.choose('worker', 'job', 5_000)?.instance, 'w')
   })
 
-  it('says who owns a key', () => {
+  it('reports the owner of a key', () => {
     const { router } = setUp()
     for (const peer of ['zone', 'far']) router.add('worker', peer, peer)
     const { chosen, candidates } = router.explain('worker', 0, { key: 'k' })

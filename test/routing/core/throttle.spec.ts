@@ -3,7 +3,7 @@ import * as fc from 'fast-check'
 import { THROTTLE_DEFAULTS, Throttle } from '../../../src/routing/core/throttle.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
-/** A server with a knee: `workers` at a time, each for about `service` ms; what comes beyond waits in its queue. */
+/** A server that runs `workers` calls at a time, each for about `service` ms, and queues the rest. */
 class Server {
   workers: number
   service: number
@@ -16,7 +16,7 @@ class Server {
     this.#random = random
   }
 
-  /** When a call that comes now is answered. */
+  /** The time at which a call arriving now is answered. */
   answers(now: number): number {
     while (this.#freeAt.length < this.workers) this.#freeAt.push(now)
     let first = 0
@@ -70,7 +70,7 @@ describe('throttle', () => {
     })
   }
 
-  it('follows a server that becomes slower and then smaller, and recovers with it', () => {
+  it('adapts to a server that slows down, shrinks and recovers', () => {
     const server = new Server(100, 60, seeded(7))
     const throttle = new Throttle()
     assert.ok(saturate(throttle, server, 0, 20_000).limit < 140)

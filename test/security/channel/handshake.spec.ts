@@ -13,7 +13,7 @@ for (const [name, protection] of Object.entries({ authenticated: 1, signed: 3, e
   describe(`recorded secure channel traffic (${name})`, () => {
     let a: Host
     let b: Host
-    /** All that went from a to b. */
+    /** The bytes sent from a to b. */
     const recorded: Uint8Array[] = []
 
     before(async () => {

@@ -15,7 +15,7 @@ describe('ProtectionPolicy', () => {
   ])
   const demanded = (type: string, to: string): string => text(policy.demands(type, to))
 
-  it('adds up all rules that match type and target', () => {
+  it('combines all rules that match the type and target', () => {
     assert.equal(demanded('order.placed', 'shop'), 'signed, authenticated')
     assert.equal(demanded('order.placed', 'bank'), 'signed, authenticated, encrypted')
     assert.equal(demanded('order.eu.placed', 'bank'), 'authenticated, encrypted')

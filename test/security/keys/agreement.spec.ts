@@ -23,7 +23,7 @@ describe('HPKE key agreement (RFC 9180)', () => {
       secret: '28c70088017d70c896a8420f04702c5a321d9cbf0279fba899b59e51bac72c85'
     }
   })) {
-    it(`finds the secret of appendix ${mode}`, async () => {
+    it(`derives the secret of appendix ${mode}`, async () => {
       const { own, enc, sender, secret } = vector
       const info = hex('4f6465206f6e2061204772656369616e2055726e')
       const found = await agreed(

@@ -4,7 +4,7 @@ import { seededRng } from '../../../src/testing/random.ts'
 import { KeysFixture, type Resident } from './fixtures.ts'
 
 const SEEDS = 20
-/** ms between two messages, each way. */
+/** The interval between messages in each direction, in ms. */
 const PACE = 400
 
 interface Bounds {

@@ -46,7 +46,7 @@ function trip(at: TransportSelector, transport: Transport, ms: number, times = 3
   for (let i = 0; i < times; i++) at.recordRoundTrip(transport, ms)
 }
 
-describe('core/selection: the matrix', () => {
+describe('the transport selection matrix', () => {
   for (const [given, name] of MATRIX) {
     it(`classifies ${JSON.stringify(given)} as ${name}`, () => {
       assert.equal(scenarioOf({ ...traffic, ...given }, { ...near, ...given }).name, name)
@@ -63,7 +63,7 @@ describe('core/selection: the matrix', () => {
   })
 })
 
-describe('core/selection: the transport selector', () => {
+describe('the transport selector', () => {
   it('makes no choice before any transport is measured', () => {
     const at = selector('tcp', 'quic')
     assert.equal(at.choose(traffic, near, 0), undefined)
@@ -188,7 +188,7 @@ describe('core/selection: the transport selector', () => {
       let changes = 0
       let last: Transport | undefined
       for (let now = 0; now < 600_000; now += 250) {
-        // Log-normal about: a median of 10 ms, one in a hundred above 30.
+        // Roughly log-normal, with a median of 10 ms and a 99th percentile of 30 ms.
         for (const transport of ['tcp', 'quic'] as const)
           at.recordRoundTrip(transport, 10 * Math.exp(random() + random() + random() - 1.5))
         const chosen = at.choose(traffic, near, now)

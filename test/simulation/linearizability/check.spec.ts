@@ -94,7 +94,7 @@ const few = fc.record({
   cas: fc.constantFrom(0, 0.3, 0.6)
 })
 
-/** Some outcomes told otherwise than they were. */
+/** Falsifies some outcomes of a history. */
 function flipped(history: readonly Operation[], random: () => number): Operation[] {
   return history.map((operation) => {
     if (operation.end === null || operation.op === 'write' || random() < 0.6) return operation

@@ -2,21 +2,21 @@ import type { Operation } from '../../../scripts/simulate/linearizability/histor
 
 export interface HistoryOptions {
   readonly operations: number
-  /** Under way at a time. */
+  /** The number of concurrent operations. */
   readonly clients: number
-  /** Few values are written often, many are written once. */
+  /** The number of distinct values. With few values, each is written often. */
   readonly values: number
-  /** Share of outcomes that nobody learns. */
+  /** The fraction of operations with an unknown outcome. */
   readonly unknown: number
-  /** Share of compare-and-sets. */
+  /** The fraction of compare-and-set operations. */
   readonly cas: number
 }
 
-/** What clients of a real register saw: each operation takes effect at some time between its start and its end. */
+/** Generates a linearizable history: each operation takes effect between its start and its end. */
 export function generateHistory(making: HistoryOptions, random: () => number): Operation[] {
   const { operations, clients, values, unknown, cas } = making
   const below = (bound: number): number => Math.floor(random() * bound)
-  // One event at a time: a client begins, its operation takes effect, the client learns of it.
+  // Each step starts an operation, applies it, or returns its result.
   const under: { operation: Operation; done: boolean }[] = []
   const history: Operation[] = []
   let [time, begun, state] = [0, 0, null as unknown]
@@ -61,7 +61,10 @@ function effect({ op, value }: Operation, state: unknown): { result: unknown; st
   return { result: expected === state, state: expected === state ? wanted : state }
 }
 
-/** Every order of every choice of those whose outcome is unknown: for a dozen operations, with nothing taken for granted. */
+/**
+ * A brute-force reference check. It tries every order and every subset of the unknown outcomes, so it suits about a
+ * dozen operations.
+ */
 export function hasAnOrder(history: readonly Operation[]): boolean {
   const failed = new Set<string>()
   const from = (taken: number, state: unknown): boolean => {

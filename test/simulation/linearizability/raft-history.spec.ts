@@ -5,8 +5,8 @@ import { Register } from '../../../scripts/simulate/scenarios/raft/register.ts'
 import { SimulationRun } from '../../../scripts/simulate/simulation-run.ts'
 import type { Entry } from '../../../src/consensus/core/raft/types.ts'
 
-/** A node, what its clients were told, and a state machine that another test may leave behind. */
-class Told {
+/** A node's client history, and a state machine that a test can make stale. */
+class RecordedRun {
   readonly history = new History()
   readonly register = new Register()
   #contexts = 0
@@ -26,7 +26,7 @@ class Told {
     this.history.readConfirmed(context, 0, () => register)
   }
 
-  judge(): void {
+  checkInvariants(): void {
     this.history.checkInvariants(new SimulationRun('raft', 1))
   }
 }
@@ -35,55 +35,55 @@ const notLinearizable = { name: 'Violation', message: /^linearizability/ }
 
 describe('the client history of a simulated Raft group', () => {
   it('is linearizable with correct responses', () => {
-    const told = new Told()
-    told.read()
-    told.propose(1, 1, ['write', 'x', 1])
-    told.apply(1, 1, ['write', 'x', 1])
-    told.propose(2, 1, ['cas', 'x', 1, 2])
-    told.propose(3, 1, ['cas', 'x', 1, 3])
-    told.apply(2, 1, ['cas', 'x', 1, 2])
-    told.apply(3, 1, ['cas', 'x', 1, 3])
-    told.read()
-    assert.doesNotThrow(() => told.checkInvariants())
+    const recorded = new RecordedRun()
+    recorded.read()
+    recorded.propose(1, 1, ['write', 'x', 1])
+    recorded.apply(1, 1, ['write', 'x', 1])
+    recorded.propose(2, 1, ['cas', 'x', 1, 2])
+    recorded.propose(3, 1, ['cas', 'x', 1, 3])
+    recorded.apply(2, 1, ['cas', 'x', 1, 2])
+    recorded.apply(3, 1, ['cas', 'x', 1, 3])
+    recorded.read()
+    assert.doesNotThrow(() => recorded.checkInvariants())
   })
 
   it('is not linearizable if a read misses an acknowledged write', () => {
-    const told = new Told()
-    told.propose(1, 1, ['write', 'x', 1])
-    told.apply(1, 1, ['write', 'x', 1])
-    told.read(new Register())
-    assert.throws(() => told.checkInvariants(), notLinearizable)
+    const recorded = new RecordedRun()
+    recorded.propose(1, 1, ['write', 'x', 1])
+    recorded.apply(1, 1, ['write', 'x', 1])
+    recorded.read(new Register())
+    assert.throws(() => recorded.checkInvariants(), notLinearizable)
   })
 
   it('is linearizable with a write of unknown outcome, observed or not', () => {
     for (const applied of [true, false]) {
-      const told = new Told()
-      told.propose(1, 1, ['write', 'x', 1])
-      told.history.crashed('a')
-      told.read()
-      if (applied) told.apply(1, 1, ['write', 'x', 1])
-      told.read()
-      assert.doesNotThrow(() => told.checkInvariants())
+      const recorded = new RecordedRun()
+      recorded.propose(1, 1, ['write', 'x', 1])
+      recorded.history.crashed('a')
+      recorded.read()
+      if (applied) recorded.apply(1, 1, ['write', 'x', 1])
+      recorded.read()
+      assert.doesNotThrow(() => recorded.checkInvariants())
     }
   })
 
   it('is not linearizable if an overwritten entry took effect', () => {
-    const told = new Told()
-    told.propose(1, 1, ['write', 'x', 1])
-    told.apply(1, 2, ['write', 'x', 9])
+    const recorded = new RecordedRun()
+    recorded.propose(1, 1, ['write', 'x', 1])
+    recorded.apply(1, 2, ['write', 'x', 9])
     const other = new Register()
     other.apply({ index: 1, term: 1, kind: 'command', data: encode(['write', 'x', 1]) })
-    told.read(other)
-    assert.throws(() => told.checkInvariants(), notLinearizable)
+    recorded.read(other)
+    assert.throws(() => recorded.checkInvariants(), notLinearizable)
   })
 
   it('is not linearizable if a matching compare-and-set failed', () => {
-    const told = new Told()
-    told.propose(1, 1, ['write', 'x', 1])
-    told.apply(1, 1, ['write', 'x', 1])
-    told.propose(2, 1, ['cas', 'x', 1, 2])
+    const recorded = new RecordedRun()
+    recorded.propose(1, 1, ['write', 'x', 1])
+    recorded.apply(1, 1, ['write', 'x', 1])
+    recorded.propose(2, 1, ['cas', 'x', 1, 2])
     const entry: Entry = { index: 2, term: 1, kind: 'command', data: encode(['cas', 'x', 1, 2]) }
-    told.history.applied('a', entry, { done: false, found: null }, told.register)
-    assert.throws(() => told.checkInvariants(), notLinearizable)
+    recorded.history.applied('a', entry, { done: false, found: null }, recorded.register)
+    assert.throws(() => recorded.checkInvariants(), notLinearizable)
   })
 })

@@ -39,7 +39,7 @@ describe('control socket', () => {
     assert.equal(await both.client.call('nothing', undefined), null)
   })
 
-  it('streams items in order, more than fit any buffer', async () => {
+  it('streams more items than any buffer holds, in order', async () => {
     await using both = await connected({
       count: async function* (to) {
         for (let n = 0; n < (to as number); n++) yield { n, padding: 'x'.repeat(1_000) }

@@ -88,7 +88,7 @@ export class RegisterClients {
     for (const verdict of check(this.#history, LIMIT)) {
       const story = { verdict: verdictText(verdict) }
       sim.must(verdict.answer !== 'undecided', "the check of every key's history is conclusive", story)
-      sim.must(verdict.answer === 'linearizable', 'the history is linearizable', story)
+      sim.must(verdict.answer === 'linearizable', 'linearizability: a sequential order explains the history', story)
     }
   }
 }

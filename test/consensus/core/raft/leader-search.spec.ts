@@ -52,7 +52,7 @@ describe('LeaderSearch', () => {
     assert.equal(search.found, undefined)
   })
 
-  it('asks those that may be dead last', () => {
+  it('tries possibly dead peers last', () => {
     const search = searchOf('x', ['b', 'd'])
     const order = MEMBERS.map(() => {
       const { target } = search

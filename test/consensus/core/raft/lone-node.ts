@@ -121,7 +121,7 @@ export class LoneNode {
     return term
   }
 
-  /** A follower has the log up to `index`. */
+  /** Makes a follower acknowledge the log up to `index`. */
   agree(from: string, index = this.status.last): void {
     this.receive(from, this.status.term, { kind: 'append-reply', index, rejected: undefined })
   }

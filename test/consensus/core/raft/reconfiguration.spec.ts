@@ -116,7 +116,7 @@ describe('a transfer of leadership (thesis 3.10)', () => {
       for (let tick = 0; tick < 11; tick++) {
         for (const voter of ['b', 'c']) node.receive(voter, term, { kind: 'heartbeat-reply', round: 1 })
         node.ticks(1)
-        // Nothing of it is written.
+        // None of these writes reaches the disk.
         for (const { atOnce } of node.take())
           heirs.push(...atOnce.flatMap(({ kind, to }) => (kind === 'timeout-now' ? to : [])))
       }

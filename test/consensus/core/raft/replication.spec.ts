@@ -47,7 +47,7 @@ describe('replication', () => {
     )
   })
 
-  it('commits nothing of an earlier term by counting (thesis 3.6.2, figure 3.7)', () => {
+  it("does not commit an earlier term's entry by counting replicas (thesis 3.6.2, figure 3.7)", () => {
     const node = new LoneNode({ log: logOf(1, 2), hardState: { term: 3 } })
     node.handle({ kind: 'campaign' })
     node.flush()
@@ -101,7 +101,7 @@ describe('replication', () => {
           else answer((has = Math.max(has, prevIndex + entries.length)))
         })
       }
-      // Each takes from one to twenty rounds.
+      // Each message is delayed by a random number of rounds.
       const arrived = underWay.filter(() => random() < 0.2)
       underWay = underWay.filter((one) => !arrived.includes(one))
       for (const one of arrived) one()

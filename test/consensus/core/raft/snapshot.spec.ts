@@ -5,7 +5,7 @@ import { bytes, first, LoneNode, logOf } from './lone-node.ts'
 const { configuration } = first(['a', 'b', 'c'])
 const meta = { index: 7, term: 2, configuration }
 
-/** A leader that has compacted all that it has applied. */
+/** A leader that has compacted all applied entries. */
 function compacted(): { node: LoneNode; snapshot: Snapshot } {
   const node = new LoneNode({ options: { chunkBytes: 4 } })
   node.lead()

@@ -49,7 +49,7 @@ describe('a step', () => {
     assert.equal(replica.state.query('locks', { granted: lockOf(delivery), waiter: 'another' }), replica.index)
   })
 
-  it('does nothing without the lock, even if it was held once', () => {
+  it('has no effect after the lock is lost', () => {
     const { step, acquire, ask, replica } = fixture()
     const delivery = `${SOURCE} a`
     const changes: Step['changes'] = [['total', bytes('1')]]
@@ -64,7 +64,7 @@ describe('a step', () => {
     told(step({ delivery, token: held, changes }))
   })
 
-  it('happens once for a delivery, whoever holds its lock later', () => {
+  it('applies once per delivery, even under a later lock holder', () => {
     const { step, acquire, ask } = fixture()
     const delivery = `${SOURCE} a`
     told(step({ delivery, token: acquire(delivery), changes: [['total', bytes('1')]] }))
@@ -151,7 +151,7 @@ describe('a step', () => {
   })
 })
 
-describe('the log of deliveries', () => {
+describe('the delivery log', () => {
   it('stores consecutive IDs as one range', () => {
     const { replica, deliver, delivered } = fixture()
     told(deliver(idOf(7)))
@@ -200,7 +200,7 @@ describe('the log of deliveries', () => {
     }
     const delivery = `${SOURCE} ${idOf(0)}`
     assert.equal(codeOf(step({ delivery, token: acquire(delivery) })), 'ERR_GAP')
-    // Another source keeps what it has.
+    // Another source keeps its records.
     told(deliver(idOf(0), 'phoenix://other/agent'))
     assert.equal(delivered(idOf(0), 'phoenix://other/agent'), true)
   }).timeout(60_000)

@@ -14,7 +14,7 @@ export class LoneReplica {
     this.index = index
   }
 
-  /** Without a session. */
+  /** Applies a command without a session. */
   tell(part: string, body: unknown): Outcome {
     return this.apply(encodeCommand({ session: 0, number: 0, oldest: 0, part, body }))
   }
@@ -27,7 +27,7 @@ export class LoneReplica {
     return this.state.apply(data, { index: ++this.index, term: 1 })
   }
 
-  /** The session's number. */
+  /** Opens a session and returns its number. */
   open(nonce = `nonce-${this.index}`): number {
     return told(this.tell('sessions', { open: nonce })) as number
   }

@@ -151,7 +151,7 @@ describe('the key-value machine', () => {
     }
   })
 
-  it('gives a snapshot that does not change', () => {
+  it('returns an immutable snapshot', () => {
     const { tell, replica } = fixture()
     tell({ put: 'a', value: [1] })
     const machine = keyValue()

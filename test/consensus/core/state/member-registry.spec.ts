@@ -10,7 +10,7 @@ const fixture = () => {
   return { replica, tell, fail, ask }
 }
 
-describe('the record of members', () => {
+describe('the member registry', () => {
   it('tracks joins and departures', () => {
     const { tell, ask } = fixture()
     const since = tell({ joined: 'b', info: { zone: 'x' } })
@@ -27,7 +27,7 @@ describe('the record of members', () => {
   })
 })
 
-describe('the record of placements', () => {
+describe('the placement registry', () => {
   it('assigns an agent to one peer, with the log index', () => {
     const { tell, fail, ask } = fixture()
     for (const peer of ['a', 'b']) tell({ joined: peer, info: 1 })

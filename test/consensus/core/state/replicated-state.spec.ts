@@ -114,7 +114,7 @@ describe('the replicated state', () => {
     assert.throws(() => partOfSnapshot(replica.state.snapshot(), 'other'), { code: 'ERR_MALFORMED' })
   })
 
-  it('keeps nothing of a snapshot’s bytes', () => {
+  it("does not retain the snapshot's buffer", () => {
     const replica = fixture()
     const value = new Uint8Array(300).fill(7)
     replica.tell('machine', { put: 'a', value })
@@ -166,7 +166,7 @@ describe('the replicated state', () => {
     fixture().state.restore(whole)
   })
 
-  it('is captured at one moment and encoded a little at a time', () => {
+  it('is captured atomically and encoded incrementally', () => {
     const replica = fixture()
     for (let i = 0; i < 1_000; i++) replica.tell('machine', { put: `key-${i}`, value: i })
     const whole = replica.state.snapshot()

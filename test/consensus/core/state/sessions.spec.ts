@@ -68,7 +68,7 @@ describe('a session', () => {
     assert.equal(codeOf(replica.in(session, 1, 'sessions', { open: 'within' })), 'ERR_MALFORMED')
   })
 
-  it('takes numbers out of order, within the window', () => {
+  it('accepts out-of-order numbers within the window', () => {
     const replica = fixture()
     const session = replica.open()
     const numbers = Array.from({ length: SESSION_WINDOW }, (_, i) => SESSION_WINDOW - i)
@@ -97,7 +97,7 @@ describe('a session', () => {
     assert.ok(replica.state.snapshot().length < before / 4)
     for (const number of [1, 40])
       assert.equal(codeOf(replica.in(session, number, 'machine', { add: 1 })), 'ERR_SETTLED')
-    // An older command that comes late does not bring back what was settled.
+    // A delayed older command does not revive settled numbers.
     assert.equal(told(replica.in(session, 41, 'machine', { add: 1 }, 3)), 41)
     assert.equal(codeOf(replica.in(session, 5, 'machine', { add: 1 }, 3)), 'ERR_SETTLED')
     assert.equal(sumOf(replica), 41)
@@ -105,7 +105,7 @@ describe('a session', () => {
     assert.equal(codeOf(replica.in(session, 41, 'machine', { add: 1 })), 'ERR_SETTLED')
   })
 
-  it('keeps a failure as it keeps a value', () => {
+  it('stores failures as well as values', () => {
     const replica = fixture()
     const session = replica.open()
     const failed = { ok: false, code: 'ERR_FULL', message: 'no more' }

@@ -178,7 +178,7 @@ describe('a hold-back queue', () => {
 
 type Move = { kind: 'arrive'; number: number } | { kind: 'ended'; over: boolean } | { kind: 'pass'; ms: number }
 
-/** One host that sees all of a sequence; senders know what has been handled. */
+/** Checks a host that receives the whole sequence. Senders know which numbers have been handled. */
 function judge(moves: readonly Move[]): void {
   const machine = new HoldBack<Item>({ gapTimeout: GAP, waiting: 5, sequences: 5 })
   const over = new Set<number>()

@@ -42,7 +42,7 @@ function talk(a: Handshake, b: Handshake): string[] {
 describe('the handshake of Erlang nodes', () => {
   const dialling = (more: Partial<Side> = {}) => side({ node: 'a@x', dialled: 'b@y', ...more })
 
-  it('has both sides prove that they know the cookie', () => {
+  it('authenticates both sides with the cookie', () => {
     const [a, b] = [dialling(), side({ node: 'b@y' })]
     assert.deepEqual(talk(a, b), ['name', 'ok', 'challenge', 'reply', 'acknowledgement'])
     assert.deepEqual([a.peer?.node, b.peer?.node], ['b@y', 'a@x'])

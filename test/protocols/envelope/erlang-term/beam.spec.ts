@@ -140,7 +140,7 @@ describe('Erlang terms and a real Erlang system', () => {
       All: terms.map((term, i) => encodeTerm(term, { compressed: i % 10 }))
     })
     for (const [i, bytes] of (back as Uint8Array[]).entries()) {
-      // `deepEqual` takes minutes to tell what differs in a large one.
+      // `deepEqual` takes minutes to diff a large term.
       if (!isDeepStrictEqual(decodeTerm(bytes), terms[i])) assert.fail(inspect([terms[i], decodeTerm(bytes)]))
     }
   })

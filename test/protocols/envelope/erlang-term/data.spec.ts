@@ -104,7 +104,7 @@ describe('envelope: Erlang terms', () => {
     assert.deepEqual(decode(given, 'erlang-term').data, ['ok', 'text'])
   })
 
-  it('that are hostile are refused', () => {
+  it('rejects hostile terms', () => {
     refuses('', 'nothing')
     refuses('82 6a', 'another version')
     refuses('83', 'no term')
@@ -143,7 +143,7 @@ describe('envelope: Erlang terms', () => {
   })
 })
 
-/** Whether all of the text in `value` has a form in UTF-8, so that it can be a term. */
+/** Whether all text in `value` is valid in UTF-8, as a term requires. */
 function isWellFormed(value: unknown): boolean {
   try {
     encodeData(value, 'messagepack')

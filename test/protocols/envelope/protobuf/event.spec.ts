@@ -128,7 +128,7 @@ describe('envelope: CloudEvents in Protobuf', () => {
 })
 
 describe('envelope: Protobuf between two versions of a schema', () => {
-  /** What a later version of CloudEvents might be. */
+  /** The basis of a hypothetical later CloudEvents schema. */
   const published = readFileSync(
     new URL('../../../../protocols/envelope/protobuf/cloudevents.proto', import.meta.url),
     'utf8'

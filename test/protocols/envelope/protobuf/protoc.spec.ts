@@ -14,7 +14,7 @@ const GOOGLE = {
   timestamp: 'message Timestamp { int64 seconds = 1; int32 nanos = 2; }'
 }
 
-/** Google's own implementation. */
+/** Compares with Google's reference implementation. */
 describe('envelope: messages in Protobuf, to protoc', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
 

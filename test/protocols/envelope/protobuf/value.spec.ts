@@ -8,7 +8,7 @@ import { schema } from './schema.ts'
 
 const Value = schema('phoenix.envelope.v1.Value')
 
-/** Anything but text that UTF-8 cannot hold, which is refused. */
+/** Excludes text that is invalid in UTF-8, which the codec rejects. */
 const carried = data.filter((value) => (survey(value) & 1024) === 0)
 
 describe('envelope: protobuf values', () => {

@@ -12,7 +12,7 @@ const allow = (action: Rule['action'], from: string, to: string, more: Partial<R
 }
 const deny = (...given: Parameters<typeof allow>): Rule => ({ ...allow(...given), effect: 'deny' })
 
-/** Says whether each is allowed, in order. */
+/** Returns whether each query is allowed. */
 function judged(rules: Rule[], ...asked: [action: Action, from: Principal, to: string, type?: string][]): boolean[] {
   const policy = new Policy(rules, SELF)
   return asked.map((one) => policy.refusal(...one) === undefined)

@@ -13,7 +13,7 @@ export interface ActorEnvironment {
   tell(text: string): void
 }
 
-/** One node whose disk makes every write at once. */
+/** A Raft node whose disk completes every write immediately. */
 export class Actor {
   readonly id: string
   /** Undefined while it is down. */
@@ -55,7 +55,7 @@ export class Actor {
     this.#carryOut()
   }
 
-  /** A snapshot of what is applied: no entry is kept. */
+  /** Snapshots the applied state and discards all entries. */
   compact(): void {
     const { applied } = this.raft!.status()
     const snapshot: Snapshot = { ...this.raft!.describe(applied)!, data: bytes(this.#applied.join(' ')) }

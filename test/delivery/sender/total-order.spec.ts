@@ -52,7 +52,7 @@ describe('total order of sends', () => {
     }
   })
 
-  it('has a sequence for each key, and one member for each', async () => {
+  it('uses one sequence and one instance per key', async () => {
     await start({ nodes: 5, seed: 8 })
     const got = new Map<string, string[]>()
     for (const i of [3, 4]) {
@@ -205,7 +205,7 @@ describe('total order of sends', () => {
     ])
   })
 
-  it('is exactly-once where that is asked for', async () => {
+  it('is exactly-once on request', async () => {
     await start({ nodes: 5, seed: 14, loss: 0.02 })
     const agent = await mesh.nodes[4]!.agent('worker')
     agent.receive(
@@ -226,7 +226,7 @@ describe('total order of sends', () => {
     )
   })
 
-  it('needs a group, a majority of it, and acknowledgements', async () => {
+  it('requires a group, a quorum and acknowledgements', async () => {
     await start({ nodes: 5, seed: 15 })
     const got: unknown[] = []
     await mesh.nodes[4]!.agent('worker', { receive: ({ data }) => void got.push(data) })

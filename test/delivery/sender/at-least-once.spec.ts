@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
 
 describe('at-least-once sends', () => {
-  it('wait out an open circuit as they wait out any failed attempt', async () => {
+  it('retry an open circuit like any failed attempt', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 14 })
     let failing = true
     const receive = (): unknown => (failing ? new Promise(() => {}) : undefined)
@@ -23,7 +23,7 @@ describe('at-least-once sends', () => {
     })
     assert.equal((await mesh.run(send(10))).status, 'delivered')
   })
-  it('that find the queue of their own link full open no circuit', async () => {
+  it('do not open a circuit when their own link queue is full', async () => {
     await using mesh = await createMesh({ nodes: [{ limits: { linkQueueBytes: 4_096 } }, {}], seed: 3 })
     const opened: string[] = []
     void (async () => {

@@ -32,7 +32,7 @@ describe('the spill of a closed instance', () => {
     })
   })
 
-  it('goes to the one that stays when others are closed', async () => {
+  it('goes to the remaining instance when the others close', async () => {
     await withMesh({ nodes: 1, disks: true }, async (mesh) => {
       const [node] = mesh.nodes
       const { open, handled, receive } = blockedHandler()
