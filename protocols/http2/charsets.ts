@@ -1,9 +1,9 @@
 /** Decodes HTTP bodies to text. The order of evidence is that of RFC 7303: byte order mark, label, XML declaration. */
 
 import { isUtf8 } from 'node:buffer'
-import { MeshError } from '../errors.ts'
+import { MeshError, propertyOf } from '../errors.ts'
 
-const CHARSET = /;\s*charset="?([^";\s]+)"?/i
+const CHARSET = /;\s*charset=["']?([^"';\s]+)["']?/i
 const XML_ENCODING = /^<\?xml\s[^>]*encoding\s*=\s*["']([\w.:-]+)/
 const UTF_8 = /^utf-?8$/i
 const MARKS = [
@@ -14,17 +14,39 @@ const MARKS = [
   ['feff', 'utf-16be']
 ] as const
 const ESCAPE = 0x1b
+/** WHATWG reads these as windows-1252, but other bytes under this label are usually UTF-8 from a careless sender. */
+const ASCII = /^(?:us-)?ascii$/i
+/** The names of Python, Java and Windows that differ from a WHATWG label by more than punctuation. */
+const ALIASES = new Map([
+  ['utf-8-sig', 'utf-8'],
+  ['latin-1', 'latin1'],
+  ['cp874', 'windows-874'],
+  ['cp932', 'shift_jis'],
+  ['cp936', 'gbk'],
+  ['ms936', 'gbk'],
+  ['cp950', 'big5'],
+  ['ms950', 'big5'],
+  ['mac-roman', 'macintosh'],
+  ['macroman', 'macintosh']
+])
+/** Families of real charsets that `TextDecoder` may lack, such as the DOS and EBCDIC code pages. */
+const WITHOUT_DECODER = /^(?:x-)?(?:(?:ibm|cp|ms|windows|iso)[-_]?\d|utf[-_]?7|hz|euc|johab|mac|ebcdic|koi|viscii)/i
 
-/** Returns undefined if nothing names a charset and the body is not UTF-8. Throws `ERR_MALFORMED`. */
+/**
+ * Returns undefined if the body must stay bytes: it is unlabelled and not UTF-8, or its charset has no decoder here.
+ * Throws `ERR_MALFORMED`.
+ */
 export function decodeText(type: string, body: Uint8Array): string | undefined {
   const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
   const head = bytes.toString('hex', 0, 4)
   const charset =
     MARKS.find(([mark]) => head.startsWith(mark))?.[1] ?? CHARSET.exec(type)?.[1] ?? declaredIn(type, bytes)
-  if (charset === undefined) return isUtf8(bytes) ? bytes.toString() : undefined
+  if ((charset === undefined || ASCII.test(charset)) && isUtf8(bytes)) return bytes.toString()
+  if (charset === undefined) return undefined
   try {
-    return decode(bytes, charset.toLowerCase())
+    return decode(bytes, labelOf(charset))
   } catch (cause) {
+    if (propertyOf(cause, 'code') === 'ERR_ENCODING_NOT_SUPPORTED' && WITHOUT_DECODER.test(charset)) return undefined
     const problem = `The body is not valid ${charset} text, or that charset is not supported.`
     throw new MeshError('ERR_MALFORMED', `${problem} Send UTF-8, or application/octet-stream.`, { cause })
   }
@@ -54,11 +76,20 @@ function declaredIn(type: string, bytes: Buffer): string | undefined {
   return declared === undefined || /^utf-(?:16|32)/i.test(declared) ? undefined : declared
 }
 
+function labelOf(charset: string): string {
+  const name = charset
+    .toLowerCase()
+    .replace(/^(utf|euc|iso|latin|koi8|mac)[\w-]*$/, (whole) => whole.replaceAll('_', '-'))
+    .replace(/^utf-?(16|32)-?(le|be|)$/, 'utf-$1$2')
+    .replace(/^iso-?2022-jp$/, 'iso-2022-jp')
+  return ALIASES.get(name) ?? name
+}
+
 function decode(bytes: Buffer, charset: string): string {
   if (charset === 'utf-16') return decode(bytes, bytes[0] !== 0 && bytes[1] === 0 ? 'utf-16le' : 'utf-16be')
   if (charset === 'utf-32') return decodeUtf32(bytes, bytes[0] !== 0)
   if (charset === 'utf-32le' || charset === 'utf-32be') return decodeUtf32(bytes, charset === 'utf-32le')
-  const decoder = new TextDecoder(charset === 'latin-1' ? 'latin1' : charset, { fatal: true })
+  const decoder = new TextDecoder(charset, { fatal: true })
   // Streaming avoids a fast path in some Node.js releases that decodes windows-1252 as ISO-8859-1.
   return decoder.decode(bytes, { stream: true }) + decoder.decode()
 }

@@ -28,11 +28,17 @@ export function isWhole(type: string | undefined): boolean {
   return type === undefined || isJson(type)
 }
 
-/** The Content-Type without empty parameters, which HTTP allows (RFC 9110 §5.6.6) and CloudEvents does not. */
+/**
+ * The Content-Type as CloudEvents requires it. Empty parameters, which HTTP allows (RFC 9110 §5.6.6), are removed, and
+ * values such as the multipart boundary `--=_a/b` get their missing quotes.
+ */
 export function contentTypeOf(headers: Readonly<Record<string, unknown>>): string | undefined {
   const type = headers['content-type'] as string | undefined
   if (!type?.includes(';')) return type || undefined
-  return type.replace(/("[^"]*")|;[ \t]*(?=;|$)/g, '$1').trimEnd()
+  return type
+    .replace(/("[^"]*")|;[ \t]*(?=;|$)/g, '$1')
+    .trimEnd()
+    .replace(/"[^"]*"|=([^";\s]+)/g, (whole, value = '') => (/[=/:?]/.test(value) ? `="${value}"` : whole))
 }
 
 /** Text is always sent as UTF-8. Throws `ERR_UNREPRESENTABLE` with `details.path`. */

@@ -6,7 +6,8 @@ import { Media } from './constants.ts'
 import { contentTypeOf, fromContent } from './content.ts'
 import { type EventContent, type Headers, modeOf } from './events.ts'
 
-const FORM = 'application/x-www-form-urlencoded'
+const FORM = /^application\/x-www-form-urlencoded\s*(?=;|$)/i
+const JSON_START = Buffer.from('{["')
 const JSON_BODY = { 'content-type': Media.json }
 const BYTES_BODY = { 'content-type': Media.bytes }
 
@@ -16,10 +17,11 @@ export function isPlainCall(headers: Headers): boolean {
   return attribute === undefined && modeOf(headers) === 'binary'
 }
 
-/** `curl -d` and Python's urllib label every body as a form. No form starts with a brace or a bracket. */
+/** `curl -d` and Python's urllib label every body as a form. No form starts with a brace, bracket or quote. */
 export function plainTypeOf(headers: Headers, body: Uint8Array): string | undefined {
   const type = contentTypeOf(headers)
-  return type === FORM && (body[0] === 0x7b || body[0] === 0x5b) ? Media.json : type
+  if (type === undefined || type === Media.json || !FORM.test(type)) return type
+  return JSON_START.includes(body.find((byte) => byte > 0x20) ?? 0) ? type.replace(FORM, Media.json) : type
 }
 
 /** Throws `ERR_MALFORMED`. */

@@ -56,6 +56,8 @@ export function parseQuery<P extends QueryParameters>(pathAndQuery: string, para
 
 function parseValue(name: string, text: string, type: keyof ParameterValues): unknown {
   if (text === '') throw invalid(name, 'is empty')
+  // Undecodable escapes all become U+FFFD, so two different ids would count as one.
+  if (text.includes('\ufffd')) throw invalid(name, 'must be percent-encoded UTF-8')
   if (type === 'string') return text
   if (type === 'boolean') {
     if (!/^(?:true|false|1|0)$/i.test(text)) throw invalid(name, 'must be true or false')

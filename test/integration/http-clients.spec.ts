@@ -65,6 +65,8 @@ describe('ordinary HTTP clients', function () {
     const form = { 'content-type': 'application/x-www-form-urlencoded' }
     const exact = '{"id":9007199254740993}'
     assert.equal((await client.post('/agents/desk/requests?type=echo', form, exact)).body, exact)
+    const labelled = { 'content-type': `${form['content-type']}; charset=UTF-8` }
+    assert.equal((await client.post('/agents/desk/requests?type=echo', labelled, '\n "é"')).body, '"é"')
     const large = 'x'.repeat(2 ** 20)
     assert.equal((await http.post('/agents/desk/requests?type=echo', large)).body, large)
   })
@@ -74,6 +76,7 @@ describe('ordinary HTTP clients', function () {
       ['', /needs a type/],
       ['tpye=a', /"tpye" is unknown/],
       ['type=a&ttl=x', /"ttl"/],
+      ['type=a&id=%E9', /"id" must be percent-encoded UTF-8/],
       ['type=a&priority=x', /priority/]
     ] as const) {
       const { status, body } = await http.post(`/agents/desk/requests?${query}`, 1)
@@ -91,6 +94,15 @@ describe('ordinary HTTP clients', function () {
     assert.deepEqual(received, [{ mode: 'binary' }, { mode: 'structured' }, 3])
     const { headers } = await fetch(url, { method: 'OPTIONS', headers: { 'webhook-request-origin': 'events.example' } })
     assert.equal(headers.get('webhook-allowed-origin'), 'events.example')
+  })
+
+  it("pass the handshake of Event Grid's own schema, which reaches no agent", async () => {
+    const headers = { 'aeg-event-type': 'SubscriptionValidation' }
+    assert.deepEqual(await http.post('/agents/absent/messages', [{ data: { validationCode: 'c' } }], headers), {
+      status: 200,
+      body: { validationResponse: 'c' }
+    })
+    assert.equal((await http.post('/topics/a', [], headers)).status, 400)
   })
 
   it('speak HTTP/1.1 over TLS with or without ALPN', async () => {

@@ -12,6 +12,7 @@ import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
+import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
 import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
 import { parseFailure } from '../../../protocols/http2/jobs.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
@@ -126,6 +127,11 @@ export const gateways: readonly Target[] = [
     name: 'HTTP job failure',
     read: parseFailure,
     inputs: [Buffer.from('{"message":"a","retry":false,"delay":5}')]
+  }),
+  target({
+    name: 'Event Grid validation',
+    read: gridValidationResponse,
+    inputs: [Buffer.from('[{"data":{"validationCode":"a"}}]')]
   }),
   handshake(false, [
     { kind: 'name', ...identity },

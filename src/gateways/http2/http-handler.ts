@@ -3,6 +3,7 @@
 import { encodeData } from '../../../protocols/envelope/data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
+import { gridValidationResponse, isGridValidation } from '../../../protocols/http2/event-grid.ts'
 import { type EventContent, modeOf, replyToHttp, toHttp } from '../../../protocols/http2/events.ts'
 import { isPlainCall, toPlain } from '../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
@@ -246,7 +247,12 @@ export class HttpHandler {
   async #each(exchange: HttpExchange, route: CallRoute, take: (call: HttpCall) => Promise<unknown>): Promise<void> {
     this.#count(exchange)
     const { headers } = exchange
-    const calls = this.#reader.all(route, exchange, await exchange.body(this.#maxBytes))
+    const content = await exchange.body(this.#maxBytes)
+    if (isGridValidation(headers) && isPlainCall(headers)) {
+      exchange.answer(200, JSON_BODY, gridValidationResponse(content))
+      return
+    }
+    const calls = this.#reader.all(route, exchange, content)
     const taken = calls.map((call) => inTrace(call, () => take(call)))
     if (modeOf(headers) !== 'batch') {
       exchange.answer(202, JSON_BODY, JSON.stringify(await taken[0]))

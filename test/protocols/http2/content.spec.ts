@@ -17,6 +17,15 @@ describe('text over HTTP', () => {
       ['text/plain; charset=utf-32', hex('fffe000000f60100'), '😀'],
       ['text/plain;; charset="windows-1252";', hex('80'), '€'],
       ['text/plain; charset=Shift_JIS', hex('82a0'), 'あ'],
+      ['text/plain; charset=cp932', hex('82a0'), 'あ'],
+      ['text/plain; charset=euc_kr', hex('b0a1'), '가'],
+      ['text/plain; charset=utf_16_le', hex('e900'), 'é'],
+      ['text/plain; charset=iso8859_15', hex('a4'), '€'],
+      ["text/plain; charset='utf-8-sig'", hex('c3a9'), 'é'],
+      ['text/plain; charset=us-ascii', hex('c3a9'), 'é'],
+      ['text/plain; charset=IBM437', hex('82'), Uint8Array.of(0x82)],
+      ['text/plain; charset=iso-2022-kr', hex('0e3021'), Uint8Array.of(0x0e, 0x30, 0x21)],
+      ['multipart/mixed; boundary=--=_a/b; x="c=d/e"', hex('01'), Uint8Array.of(1)],
       ['text/plain', hex('e9'), Uint8Array.of(0xe9)],
       ['application/xml', Buffer.from(XML, 'latin1'), XML],
       ['application/json;', Buffer.from('\ufeff7'), 7],
@@ -62,6 +71,14 @@ describe("cloud vendors' events", () => {
     })
     assert.equal(read({ time: '2026-01-02T03:04:05.1234567' }).time, '2026-01-02T03:04:05.1234567Z')
     assert.equal(read({ source: '/groups/{é}' }).source, '/groups/%7B%C3%A9%7D')
+    assert.equal(read({ source: '/blobs/50%[1]#a%20b#c' }).source, '/blobs/50%25%5B1%5D#a%20b%23c')
+    assert.equal(read({ source: '//[::1]/a' }).source, '//[::1]/a')
+    assert.deepEqual(read({ data: null, data_base64: 'AQ==' }).data, Uint8Array.of(1))
+  })
+
+  it("include Google's audit events, whose schema has no scheme", () => {
+    const schema = 'type.googleapis.com/google.logging.v2.LogEntry'
+    assert.equal(fromHttp({ ...EVENT, 'ce-dataschema': schema }, hex(''), 0)[0]!.dataschema, `https://${schema}`)
   })
 
   it('are rejected if two attributes differ only in case', () => {
