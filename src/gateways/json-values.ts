@@ -18,6 +18,14 @@ export function fromJsonValue(json: unknown): unknown {
   return lower(json)
 }
 
+/** Returns a copy of parsed JSON in which each bigint is replaced. The caller must have bounded the depth. */
+export function mapBigints(json: unknown, replace: (value: bigint) => unknown): unknown {
+  if (typeof json === 'bigint') return replace(json)
+  if (Array.isArray(json)) return json.map((item) => mapBigints(item, replace))
+  if (!isJsonObject(json)) return json
+  return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, mapBigints(value, replace)]))
+}
+
 export function isJsonObject(json: unknown): json is Record<string, unknown> {
   return typeof json === 'object' && json !== null && !Array.isArray(json)
 }

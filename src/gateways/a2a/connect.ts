@@ -9,6 +9,8 @@ import {
   RestTransportFactory
 } from '@a2a-js/sdk/client'
 import { MeshError } from '../../../protocols/errors.ts'
+import { Media } from '../../../protocols/http2/constants.ts'
+import { taggingIntegers } from './wire-json.ts'
 
 export interface RemoteEndpoint {
   readonly url: string
@@ -51,6 +53,8 @@ function confinedFetch({ url, token, maxBytes }: RemoteEndpoint): typeof fetch {
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response from ${origin} exceeds ${maxBytes} bytes.`)
       }
     })
-    return new Response(response.body?.pipeThrough(limiter) ?? null, response)
+    const body = response.body?.pipeThrough(limiter)
+    const isEventStream = response.headers.get('content-type')?.startsWith(Media.events) === true
+    return new Response(response.ok ? body?.pipeThrough(taggingIntegers(isEventStream)) : body, response)
   }
 }

@@ -23,12 +23,12 @@ import type { A2aConfig } from './config.ts'
 import { MeshRequestHandler, type Session } from './request-handler.ts'
 import { ResponseWriter } from './response-writer.ts'
 import { TaskTable } from './task-table.ts'
+import { checkParts, parseBody } from './wire-json.ts'
 
 /** An Express router. The SDK offers its REST binding and 0.3 cards in no other form. */
 type Router = (request: object, response: ResponseWriter, next: (error?: unknown) => void) => void
 
 const LEGACY_VERSION = '0.3'
-const INVALID_JSON = 'The body is not valid JSON.'
 const legacyCompat = { enabled: true }
 
 /** Serves each exposed agent under `/a2a/<name>`: JSON-RPC at that path, and the card and REST below it. */
@@ -100,26 +100,34 @@ export class A2aMount implements HttpMount {
         return Response.json(AgentCard.toJSON(card), { headers: { 'cache-control': 'no-cache' } })
       return route(agentCardHandler({ agentCardProvider: async () => card, legacyCompat, cache: { maxAge: 0 } }), '/')
     }
-    const body = parseJson(await request.text())
+    const body = await readBody(request)
     if (path === '' && method === 'POST') {
       this.#serveJsonRpc(body, version, session, writer).catch((error: unknown) => writer.fail(error))
       return writer.response
     }
-    if (body !== undefined) return route(rest, `/${path}`, body)
-    return Response.json(toRestErrorBody(new RequestMalformedError(INVALID_JSON), 400), { status: 400 })
+    try {
+      if (body instanceof RequestMalformedError) throw body
+      checkParts(body, version === LEGACY_VERSION)
+    } catch (error) {
+      return Response.json(toRestErrorBody(error, 400), { status: 400 })
+    }
+    return route(rest, `/${path}`, body)
   }
 
   /** Uses the SDK's transport handlers directly, because its router prints clients' mistakes to the console. */
   async #serveJsonRpc(body: unknown, version: string, user: Session, writer: ResponseWriter): Promise<void> {
     const { handler } = this.#started!
     const failure = (error: object): object => ({ jsonrpc: '2.0', id: propertyOf(body, 'id') ?? null, error })
-    if (body === undefined) return writer.json(failure({ code: A2A_ERROR_CODE.PARSE_ERROR, message: INVALID_JSON }))
+    if (body instanceof RequestMalformedError) {
+      return writer.json(failure({ code: A2A_ERROR_CODE.PARSE_ERROR, message: body.message }))
+    }
     const [Transport, toError] =
       version === LEGACY_VERSION
         ? [LegacyJsonRpcTransportHandler, LegacyJsonRpcTransportHandler.mapToLegacyJSONRPCError]
         : [JsonRpcTransportHandler, JsonRpcTransportHandler.mapToJSONRPCError]
     try {
       validateVersion(version, await handler.getAgentCard(), 'JSONRPC')
+      checkParts(body, version === LEGACY_VERSION)
       const context = new ServerCallContext({ user, requestedVersion: version })
       const result = await new Transport(handler).handle(body as Record<string, unknown>, context)
       if (!(Symbol.asyncIterator in result)) return writer.json(result)
@@ -151,11 +159,13 @@ function decodeName(segment: string): string {
   }
 }
 
-function parseJson(text: string): unknown {
+/** Returns the error if the body is not JSON, because each binding reports it differently. */
+async function readBody(request: Request): Promise<unknown> {
+  const bytes = new Uint8Array(await request.arrayBuffer())
   try {
-    return JSON.parse(text || '{}')
-  } catch {
-    return undefined
+    return parseBody(request.headers.get('content-type') ?? '', bytes)
+  } catch (error) {
+    return new RequestMalformedError(`The body cannot be read: ${(error as Error).message}`)
   }
 }
 

@@ -148,6 +148,26 @@ describe('the A2A bridge', () => {
         assert.match(valuesOf(traced as Task)[0], /^00-a{32}-/)
       })
 
+      it('keeps large integers and text exact, and refuses malformed parts', async () => {
+        const post = async (parts: string, charset = 'latin1'): Promise<string> => {
+          const params = `{"message":{"messageId":"1","metadata":{"skill":"echo"},"parts":${parts}}}`
+          const body = rest ? params : `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":${params}}`
+          const response = await fetchAs('alice')(urlOf(gateway) + (rest ? 'message:send' : ''), {
+            method: 'POST',
+            headers: { 'content-type': `application/json; charset=${charset}`, 'a2a-version': '1.0' },
+            body: Buffer.from(body, 'latin1')
+          })
+          return response.text()
+        }
+        assert.match(await post('[{"data":[9007199254740993]}]'), /"artifacts".*"0x20000000000001".*"history"/)
+        assert.match(await post('[{"text":"é"}]'), /"artifacts".*"text":"é".*"history"/)
+        assert.match(await post('[{"text":"é"}]', 'utf-8'), /"error".*not valid utf-8/)
+        assert.match(await post('"a"'), /"error".*must be a list/)
+        assert.match(await post('[{"text":{}}]'), /"error".*not a string/)
+        assert.match(await post('[{"raw":"a!"}]'), /"error".*not base64/)
+        assert.match(await post('[{"file":{"bytes":"AQ=="}}]'), /"error".*needs one of/)
+      })
+
       it('resumes a stream after a disconnect, without a gap or a repeat', async () => {
         const leave = new AbortController()
         const events = client.sendMessageStream(request('slow', { text: 'k' }), { signal: leave.signal })
@@ -321,6 +341,30 @@ describe('the A2A bridge', () => {
     }
     await until('the remote cancellation', () => running.get('k')!.signal.aborted)
   })
+
+  for (const streaming of [false, true]) {
+    it(`keeps the large integers in a remote agent's ${streaming ? 'events' : 'response'}`, async () => {
+      const server = createServer(async (incoming, response) => {
+        response.setHeader('connection', 'close')
+        if (incoming.method === 'GET') {
+          const supportedInterfaces = [{ url, protocolBinding: 'JSONRPC', protocolVersion: '1.0' }]
+          return response.end(JSON.stringify({ name: 'ids', supportedInterfaces, capabilities: { streaming } }))
+        }
+        const { id } = (await json(incoming)) as { id: number }
+        const message = '{"messageId":"1","parts":[{"data":["é\u2028",9007199254740993]}]}'
+        const body = `{"jsonrpc":"2.0","id":${id},"result":{"message":${message}}}`
+        response.setHeader('content-type', streaming ? 'text/event-stream' : 'application/json')
+        for (const byte of Buffer.from(streaming ? `data: ${body}\r\n\r\n` : body)) response.write(Buffer.of(byte))
+        return response.end()
+      })
+      await using _listening = server.listen(0, '127.0.0.1')
+      await once(server, 'listening')
+      const url: string = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      await using node = await createNode({ a2a: { agents: { ids: url } } })
+      const { data } = await (await node.agent('caller')).request('ids', '', { timeout: 60_000 })
+      assert.deepEqual(data, ['é\u2028', 9007199254740993n])
+    })
+  }
 
   it('polls a 0.3 agent that starts late, and stays on the configured origin', async () => {
     let up = false

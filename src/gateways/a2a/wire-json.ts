@@ -1,0 +1,65 @@
+/** Prepares incoming JSON for the A2A SDK, which would round large integers and coerce malformed parts. */
+
+import { RequestMalformedError } from '@a2a-js/sdk/errors'
+import { parsePlain, parseText } from '../../../protocols/envelope/json.ts'
+import { checkDepth } from '../../../protocols/envelope/tags.ts'
+import { propertyOf } from '../../../protocols/errors.ts'
+import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
+import { isJsonObject, mapBigints, toJsonValue } from '../json-values.ts'
+
+/** Protocol Buffers JSON allows both alphabets, and MIME encoders add line breaks. */
+const BASE64 = /^[\w+/\r\n-]*={0,2}\s*$/
+
+/** An empty body is an empty object. Throws `ERR_MALFORMED`. */
+export function parseBody(type: string, bytes: Uint8Array): unknown {
+  return bytes.length === 0 ? {} : withTaggedIntegers(parsePlain(jsonAsUtf8(type, bytes)))
+}
+
+/** Checks the parts of a request's message, in either binding and version. Throws `RequestMalformedError`. */
+export function checkParts(body: unknown, isLegacy: boolean): void {
+  const message = propertyOf(propertyOf(body, 'params') ?? body, 'message')
+  const parts = propertyOf(message, 'parts') ?? propertyOf(message, 'content') ?? []
+  if (!Array.isArray(parts)) throw new RequestMalformedError('The parts of a message must be a list.')
+  const members = isLegacy ? ['text', 'file', 'data'] : ['text', 'raw', 'url', 'data']
+  for (const [index, part] of parts.entries()) {
+    const invalid = (rule: string): Error => new RequestMalformedError(`Part ${index} of the message ${rule}.`)
+    if (!isJsonObject(part) || !members.some((name) => name in part))
+      throw invalid(`needs one of ${members.join(', ')}`)
+    if (typeof (part.text ?? '') !== 'string') throw invalid('has text that is not a string')
+    const bytes = part.raw ?? propertyOf(part.file, 'bytes') ?? propertyOf(part.file, 'fileWithBytes') ?? ''
+    if (typeof bytes !== 'string' || !BASE64.test(bytes)) throw invalid('has bytes that are not base64')
+  }
+}
+
+/** Gives the large integers in a response their tagged form. An event stream is passed on line by line. */
+export function taggingIntegers(isEventStream: boolean): TransformStream<Uint8Array, Uint8Array> {
+  const decoder = new TextDecoder('utf-8', { fatal: true })
+  const rewrite = (text: string): Uint8Array =>
+    Buffer.from(isEventStream ? text.replace(/(?<=^data:)[^\r\n]+/gm, rewriteJson) : rewriteJson(text))
+  let pending = ''
+  return new TransformStream({
+    transform(chunk, controller) {
+      const text = decoder.decode(chunk, { stream: true })
+      const end = isEventStream ? text.lastIndexOf('\n') + 1 : 0
+      if (end > 0) controller.enqueue(rewrite(pending + text.slice(0, end)))
+      pending = end > 0 ? text.slice(end) : pending + text
+    },
+    flush: (controller) => controller.enqueue(rewrite(pending + decoder.decode()))
+  })
+}
+
+function rewriteJson(text: string): string {
+  if (!/\d{16}/.test(text)) return text
+  try {
+    return JSON.stringify(withTaggedIntegers(parseText(text)))
+  } catch {
+    // The SDK reports invalid JSON.
+    return text
+  }
+}
+
+/** The tagged form survives the SDK and the task store, and becomes a bigint again in the message data. */
+function withTaggedIntegers(json: unknown): unknown {
+  checkDepth(json)
+  return mapBigints(json, toJsonValue)
+}
