@@ -19,8 +19,9 @@ export function isExposed(patterns: readonly string[], agent: string): boolean {
   return !agent.startsWith('phoenix.') && patterns.some((pattern) => matches(pattern, agent))
 }
 
-/** A wildcard must be a whole segment. `tool*` would silently match nothing. */
+/** A wildcard must be a whole segment. `tool*` would silently match nothing, and so would the list `a, b`. */
 function isPattern(text: string): boolean {
+  if (text.includes(',')) return false
   return text
     .split('.')
     .every((part, index, all) => part === '*' || (part === '>' && index === all.length - 1) || /^[^*>]+$/.test(part))

@@ -9,6 +9,7 @@ import {
 } from '@modelcontextprotocol/server'
 import { parsePlain } from '../../../protocols/envelope/json.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { Catalog } from './catalog.ts'
@@ -88,7 +89,8 @@ class CallerEndpoint {
     let parsedBody: unknown
     try {
       // The SDK's own parser would round large integers and apply a different size limit.
-      parsedBody = parsePlain(new Uint8Array(await request.arrayBuffer()))
+      const bytes = new Uint8Array(await request.arrayBuffer())
+      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes))
     } catch (error) {
       return Response.json(parseErrorOf(error), { status: 400 })
     }

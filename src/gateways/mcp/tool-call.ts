@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../base/ports.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 import { fromJsonValue, toJsonValue } from '../json-values.ts'
 import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
+import { withDigits } from './large-integers.ts'
 import { isJsonRpcError, requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
 import type { MeshTool } from './tool-definitions.ts'
 
@@ -46,7 +47,7 @@ export class ToolCall {
   async run(args: Record<string, unknown>): Promise<CallToolResult> {
     const { kind, wrapsInput } = this.#tool
     try {
-      if (kind === 'hosted') return await this.#callHosted(args)
+      if (kind === 'hosted') return withDigits(await this.#callHosted(args))
       if (this.#progressToken !== undefined) this.#scheduleHeartbeat()
       const json = await this.#callAgent(fromJsonValue(wrapsInput ? args.input : args))
       return { content: [{ type: 'text', text: textOf(json) }], structuredContent: json }

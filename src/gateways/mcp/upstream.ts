@@ -7,6 +7,7 @@ import {
   ProtocolError,
   type RequestOptions,
   SdkErrorCode,
+  SdkHttpError,
   SSEClientTransport,
   StreamableHTTPClientTransport,
   type Tool,
@@ -19,6 +20,7 @@ import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import { isJsonObject } from '../json-values.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
 import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListName } from './conventions.ts'
+import { withDigits, withExactIntegers } from './large-integers.ts'
 
 /** The SDK always sets a timer, and this is the longest. The mesh caller's timeout applies through the signal. */
 const NO_TIMEOUT_MS = 2 ** 31 - 1
@@ -29,7 +31,7 @@ const LIST_DEBOUNCE_MS = 50
 const MAX_LOG_LINE = 1_000
 /** A longer line disconnects the child. The margin lets most oversized results fail only their own call. */
 const READ_BUFFER_MESSAGES = 8
-const NOT_JSON = Kind.bigint | Kind.date | Kind.bytes | Kind.map | Kind.set | Kind.notFinite | Kind.refused
+const NOT_JSON = Kind.date | Kind.bytes | Kind.typedArray | Kind.map | Kind.set | Kind.notFinite | Kind.refused
 
 export interface UpstreamOptions {
   readonly server: McpCommandServer | McpUrlServer
@@ -68,17 +70,24 @@ export class Upstream {
     return this.#open
   }
 
-  /** Tries the 2025 handshake first for a command, because the SDK starts a second child to negotiate. */
+  /**
+   * Tries the 2025 handshake first for a command, because the SDK starts a second child to negotiate. A URL without a
+   * type falls back to HTTP+SSE, as the specification suggests.
+   */
   async connect(): Promise<void> {
     const { server } = this.#options
     const negotiate = 'url' in server && server.type !== 'sse'
     try {
-      await this.#connect(negotiate ? 'auto' : 'legacy')
+      await this.#connect(server, negotiate ? 'auto' : 'legacy')
     } catch (error) {
-      if (negotiate || !(error instanceof ProtocolError)) throw error
+      const trySse = negotiate && server.type === undefined && refusesPost(error)
+      if (!trySse && (negotiate || !(error instanceof ProtocolError))) throw error
       await this.#client.close()
       this.#client = this.#createClient()
-      if (this.#open) await this.#connect('auto')
+      if (!this.#open) return
+      if (!trySse) await this.#connect(server, 'auto')
+      // If both transports fail, the first error is the one that helps with a wrong URL.
+      else await this.#connect({ ...server, type: 'sse' }, 'legacy').catch(() => Promise.reject(error))
     }
     this.#client.onclose = () => this.#fail(new Error('The connection closed.'))
   }
@@ -91,7 +100,7 @@ export class Upstream {
   callTool(message: Message, signal: AbortSignal, onprogress?: (progress: Progress) => void): Promise<unknown> {
     const params = { name: message.type, arguments: paramsOf(message), _meta: { ...message.trace } }
     const options = { signal, timeout: NO_TIMEOUT_MS, ...(onprogress && { onprogress }) }
-    return this.#track(this.#client.callTool(params, options), signal)
+    return this.#track(this.#client.callTool(params, options), signal).then(withExactIntegers)
   }
 
   forward(method: ForwardedMethod, message: Message, signal: AbortSignal): Promise<unknown> {
@@ -133,8 +142,7 @@ export class Upstream {
     return new Client(IMPLEMENTATION, { listChanged })
   }
 
-  #connect(mode: 'auto' | 'legacy'): Promise<void> {
-    const { server } = this.#options
+  #connect(server: McpCommandServer | McpUrlServer, mode: 'auto' | 'legacy'): Promise<void> {
     this.#transport = 'url' in server ? httpTransport(server) : this.#stdioTransport(server)
     this.#client.setVersionNegotiation({ mode })
     return this.#client.connect(this.#transport, { timeout: START_TIMEOUT_MS })
@@ -159,7 +167,7 @@ export class Upstream {
     return this.#client.request({ method, params }, options)
   }
 
-  async #track(call: Promise<unknown>, signal: AbortSignal): Promise<unknown> {
+  async #track<T>(call: Promise<T>, signal: AbortSignal): Promise<T> {
     this.#inFlight++
     try {
       return await call
@@ -172,6 +180,10 @@ export class Upstream {
   }
 }
 
+function refusesPost(error: unknown): boolean {
+  return error instanceof SdkHttpError && [400, 404, 405].includes(error.status)
+}
+
 function httpTransport({ type, url, headers = {} }: McpUrlServer): Transport {
   const HttpTransport = type === 'sse' ? SSEClientTransport : StreamableHTTPClientTransport
   return new HttpTransport(new URL(url), { requestInit: { headers } })
@@ -182,5 +194,5 @@ function paramsOf({ type, data }: Message): Record<string, unknown> {
   const params = data ?? {}
   if (survey(params) & NOT_JSON) refuse(params, NOT_JSON, 'MCP')
   if (!isJsonObject(params)) throw new MeshError('ERR_VALIDATION', `The data of "${type}" must be an object.`)
-  return params
+  return withDigits(params)
 }

@@ -13,7 +13,7 @@ import { createNode, type Node } from '../../../src/index.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 import { until } from '../../kit/until.ts'
 import { fixtureServer } from './fixture-server.ts'
-import { FIXTURE, HTTP, INFO, officialProgram, Scope, toolNames } from './kit.ts'
+import { FIXTURE, HTTP, INFO, officialProgram, Scope, toolNames, urlOf } from './kit.ts'
 
 const text = (value: string): unknown => [{ type: 'text', text: value }]
 
@@ -56,6 +56,38 @@ describe('a hosted MCP server', () => {
       code: 'ERR_UNREPRESENTABLE',
       message: /\$\.ids/
     })
+    await assert.rejects(caller.request('test', { vector: Float32Array.of(1) }, options), {
+      code: 'ERR_UNREPRESENTABLE',
+      message: /\$\.vector/
+    })
+  })
+
+  it('gets and returns large integers exactly, or says that they may be rounded', async () => {
+    // The SDK's server would round the integers itself, so this one copies them as text.
+    const program = `require('readline').createInterface(process.stdin).on('line', (line) => {
+      const { id, method, params } = JSON.parse(line)
+      const n = /"n":(\\d+)/.exec(line)?.[1]
+      const text = { json: '{"result":' + n + '}', scalar: n, prose: 'done' }[params?.arguments?.text]
+      const result = JSON.stringify({
+        initialize: { protocolVersion: '2025-11-25', capabilities: { tools: {} }, serverInfo: { name: 'a', version: '1' } },
+        'tools/list': { tools: [{ name: 'echo', inputSchema: { type: 'object' } }] },
+        'tools/call': { content: [{ type: 'text', text }], structuredContent: { result: 'N' } }
+      }[method] ?? {}).replace('"N"', n)
+      if (id !== undefined) console.log('{"jsonrpc":"2.0","id":' + id + ',"result":' + result + '}')
+    })`
+    await using scope = new Scope()
+    const ids = { command: process.execPath, args: ['-e', program] }
+    await scope.node({ bootstrap: gateway.multiaddrs, mcp: { servers: { ids } } })
+    await hosts('ids', 1)
+    const call = async (form: string): Promise<string> => {
+      const params = `{"name":"ids_echo","arguments":{"n":9007199254740993,"text":"${form}"}}`
+      const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' }
+      const body = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":${params}}`
+      return (await fetch(urlOf(gateway), { method: 'POST', headers, body })).text()
+    }
+    for (const form of ['json', 'scalar'])
+      assert.match(await call(form), /"structuredContent":\{"result":9007199254740993\}/)
+    assert.match(await call('prose'), /may have been rounded/)
   })
 
   it('passes progress and cancellation through', async () => {
@@ -172,27 +204,31 @@ describe('a hosted MCP server', () => {
     assert.deepEqual((await client.callTool({ name: 'remote_simple_text' })).content, text('simple'))
   })
 
-  it('connects to a URL with the older HTTP+SSE transport', async () => {
-    await using scope = new Scope()
-    const old = new McpServerV1(INFO)
-    old.registerTool('age', {}, () => ({ content: [{ type: 'text', text: 'old' }] }))
-    let transport: SSEServerTransport
-    const server = createServer((request, response) => {
-      if (request.headers['x-key'] !== 'k') return void response.writeHead(403).end()
-      if (request.method === 'POST') return void transport.handlePostMessage(request, response)
-      transport = new SSEServerTransport('/messages', response)
-      void old.connect(transport)
-    }).listen(0, '127.0.0.1')
-    scope.defer(() => server.close().closeAllConnections())
-    await once(server, 'listening')
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-    await scope.node({
-      bootstrap: gateway.multiaddrs,
-      mcp: { servers: { old: { type: 'sse', url, headers: { 'x-key': 'k' } } } }
+  for (const type of ['sse', undefined] as const) {
+    it(`connects to a URL with the older HTTP+SSE transport, with the type ${type}`, async () => {
+      await hosts('old', 0)
+      await using scope = new Scope()
+      const old = new McpServerV1(INFO)
+      old.registerTool('age', {}, () => ({ content: [{ type: 'text', text: 'old' }] }))
+      let transport: SSEServerTransport
+      const server = createServer((request, response) => {
+        if (request.headers['x-key'] !== 'k') return void response.writeHead(403).end()
+        if (request.method === 'POST' && request.url === '/') return void response.writeHead(405).end()
+        if (request.method === 'POST') return void transport.handlePostMessage(request, response)
+        transport = new SSEServerTransport('/messages', response)
+        void old.connect(transport)
+      }).listen(0, '127.0.0.1')
+      scope.defer(() => server.close().closeAllConnections())
+      await once(server, 'listening')
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      await scope.node({
+        bootstrap: gateway.multiaddrs,
+        mcp: { servers: { old: { type, url, headers: { 'x-key': 'k' } } } }
+      })
+      await hosts('old', 1)
+      assert.deepEqual((await client.callTool({ name: 'old_age' })).content, text('old'))
     })
-    await hosts('old', 1)
-    assert.deepEqual((await client.callTool({ name: 'old_age' })).content, text('old'))
-  })
+  }
 
   it('fails the start if its command does not exist', async () => {
     const servers = { a: { command: join(import.meta.dirname, 'missing') } }
