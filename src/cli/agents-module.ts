@@ -15,16 +15,25 @@ export interface ModuleAgents {
 
 /**
  * Each named export is an agent, in the form that `node.agent` takes. The default export is either an object of further
- * agents, as in CommonJS, or a function that receives the node and may run until the node stops.
+ * agents, as in CommonJS, or a function that receives the node and may run until the node stops. Contracts may
+ * be exported for their callers, and are skipped.
  *
  * Throws `ERR_CONFIG` if the module cannot be imported or an export is not an agent.
  */
 export async function registerAgents(node: Node, path: string): Promise<ModuleAgents> {
+  // Imported here, so that short commands do not load it.
+  const { isAgentContract, isTopicContract } = await import('../contracts/define.ts')
   const { default: main, 'module.exports': _, ...named } = await load(path)
   if (main !== undefined && typeof main !== 'function' && !isObject(main)) {
     throw refusal(path, 'its default export must be a function (node) => …, or an object with agents')
   }
-  const entries = Object.entries(typeof main === 'function' ? named : { ...named, ...main })
+  const exported = Object.entries(typeof main === 'function' ? named : { ...named, ...main })
+  const contract = exported.find(([, value]) => isAgentContract(value))?.[0]
+  if (contract !== undefined && typeof main !== 'function') {
+    const advice = `export default (node) => node.agent(${contract}, { handle })`
+    throw refusal(path, `its export ${contract} is a contract without handlers. Add: ${advice}`)
+  }
+  const entries = exported.filter(([, value]) => !isAgentContract(value) && !isTopicContract(value))
   for (const [name, handlers] of entries) {
     if (!isHandlers(handlers)) throw refusal(path, `its export ${name} must be an object with receive, handle or both`)
   }

@@ -9,13 +9,15 @@ export function withJson(command: Command): Command {
 
 /** Flags of commands that work on a data folder. */
 export function withData(command: Command): Command {
-  return withJson(command).option('--data <folder>', 'the data folder of the node (PHOENIX_DATA, ./data)')
+  return withJson(command).option('--data <folder>', 'the data folder of the node (PHOENIX_DATA, phoenix.yaml, ./data)')
 }
 
 /** Flags of commands that connect to a mesh. */
 export function withSession(command: Command): Command {
   return withJson(command)
-    .addOption(new Option('--data <folder>', 'use the node running on this folder (PHOENIX_DATA, ./data)'))
+    .addOption(
+      new Option('--data <folder>', 'use the node running on this folder (PHOENIX_DATA, phoenix.yaml, ./data)')
+    )
     .addOption(
       new Option('--bootstrap <address…>', 'join through this peer, or the peers in this file, for this command only')
         .argParser(collect)

@@ -5,6 +5,7 @@ import type { Node } from '../node/node.ts'
 import { connectControl } from '../system/control/client.ts'
 import type { Cli } from './cli.ts'
 import { operationsOf } from './operations.ts'
+import { dataOf } from './settings/data-folder.ts'
 
 /** A command's connection to a node: either a running node, or a temporary one that joins for this command. */
 export interface Session extends AsyncDisposable {
@@ -18,7 +19,6 @@ export interface SessionFlags {
   joinTimeout?: number
 }
 
-export const DEFAULT_DATA = './data'
 const JOIN_TIMEOUT_MS = 10_000
 
 /**
@@ -27,7 +27,7 @@ const JOIN_TIMEOUT_MS = 10_000
  */
 export async function openSession(cli: Cli, flags: SessionFlags): Promise<Session> {
   if (flags.bootstrap !== undefined) return join(cli, flags.bootstrap, flags.joinTimeout)
-  const data = dataOf(cli, flags)
+  const data = await dataOf(cli, flags)
   const running = await connect(cli, data)
   if (running !== undefined) return running
   const bootstrap = (cli.env.PHOENIX_BOOTSTRAP ?? '')
@@ -44,7 +44,7 @@ export async function openRunningSession(cli: Cli, flags: SessionFlags, feature:
   if (flags.bootstrap !== undefined) {
     throw new MeshError('ERR_USAGE', `${feature} needs a node that keeps running. Use --data instead of --bootstrap.`)
   }
-  const data = dataOf(cli, flags)
+  const data = await dataOf(cli, flags)
   const running = await connect(cli, data)
   if (running !== undefined) return running
   const message = `${feature} needs a running node, and the data folder ${data} has none. Run phoenix start first.`
@@ -61,19 +61,15 @@ async function connect(cli: Cli, data: string): Promise<Session | undefined> {
   }
 }
 
-/** An empty PHOENIX_DATA counts as unset. */
-export function dataOf(cli: Cli, flags: { data?: string }): string {
-  return flags.data ?? (cli.env.PHOENIX_DATA || DEFAULT_DATA)
-}
-
 async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT_MS): Promise<Session> {
   // Imported lazily: commands that use a running node start five times faster without libp2p.
   const { createNode } = await import('../node/create.ts')
+  const { readJoinOptions } = await import('./settings/settings.ts')
   const node = await createNode({
+    ...(await readJoinOptions(bootstrap, cli.env)),
     name: 'phoenix-command',
     listen: [],
     logger: false,
-    bootstrap: addressesOrFile(bootstrap),
     start: false
   })
   // A node waits for a missing bootstrap file to appear. A command should fail at once.
@@ -100,9 +96,4 @@ function localSession(node: Node, signal: AbortSignal): Session {
     stream: (name, params) => operations[name]!(params, signal) as AsyncIterable<unknown>,
     [Symbol.asyncDispose]: () => node.stop()
   }
-}
-
-/** Unwraps a single value, which the configuration accepts as either an address or a file path. */
-export function addressesOrFile(values: string[]): string | string[] {
-  return values.length === 1 ? values[0]! : values
 }

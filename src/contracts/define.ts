@@ -91,6 +91,11 @@ export function defineTopic<Input, Output>(
   return { ...topic, at }
 }
 
+/** Whether the value has been through `defineAgent()`. */
+export function isAgentContract(value: unknown): value is AgentContract {
+  return compiled.has(value as AgentContract)
+}
+
 export function isTopicContract(value: unknown): value is TopicContract {
   return isValidator((value as TopicContract | undefined)?.schema)
 }

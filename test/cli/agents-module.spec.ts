@@ -5,7 +5,13 @@ import { registerAgents } from '../../src/cli/agents-module.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 
+const CONTRACT = `import { defineAgent } from '${import.meta.resolve('../../src/index.ts')}'
+  export const typed = defineAgent({ name: 'one', requests: { ask: {} } })`
+
 const MODULES: Record<string, string> = {
+  'contract.mjs': `${CONTRACT}
+    export const two = { receive: () => {} }
+    export default (node) => node.agent(typed, { handle: { ask: () => 1 } })`,
   'named.mjs': `export const one = { handle: { ask: () => 1 }, maxQueue: { messages: 5_000 } }
     export const two = { receive: () => {} }`,
   'default.mjs': 'export default { one: { handle: { ask: () => 1 } }, two: { receive: () => {} } }',
@@ -39,6 +45,7 @@ describe('an agents module', () => {
     await using node = await createNode()
     for (const [text, message] of [
       ['export const helper = () => 1', /its export helper must be an object/],
+      [CONTRACT, /its export typed is a contract without handlers/],
       ['export default 5', /its default export must be a function/],
       ['export const one = { receive: () => {}, reseive: 1 }', /reseive/]
     ] as const) {

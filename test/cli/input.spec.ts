@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { parseDuration, parseSize } from '../../src/base/units.ts'
@@ -63,6 +64,64 @@ describe('input as people write it', () => {
     const { config } = await readSettings({ config: await file('phoenix.yaml', utf16(yaml)) }, env)
     assert.partialDeepStrictEqual(config, { name: 'café', nat: true, limits: { maxRetries: 7, readTimeout: 5_000 } })
     assert.partialDeepStrictEqual(config, { debug: true, compression: false, logLevel: 'info', dataDir: './data' })
+  })
+
+  it('reads dotted keys, numbers meant as text and a folder under ~', async () => {
+    const yaml = 'zone: 01\ndataDir: ~/mesh\nlimits.maxRetries: 7\nlimits: { readTimeout: 5s }\n'
+    const { config } = await readSettings({ config: await file('dotted.yaml', yaml) }, {})
+    const limits = { maxRetries: 7, readTimeout: 5_000 }
+    assert.partialDeepStrictEqual(config, { zone: '01', dataDir: `${homedir()}/mesh`, limits })
+    for (const [text, message] of [
+      [`${yaml}limits.readTimeout: 1s`, /sets limits.readTimeout twice/],
+      ['dataDir: false', /dataDir must be/],
+      ['a2a: { expose: "a, b" }', /a2a.expose\[0\] must be an agent name/]
+    ] as const) {
+      await assert.rejects(readSettings({ config: await file('bad.yaml', text) }, {}), message)
+    }
+  })
+
+  it("reads an MCP client's file, and secrets from variables", async () => {
+    const yaml = `
+      transports.http2: { listen: '127.0.0.1:0', tokens: { shop: '\${TOKEN_OF_THE_SHOP}' } }
+      mcpServers:
+        a.b:
+          command: x
+          args: [--port, 3000, 1.10, '\${env:KEY}', '$\${KEY}']
+          env: { A: TRUE, B: '', C: '\${UNSET:-c}' }
+          autoApprove: []
+        web: { serverUrl: 'http://127.0.0.1:1/?key=\${KEY}', timeout: 60 }
+        unused: { command: '\${UNSET}', disabled: true }`
+    const flags = { config: await file('client.yaml', yaml) }
+    const env = { KEY: 'hunter2', TOKEN_OF_THE_SHOP: 'hunter2-0123456789' }
+    const { config, origins } = await readSettings(flags, env)
+    assert.partialDeepStrictEqual(config.mcp?.servers, {
+      'a.b': { args: ['--port', '3000', '1.10', 'hunter2', `\${KEY}`], env: { A: 'TRUE', B: '', C: 'c' } },
+      web: { url: 'http://127.0.0.1:1/?key=hunter2' }
+    })
+    assert.partialDeepStrictEqual(config.transports.http2, { tokens: { shop: env.TOKEN_OF_THE_SHOP } })
+    assert.doesNotMatch(JSON.stringify([...origins]), /hunter2/)
+    await assert.rejects(readSettings(flags, { KEY: 'k' }), /tokens.shop needs the variable TOKEN_OF_THE_SHOP/)
+    assert.throws(() => resolveConfig({ mcp: { servers: { a: { command: 'x', disabledTools: [] } as never } } }))
+  })
+
+  it("finds the running node through the file's dataDir", async () => {
+    const env = { PHOENIX_CONFIG: await file('node.json', JSON.stringify({ dataDir: folder.path })) }
+    assert.match((await within(['agents'], env)).stdout, /^echo/m)
+  })
+
+  it('joins a private network with the key of the file or variable, and a QUIC address', async () => {
+    const key = (await within(['keys', 'swarm'])).stdout
+    await using closed = await createNode({ privateNetwork: key })
+    await using quic = await createNode({ listen: ['/ip4/127.0.0.1/udp/0/quic-v1'] })
+    const PHOENIX_CONFIG = await file('closed.json', JSON.stringify({ privateNetwork: key, agents: 'missing.mjs' }))
+    for (const [{ multiaddrs }, env] of [
+      [closed, { PHOENIX_CONFIG }],
+      [closed, { PHOENIX_PRIVATE_NETWORK: key }],
+      [quic, {}]
+    ] as const) {
+      const { code, stderr } = await within(['peers', '--bootstrap', String(multiaddrs[0])], env)
+      assert.equal(code, 0, stderr)
+    }
   })
 
   it('rejects an empty variable that would turn off access control', async () => {

@@ -5,7 +5,8 @@ import type { AgentKey, RevokedKey } from '../../agent/host/keys.ts'
 import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output, table } from '../output.ts'
-import { dataOf, openSession } from '../session.ts'
+import { openSession } from '../session.ts'
+import { dataOf } from '../settings/data-folder.ts'
 
 interface Flags {
   data?: string
@@ -15,7 +16,7 @@ interface Flags {
 
 export function agentKeys(group: Command, cli: Cli): void {
   const call = async (flags: Flags, operation: string, params: object): Promise<unknown> => {
-    await using session = await openSession(cli, { data: dataOf(cli, flags) })
+    await using session = await openSession(cli, { data: await dataOf(cli, flags) })
     return await session.call(operation, params)
   }
 

@@ -7,7 +7,7 @@ import type { RecoverySummary } from '../../consensus/replica/recovery-plan.ts'
 import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
-import { dataOf } from '../session.ts'
+import { dataOf } from '../settings/data-folder.ts'
 
 interface Flags {
   data?: string
@@ -36,7 +36,7 @@ async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
   const { showIdentity } = await import('../identity.ts')
   const { withRecoveryPlan } = await import('../../consensus/replica/offline.ts')
   const output = new Output(cli, flags)
-  const data = dataOf(cli, flags)
+  const data = await dataOf(cli, flags)
   const { peerId } = await showIdentity(data, cli.env.PHOENIX_PASSPHRASE || undefined)
   output.note(`Reading the store in ${data}`)
   await withRecoveryPlan(data, group, peerId, async ({ summary, confirm }) => {

@@ -5,7 +5,7 @@ import { escapeControls } from '../../telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
-import { dataOf } from '../session.ts'
+import { dataOf } from '../settings/data-folder.ts'
 
 interface Flags {
   data?: string
@@ -24,7 +24,7 @@ export const data: Register = (program, cli) => {
     .action(async (file: string, flags: Flags) => {
       const { backupData } = await load()
       const output = new Output(cli, flags)
-      const result = await backupData(dataOf(cli, flags), file, optionsOf(cli, output))
+      const result = await backupData(await dataOf(cli, flags), file, optionsOf(cli, output))
       const { files, path, bytes, sha256 } = result
       output.value(result, `Backed up ${files} files to ${path} (${sizeOf(bytes)}).\nSHA-256 ${sha256}`)
     })
@@ -35,7 +35,7 @@ export const data: Register = (program, cli) => {
     .action(async (file: string, flags: Flags) => {
       const { restoreData } = await load()
       const output = new Output(cli, flags)
-      const dataDir = dataOf(cli, flags)
+      const dataDir = await dataOf(cli, flags)
       const files = await restoreData(dataDir, file, optionsOf(cli, output))
       output.value({ dataDir, files }, `Restored ${files} files to ${dataDir}.`)
       output.note('The folder has the identity of the original node. Stop that node before you start this one.')
@@ -46,7 +46,7 @@ export const data: Register = (program, cli) => {
     .action(async (flags: Flags) => {
       const { verifyData, damageError } = await load()
       const output = new Output(cli, flags)
-      const dataDir = dataOf(cli, flags)
+      const dataDir = await dataOf(cli, flags)
       const result = await verifyData(dataDir, optionsOf(cli, output))
       const { ok, files, bytes, damage, unchecked } = result
       output.value(result, ok ? `No damage in ${files} files (${sizeOf(bytes)}).` : damage.map(describe).join('\n'))
@@ -59,7 +59,7 @@ export const data: Register = (program, cli) => {
     .action(async (flags: Flags) => {
       const { repairData } = await load()
       const output = new Output(cli, flags)
-      const damage = await repairData(dataOf(cli, flags), optionsOf(cli, output))
+      const damage = await repairData(await dataOf(cli, flags), optionsOf(cli, output))
       const repaired = damage.length > 0
       const summary = repaired ? 'Repaired. The node can start again.' : 'No damage found. Nothing was changed.'
       output.value({ repaired, damage }, [...damage.map(describe), summary].join('\n'))

@@ -6,7 +6,7 @@ import type { Register } from '../cli.ts'
 import type { KeyFormat, KeyInfo } from '../identity.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
-import { dataOf } from '../session.ts'
+import { dataOf } from '../settings/data-folder.ts'
 import { agentKeys } from './agent-keys.ts'
 import { keysSwarm } from './keys-swarm.ts'
 
@@ -18,21 +18,21 @@ interface Flags {
 
 export const keys: Register = (program, cli) => {
   const group = program.command('keys').description('Manage the node identity and agent keys')
-  const folder = (flags: Flags): [string, string | undefined] => [
-    dataOf(cli, flags),
+  const folder = async (flags: Flags): Promise<[string, string | undefined]> => [
+    await dataOf(cli, flags),
     cli.env.PHOENIX_PASSPHRASE || undefined
   ]
   withData(
     group.command('show', { isDefault: true }).description('Show the PeerId, public key and identity file')
   ).action(async (flags: Flags) => {
     const { showIdentity } = await import('../identity.ts')
-    show(new Output(cli, flags), await showIdentity(...folder(flags)))
+    show(new Output(cli, flags), await showIdentity(...(await folder(flags))))
   })
   withData(group.command('generate').description('Generate an identity; fails if one exists'))
     .addHelpText('after', '\nExample:\n  $ phoenix keys generate --data ./data')
     .action(async (flags: Flags) => {
       const { makeIdentity } = await import('../identity.ts')
-      show(new Output(cli, flags), await makeIdentity(...folder(flags)))
+      show(new Output(cli, flags), await makeIdentity(...(await folder(flags))))
     })
   withData(group.command('export').description("Export the public key, to verify this node's signatures"))
     .argument('<what>', 'public')
@@ -44,7 +44,7 @@ export const keys: Register = (program, cli) => {
       }
       const { publicKeyOf } = await import('../identity.ts')
       const { format = 'pem' } = flags
-      const key = await publicKeyOf(format, ...folder(flags))
+      const key = await publicKeyOf(format, ...(await folder(flags)))
       new Output(cli, flags).value({ format, key }, key.trimEnd())
     })
   agentKeys(group, cli)

@@ -1,52 +1,44 @@
-import { parse } from 'yaml'
-import { MeshError } from '../../../protocols/errors.ts'
-import { readTextFile } from '../../system/text-file.ts'
+/** Converts the configuration file into a layer of node settings. */
+
+import { propertyOf } from '../../../protocols/errors.ts'
+import { node } from '../../node/config/schema.ts'
+import { mapValues } from '../../node/config/shape.ts'
+import { type ConfigFile, DEFAULT_FILE, invalidFile, readConfigFile } from './document.ts'
 import { isUnset, type Layer, leaves } from './layers.ts'
 
-const DEFAULT_FILE = './phoenix.yaml'
-const MAX_FILE = 2 ** 20
-
-/**
- * Reads node settings from a YAML or JSON file. Only the default file may be missing. Throws `ERR_CONFIG` naming the
- * file.
- */
+/** Only the default file may be missing. Throws `ERR_CONFIG` naming the file. */
 export async function fileLayer(asked: string | undefined): Promise<Layer> {
   const path = asked ?? DEFAULT_FILE
-  const text = await read(path, asked === undefined)
-  return { settings: text === undefined ? new Map() : settingsOf(path, text), source: () => path }
+  const file = await readConfigFile(asked)
+  return { settings: file === undefined ? new Map() : settingsOf(path, file), source: () => path }
 }
 
-async function read(path: string, optional: boolean): Promise<string | undefined> {
-  try {
-    return await readTextFile(path)
-  } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException
-    if (optional && code === 'ENOENT') return undefined
-    throw refusal(path, `cannot be read (${code})`, cause)
-  }
-}
-
-function settingsOf(path: string, text: string): Map<string, unknown> {
-  if (text.length > MAX_FILE) throw refusal(path, `is longer than ${MAX_FILE} bytes`)
-  let tree: unknown
-  try {
-    tree = parse(text, { merge: true })
-  } catch (cause) {
-    throw refusal(path, `is neither YAML nor JSON: ${(cause as Error).message.split('\n')[0]}`, cause)
-  }
-  if (tree === null || tree === undefined) return new Map()
-  if (typeof tree !== 'object' || Array.isArray(tree)) throw refusal(path, 'must hold keys and values')
-  const settings = leaves(tree)
-  for (const [key, value] of settings) {
-    if (isUnset(key, value)) settings.delete(key)
-    else if (typeof value === 'string' && value.includes('\ufffd')) {
-      throw refusal(path, `has an invalid character in ${key}. Save the file as UTF-8.`)
+function settingsOf(path: string, file: ConfigFile): Map<string, unknown> {
+  const settings = new Map<string, unknown>()
+  for (const name of Object.keys(file.tree)) {
+    for (const [key, value] of leaves(branchOf(name, file))) {
+      if (isUnset(key, value)) continue
+      if (settings.has(key)) throw invalidFile(path, `sets ${key} twice`)
+      if (typeof value === 'string' && value.includes('\ufffd')) {
+        throw invalidFile(path, `has an invalid character in ${key}. Save the file as UTF-8.`)
+      }
+      settings.set(key, value)
     }
   }
   return settings
 }
 
-function refusal(path: string, what: string, cause?: unknown): MeshError {
-  const details = { key: 'config', source: path }
-  return new MeshError('ERR_CONFIG', `the configuration file ${path} ${what}`, { cause, details })
+/**
+ * The options under one top-level key, which may be dotted as in the documentation. Where the schema wants text, a
+ * number keeps its spelling: `zone: 01`, or `3000` among a server's arguments.
+ */
+function branchOf(name: string, { tree, document }: ConfigFile): object {
+  const steps = name === 'mcpServers' ? ['mcp', 'servers'] : name.split('.')
+  const branch = steps.reduceRight((inner, step) => ({ [step]: inner }), tree[name])
+  return mapValues(node, branch, (value, { type }, path) => {
+    // Elsewhere, `false` is an attempt to turn an option off, and must not become a name or a path.
+    const isLiteral = typeof value === 'number' || (typeof value === 'boolean' && path[0] === 'mcp')
+    if (type !== 'string' || !isLiteral) return value
+    return propertyOf(document.getIn([name, ...path.slice(steps.length)], true), 'source') ?? value
+  }) as object
 }

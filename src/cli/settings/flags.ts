@@ -1,6 +1,6 @@
 /** Converts command-line flags into a layer of node settings. */
 
-import { addressesOrFile, DEFAULT_DATA } from '../session.ts'
+import { DEFAULT_DATA } from './data-folder.ts'
 import type { Layer } from './layers.ts'
 
 /** The flags of a command that starts a node. */
@@ -51,4 +51,9 @@ export function flagLayer(flags: NodeFlags): Layer {
 export const commandDefaults: Layer = {
   settings: new Map([['dataDir', DEFAULT_DATA]]),
   source: () => 'default'
+}
+
+/** Unwraps a single value, which the configuration accepts as either an address or a file path. */
+function addressesOrFile(values: string[]): string | string[] {
+  return values.length === 1 ? values[0]! : values
 }

@@ -5,6 +5,7 @@ import { configProblems, isSecret, type NodeConfig, type NodeOptions, resolveCon
 import { node } from '../../node/config/schema.ts'
 import { mapValues } from '../../node/config/shape.ts'
 import { readSetting } from '../../node/config/values.ts'
+import { expandHome } from './data-folder.ts'
 
 /** Settings from one source, keyed by option path: `{ 'limits.messageBytes': 1024 }`. */
 export interface Layer {
@@ -26,7 +27,7 @@ export interface Settings {
 
 /** Escapes a dot inside one path segment, such as `https://dc2.example:8443`. */
 const DOT = '\0'
-const shownKey = (key: string): string => key.replaceAll(DOT, '.')
+export const shownKey = (key: string): string => key.replaceAll(DOT, '.')
 
 /** Keys that the CLI accepts in addition to `NodeOptions`. */
 const COMMAND_KEYS = ['agents']
@@ -37,6 +38,8 @@ const ACCESS_CONTROL =
 
 /** Templates leave an empty variable, or a key without a value, for a setting that was not given. */
 export function isUnset(key: string, value: unknown): boolean {
+  // A server may tell an empty variable from a missing one.
+  if (value === '' && /^mcp\.servers\.[^.]+\.env\./.test(key)) return false
   return (value === null || value === '') && !ACCESS_CONTROL.test(key)
 }
 
@@ -56,13 +59,14 @@ export function resolveLayers(layers: readonly Layer[]): Settings {
   for (const [key, { value }] of given) {
     if (!COMMAND_KEYS.includes(key)) setPath(tree, key, value)
   }
+  if (typeof tree.dataDir === 'string') tree.dataDir = expandHome(tree.dataDir)
   const options = mapValues(node, tree, readSetting) as NodeOptions
   const config = resolve(options, given)
   const origins = new Map<string, { value: unknown; source: string }>()
   // Show a bootstrap file under `bootstrap`, where the user set it.
   const { bootstrapFile, ...shown } = config
   for (const [key, value] of leaves({ ...shown, bootstrap: bootstrapFile ?? shown.bootstrap, agents })) {
-    const hidden = typeof value === 'string' && isSecret(key, value)
+    const hidden = (typeof value === 'string' || (Array.isArray(value) && value.length > 0)) && isSecret(key, value)
     // One setting may become several values: `observability.listen` has a host and a port.
     const origin = given.get(key) ?? (/\.(host|port)$/.test(key) ? given.get(key.replace(/\.\w+$/, '')) : undefined)
     origins.set(shownKey(key), { value: hidden ? '(secret)' : value, source: origin?.source ?? 'default' })

@@ -1,9 +1,12 @@
 /** Merges flags, environment variables and the configuration file into a command's node options. */
 
+import type { NodeOptions } from '../../node/config/config.ts'
+import { configPathOf } from './document.ts'
 import { environmentLayer } from './environment.ts'
 import { fileLayer } from './file.ts'
 import { commandDefaults, flagLayer, type NodeFlags } from './flags.ts'
 import { leaves, resolveLayers, type Settings } from './layers.ts'
+import { expandVariables } from './variables.ts'
 
 export interface CommandSettings {
   /** Node options that come from the command's arguments. */
@@ -26,7 +29,7 @@ export async function readSettings(
   { given = {}, ephemeral = false }: CommandSettings = {}
 ): Promise<Settings & { unknown: string[]; skipped: string[] }> {
   const environment = environmentLayer(env)
-  const path = flags.config ?? (env.PHOENIX_CONFIG || undefined)
+  const path = configPathOf(env, flags.config)
   const { settings, source } = await fileLayer(path)
   // A listener that the user asks for keeps the file's credentials.
   const listeners = [...flagLayer(flags).settings.keys(), ...environment.settings.keys()].flatMap(
@@ -36,10 +39,30 @@ export async function readSettings(
   const skipped = ephemeral && path === undefined ? [...settings.keys()].filter(isSkipped) : []
   const file = { settings: new Map([...settings].filter(([key]) => !skipped.includes(key))), source }
   const command = { settings: leaves(given), source: () => 'the command line' }
-  const layers = [command, flagLayer(flags), environment, file, ...(ephemeral ? [] : [commandDefaults])]
+  const layers = [
+    command,
+    flagLayer(flags),
+    environment,
+    expandVariables(file, env),
+    ...(ephemeral ? [] : [commandDefaults])
+  ]
   return {
     ...resolveLayers(layers),
     unknown: environment.unknown,
     skipped: [...new Set(skipped.map((key) => SINGLE_NODE.exec(key)![1]!))]
   }
+}
+
+/** The settings that a command's temporary node must share with the mesh. */
+const JOINING = ['privateNetwork', 'transports.quic', 'limits.messageBytes']
+
+/** The options with which a command joins through `bootstrap`. A QUIC address enables QUIC. */
+export async function readJoinOptions(bootstrap: string[], env: NodeJS.ProcessEnv): Promise<NodeOptions> {
+  const shared = [environmentLayer(env), await fileLayer(configPathOf(env))].map(({ settings, source }) => ({
+    settings: new Map([...settings].filter(([key]) => JOINING.includes(key))),
+    source
+  }))
+  const { options } = resolveLayers([flagLayer({ bootstrap }), ...shared])
+  const needsQuic = options.privateNetwork === undefined && bootstrap.every((address) => address.includes('/quic-v1'))
+  return needsQuic ? { ...options, transports: { quic: true } } : options
 }

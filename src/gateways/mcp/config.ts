@@ -28,8 +28,8 @@ export interface McpCommandServer {
 
 /** An MCP server that the node reaches over HTTP. */
 export interface McpUrlServer {
-  /** `'sse'` selects the older HTTP+SSE transport. Default: Streamable HTTP. */
-  type?: 'http' | 'streamable-http' | 'sse' | undefined
+  /** `'sse'` selects the older HTTP+SSE transport. Default: Streamable HTTP, and HTTP+SSE if that is refused. */
+  type?: 'http' | 'streamable-http' | 'streamableHttp' | 'sse' | undefined
   url: string
   /** Sent with every request, for example `Authorization`. */
   headers?: Readonly<Record<string, string>> | undefined
@@ -44,6 +44,10 @@ const text = v.pipe(v.string('must be a string'), v.excludes('\0', 'must not con
 const nonEmpty = v.pipe(text, v.nonEmpty('must not be empty'))
 const disabled = v.optional(v.boolean('must be true or false'))
 
+/** Keys that only concern the MCP client whose file was copied. A key that restricts tools is never ignored. */
+const CLIENT_KEYS = ['alwaysAllow', 'autoApprove', 'description', 'timeout', 'transport', 'transportType', 'trust']
+const ignored = Object.fromEntries(CLIENT_KEYS.map((key) => [key, v.optional(v.unknown())])) as Record<never, never>
+
 const commandServer = v.strictObject(
   {
     type: v.optional(v.literal('stdio', 'must be "stdio" for a server with a command')),
@@ -51,7 +55,8 @@ const commandServer = v.strictObject(
     args: v.optional(v.array(text, 'must be a list of strings')),
     env: v.optional(v.record(nonEmpty, text, 'must map variable names to strings')),
     cwd: v.optional(nonEmpty),
-    disabled
+    disabled,
+    ...ignored
   },
   SERVER
 )
@@ -62,17 +67,32 @@ const headers = v.record(
   'must map header names to strings'
 )
 
-const urlServer = v.strictObject(
-  {
-    type: v.optional(v.picklist(['http', 'streamable-http', 'sse'], 'must be http, streamable-http or sse')),
-    url: v.pipe(v.string(HTTP_URL), v.check(isHttpUrl, HTTP_URL)),
-    headers: v.optional(headers),
-    disabled
-  },
-  SERVER
-)
+const url = v.pipe(v.string(HTTP_URL), v.check(isHttpUrl, HTTP_URL))
+const urlEntries = {
+  type: v.optional(
+    v.picklist(['http', 'streamable-http', 'streamableHttp', 'sse'], 'must be http, streamable-http or sse')
+  ),
+  headers: v.optional(headers),
+  disabled,
+  ...ignored
+}
 
-const server = v.lazy((given) => (propertyOf(given, 'url') === undefined ? commandServer : urlServer))
+/** By the name of the URL's key, which differs among clients. */
+const URL_SERVERS = {
+  url: v.strictObject({ url, ...urlEntries }, SERVER),
+  serverUrl: v.pipe(
+    v.strictObject({ serverUrl: url, ...urlEntries }, SERVER),
+    v.transform(({ serverUrl, ...rest }) => ({ url: serverUrl, ...rest }))
+  ),
+  httpUrl: v.pipe(
+    v.strictObject({ httpUrl: url, ...urlEntries }, SERVER),
+    v.transform(({ httpUrl, ...rest }) => ({ url: httpUrl, ...rest }))
+  )
+}
+
+const server = v.lazy(
+  (given) => Object.entries(URL_SERVERS).find(([key]) => propertyOf(given, key) !== undefined)?.[1] ?? commandServer
+)
 const agentName = v.pipe(v.string(), v.regex(/^\P{Cc}{1,64}$/u, 'must have a name of 1 to 64 characters on one line'))
 
 export const mcp = v.strictObject(

@@ -260,12 +260,12 @@ export function configProblems(error: MeshError): readonly ConfigProblem[] {
 
 /** Matches inline private keys and URLs with credentials. */
 const SECRET_TEXT = /^\/key\/swarm\/|-----BEGIN [A-Z ]*PRIVATE KEY|^\w+:\/\/[^/]*@/
-/** MCP servers take their API keys in any of these. */
-const MCP_SECRET_KEY = /^mcp\.servers\..*\.(env|headers|url)\b/
+/** MCP servers and A2A agents take their API keys in any of these. */
+const BRIDGE_SECRET_KEY = /^mcp\.servers\..*\.(args|env|headers|url|serverUrl|httpUrl)\b|^a2a\.agents\./
 
 /** Whether the value must be kept out of logs and error messages. */
 export function isSecret(key: string, value: unknown): boolean {
-  if (MCP_SECRET_KEY.test(key)) return true
+  if (BRIDGE_SECRET_KEY.test(key)) return true
   return /\b(passphrase|tokens?|cookie)\b/.test(key) || (typeof value === 'string' && SECRET_TEXT.test(value))
 }
 

@@ -37,14 +37,19 @@ export function* settingsIn(root: Shape, prefix = ''): Generator<[key: string, s
 }
 
 /** Applies `convert` to each primitive that the schema describes. Objects are copied only if a member changes. */
-export function mapValues(schema: Shape, value: unknown, convert: (value: unknown, shape: Shape) => unknown): unknown {
+export function mapValues(
+  schema: Shape,
+  value: unknown,
+  convert: (value: unknown, shape: Shape, path: readonly string[]) => unknown,
+  path: readonly string[] = []
+): unknown {
   const shape = unwrap(schema)
-  if (shape.getter !== undefined) return mapValues(shape.getter(value), value, convert)
-  if (typeof value !== 'object' || value === null) return convert(value, shape)
+  if (shape.getter !== undefined) return mapValues(shape.getter(value), value, convert, path)
+  if (typeof value !== 'object' || value === null) return convert(value, shape, path)
   const { entries, item, value: each } = shape
   const changes = Object.entries(value).flatMap(([key, member]) => {
     const inner = entries?.[key] ?? item ?? each
-    const converted = inner === undefined ? member : mapValues(inner, member, convert)
+    const converted = inner === undefined ? member : mapValues(inner, member, convert, [...path, key])
     return Object.is(converted, member) ? [] : [[key, converted]]
   })
   if (changes.length === 0) return value
