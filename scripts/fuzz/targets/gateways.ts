@@ -17,6 +17,7 @@ import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
 import { parseFailure } from '../../../protocols/http2/jobs.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
+import { fromPlain } from '../../../protocols/http2/plain.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery } from '../../../protocols/http2/query.ts'
 import { routeOf } from '../../../protocols/http2/resources.ts'
@@ -98,6 +99,17 @@ export const gateways: readonly Target[] = [
       request({ 'content-type': 'application/cloudevents-batch+json' }, JSON.stringify([event]))
     ],
     codes: ['ERR_MALFORMED', 'ERR_INVALID_MESSAGE', 'ERR_UNSUPPORTED', 'ERR_LIMIT', 'ERR_MESSAGE_TOO_LARGE']
+  }),
+  target({
+    name: 'HTTP plain calls',
+    read(input) {
+      const { headers, body } = readRequest(input)
+      return fromPlain(headers, body)
+    },
+    inputs: [
+      request({ 'content-type': 'application/x-www-form-urlencoded; charset=utf_8' }, ' {"a":1}'),
+      request({ 'content-type': 'text/plain; charset=cp932; a=b/c' }, 'text')
+    ]
   }),
   partsOf(Media.parts, true),
   partsOf(Media.lines, false),
