@@ -1,7 +1,9 @@
 /** The sender's epoch and per-peer sequence numbers, with their reservations on disk. */
 
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
+import { RETRY_MAX } from '../../base/core/retry.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { type Claim, SequenceAllocator } from '../core/sequence-allocator.ts'
@@ -83,7 +85,22 @@ export class ProducerSequences {
   /** The receiver has acknowledged the message's number. */
   verify({ claim, claimedAt }: Claimed): void {
     if (claim === undefined || !this.history(claimedAt).verify(claim.at)) return
-    this.#store().writeLater(this.#historyChanges(claimedAt))
+    if (claim.restored) this.#storeVerified(claimedAt, this.for(claimedAt).restore(claim.at))
+    else this.#store().writeLater(this.#historyChanges(claimedAt))
+  }
+
+  /**
+   * Keeps the floor within an earlier process's run until its verification is on disk. After a crash the run would be
+   * probed again, and a receiver whose floor had passed it would answer as if another copy had used the probe's number.
+   */
+  #storeVerified(peer: string, held: Claim): void {
+    const retry = (error: MeshError): void => {
+      if (error.details?.['reason'] === 'closed') return
+      this.#components.clock.after(RETRY_MAX, () => this.#storeVerified(peer, held))
+    }
+    this.#store()
+      .write(this.#historyChanges(peer))
+      .then(() => this.for(peer).settle(held), retry)
   }
 
   /** Another copy of this store has been running, so any receiver may have seen its numbers. */

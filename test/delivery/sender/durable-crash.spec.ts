@@ -115,5 +115,5 @@ async function play(seed: number, { failing, receiverDies, commits = false }: Co
       key
     )
   }
-  for await (const { id } of mesh.nodes[SENDER]!.deadLetters.list()) assert.fail(`a dead letter: ${id}`)
+  for await (const { reason } of mesh.nodes[SENDER]!.deadLetters.list()) assert.fail(`a dead letter: ${reason}`)
 }
