@@ -73,7 +73,7 @@ describe('at-least-once subscriptions', () => {
       'held to be dead'
     )
     const { subscribers, path } = await mesh.run(publisher.publish('orders.eu', 40))
-    assert.deepEqual([subscribers, path], [0, 'local'], 'who is away is not claimed to be reached')
+    assert.deepEqual([subscribers, path], [0, 'local'], 'an absent subscriber is not reported as reached')
     mesh.heal()
     while (!known()) await mesh.advance(1_000)
     await publish(41, 45, 10)
@@ -184,7 +184,7 @@ describe('at-least-once subscriptions', () => {
     let done = 0
     for (let i = 0; i < 60; i++) tries.push(publisher.publish('orders.eu', filler).then(() => done++))
     await mesh.advance(60_000)
-    assert(done < 30, `${done} were handed over to nobody who reads`)
+    assert(done < 30, `${done} publishes resolved although the subscriber reads nothing`)
     await assert.rejects(mesh.run(publisher.publish('orders.eu', 0, { timeout: 0 })), { code: 'ERR_BACKPRESSURE' })
     const read = collect(slow)
     await mesh.run(Promise.all(tries))

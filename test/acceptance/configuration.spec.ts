@@ -76,7 +76,7 @@ describe('configuration API', () => {
     const never = () => new Promise(() => undefined)
     await plain.agent('worker', { receive: never, handle: { never, echo: ({ data }: Message) => data } })
     const format = (node: Node) => node.explain({ data: { n: 1 } }, 'worker').format.chosen
-    await until('everybody to know', () => [json, strict].every((node) => node.agents('worker').length === 1))
+    await until('every node to know', () => [json, strict].every((node) => node.agents('worker').length === 1))
     assert.deepEqual([json, strict].map(format), ['json', 'messagepack'])
     const data = { bigint: 1n, undefined: undefined }
     const asker = await json.agent('asker')

@@ -58,7 +58,7 @@ describe('durable messages over loopback, with data folders', () => {
     for (let i = 0; i < 300; i++) receipts.push(await sender.send('worker', i, { ...DURABLE, key: `key-${i % 3}` }))
     const last = watched(receipts[299]!.settled)
     await end(first)
-    await until('the end of the first life', () => last.error !== undefined)
+    await until('the first node to stop', () => last.error !== undefined)
     assert.equal(last.error?.code, 'ERR_STOPPED')
 
     const b = await life('b')

@@ -22,7 +22,7 @@ describe('mailbox overflow', () => {
       for (const i of numbers(5_000)) await agent.send('worker', i, ONCE)
       await until('all of it', () => server.counters().dropped === 4_989)
       open()
-      await until('what was kept', () => handled.length === 11)
+      await until('the retained messages', () => handled.length === 11)
       assert.deepEqual(handled, overflow === 'drop-oldest' ? [0, ...numbers(10, 4_990)] : numbers(11))
       const told = await events.first((event) => event.kind === 'overflow')
       assert.ok(told.kind === 'overflow' && 'strategy' in told)
@@ -76,7 +76,7 @@ describe('mailbox overflow', () => {
     await using second = await createNode({ dataDir: folder.path, bootstrap })
     await second.ready()
     await second.agent('worker', { receive: ({ data }) => void taken.push(data), ...options })
-    await until('what was left', () => taken.at(-1) === 1_999)
+    await until('the remaining messages', () => taken.at(-1) === 1_999)
     // The running message and those in memory were lost in the restart.
     assert.deepEqual(taken, numbers(taken.length, 2_000 - taken.length))
     assert.ok(taken.length >= 1_989, `${taken.length} were left`)

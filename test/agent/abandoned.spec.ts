@@ -30,7 +30,7 @@ describe('ctx.signal of a message', () => {
       await mesh.advance(100)
       assert.equal(reasonOf(contexts.get('first')!), 'ERR_LINK_CLOSED')
       assert.equal(contexts.get('other')!.signal.aborted, false)
-      assert.equal(contexts.get('once')!.signal.aborted, false, 'nobody waited for it in the first place')
+      assert.equal(contexts.get('once')!.signal.aborted, false, 'the sender never waited for it')
       held.open()
       await mesh.advance(100)
       assert.equal(reasonOf(contexts.get('next')!), 'ERR_LINK_CLOSED')

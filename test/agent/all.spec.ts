@@ -32,7 +32,7 @@ describe("send with to: 'all'", () => {
         await mesh.run(mesh.nodes[5]!.agent('worker', { receive: ({ data }) => void handled.push(data) }))
       }
       const blind = mesh.nodes.find((node) => node !== mesh.nodes[5] && node.agents('worker').length === 0)
-      assert.ok(blind !== undefined, 'nobody whose view lacks the worker')
+      assert.ok(blind !== undefined, 'every view has the worker')
       const sender = await mesh.run(blind.agent('sender'))
       const receipts = await mesh.run(sender.send('worker', 'hello', ACKNOWLEDGED))
       assert.deepEqual(

@@ -341,7 +341,7 @@ for (const [where, caller] of [
         assert.equal(signals[0]!.aborted, true)
         const unread = agent.stream('worker', 0, { type: 'stuck' })[Symbol.asyncIterator]()
         await mesh.run(unread.return!(), { limit: 1_000 })
-        assert.equal(signals.length, 1, 'what nobody reads is not asked for')
+        assert.equal(signals.length, 1, 'unread parts are not requested')
       })
     })
 
@@ -391,7 +391,7 @@ for (const [where, caller] of [
         )
         assert.equal((await mesh.run(agent.request('worker', source(), { type: 'first' }))).data, 0)
         await mesh.advance(100)
-        assert.equal(finished, 3, 'a source that is read no further is told so')
+        assert.equal(finished, 3, 'an abandoned source is closed')
         await assert.rejects(mesh.run(agent.request('worker', source(100), { type: 'sum' })))
         assert.equal(finished, 4)
       })

@@ -46,7 +46,7 @@ describe('a broadcast peer that is not a mesh member', () => {
 
   for (const [what, flood] of [
     ['grafts and announces', grafts],
-    ['says nothing, in words of one byte,', emptyRpcs]
+    ['sends empty one-byte RPCs,', emptyRpcs]
   ] as const) {
     it(`${what} endlessly: only its connection closes, before gossipsub reads everything`, async () => {
       await using attack = await flood(String(node.multiaddrs[0]))

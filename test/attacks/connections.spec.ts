@@ -59,7 +59,7 @@ describe('attack: unwanted connections', () => {
       await until('the surplus to be refused', () => node.counters().connectionsRefused >= 80)
     })
     assert(refused('ERR_LIMIT'))
-    assert(events.all.filter(({ kind }) => kind === 'refused').length < 20, 'a flood is no flood of events')
+    assert(events.all.filter(({ kind }) => kind === 'refused').length < 20, 'a flood produces few events')
   })
 
   it('limits connections per subnet and creates no socket for the rest', async () => {

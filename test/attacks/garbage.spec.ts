@@ -33,13 +33,13 @@ const attacks: Record<string, { says: Uint8Array[]; code: string }> = {
   'an empty frame': { says: [hello, bytes(0)], code: 'ERR_MALFORMED' },
   'no hello first': { says: [frame(0x10, bytes(1, 2, 3))], code: 'ERR_PROTOCOL' },
   'credit before its hello': { says: [frame(CREDIT, encodeCredit({ frames: 9, bytes: 9 }))], code: 'ERR_PROTOCOL' },
-  'credit that is no number': { says: [hello, frame(CREDIT, bytes(0xff))], code: 'ERR_MALFORMED' },
+  'a credit frame without a number': { says: [hello, frame(CREDIT, bytes(0xff))], code: 'ERR_MALFORMED' },
   'two hellos': { says: [hello, hello], code: 'ERR_PROTOCOL' },
-  'a hello that is no MessagePack': { says: [frame(HELLO, bytes(0xc1, 0xff, 0xff))], code: 'ERR_MALFORMED' },
-  'a hello that is no map': { says: [frame(HELLO, bytes(0x2a))], code: 'ERR_MALFORMED' },
+  'a hello that is not MessagePack': { says: [frame(HELLO, bytes(0xc1, 0xff, 0xff))], code: 'ERR_MALFORMED' },
+  'a hello that is not a map': { says: [frame(HELLO, bytes(0x2a))], code: 'ERR_MALFORMED' },
   'a hello of another version': { says: [helloOf(99)], code: 'ERR_UNSUPPORTED' },
-  'a framing kind that nobody knows': { says: [hello, frame(0x0f, bytes(1))], code: 'ERR_PROTOCOL' },
-  'a protocol kind that nobody knows': { says: [hello, frame(0x6f, bytes(1))], code: 'ERR_PROTOCOL' },
+  'an unknown framing kind': { says: [hello, frame(0x0f, bytes(1))], code: 'ERR_PROTOCOL' },
+  'an unknown protocol kind': { says: [hello, frame(0x6f, bytes(1))], code: 'ERR_PROTOCOL' },
   'an HTTP request': {
     says: [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: none of ours\r\nAccept: */*\r\n\r\n')],
     code: 'ERR_PROTOCOL'
@@ -102,7 +102,7 @@ describe('attack: a peer that sends garbage', () => {
       const streams = await Promise.all(ours.map((protocol) => stranger.open(protocol)))
       for (const stream of streams) for (const chunk of says) stream.send(chunk)
       await until('every stream to be reset', () => streams.every(over))
-      await until('every refusal to be told', () => refused(code) >= before + ours.length)
+      await until('every refusal to be reported', () => refused(code) >= before + ours.length)
     })
   }
 

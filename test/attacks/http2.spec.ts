@@ -47,7 +47,7 @@ describe('attack: over HTTP/2', function () {
       events.all.slice(since).some((event) => event.kind === 'refused' && 'code' in event && code.test(event.code))
     const whole = async (): Promise<void> => {
       await attack()
-      await until('the refusal to be told', told)
+      await until('the refusal to be reported', told)
     }
     await withHonestTraffic(honest, node, whole, url)
     assert.ok(node.counters().outsidersRefused > counted)
@@ -65,7 +65,7 @@ describe('attack: over HTTP/2', function () {
       if (round === 0) frames.say(Kind.headers, 0, 1, literal(RAW))
       frames.say(Kind.continuation, 0, 1, literal({ [`x-${round}`]: 'x'.repeat(1_000) }))
     },
-    'pings whose answers nobody reads (CVE-2019-9512)': (frames) => {
+    'pings whose answers are never read (CVE-2019-9512)': (frames) => {
       frames.socket.pause()
       frames.say(Kind.ping, 0, 0, Buffer.alloc(8))
     },

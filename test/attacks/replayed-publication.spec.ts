@@ -60,7 +60,7 @@ describe('attack: replayed publications', () => {
       const node = await life(name, [publishing], wide)
       const { heard, refusals } = await listen(node)
       const { membership } = insider.services
-      await until('the insider to know whom to attack', () =>
+      await until('the insider to know its victim', () =>
         [...membership.members()].some(({ record }) => record.peer === String(node.peerId))
       )
       await withHonestTraffic(node, publishing, async () => {

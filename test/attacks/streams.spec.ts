@@ -81,7 +81,7 @@ describe('attack: a stream that is abused', () => {
       stream.send(HELLO)
       await play(stream)
       await until('the stream to be reset', () => stream.status !== 'open')
-      await until('that to be told', () => said(code, text))
+      await until('the refusal to be reported', () => said(code, text))
     })
     assert(node.counters().streamsRefused > before)
   }

@@ -148,7 +148,7 @@ for (const [name, lay] of Object.entries(grounds)) {
         }
       }
       await assert.rejects(fixture.run(read(3)), /left/)
-      assert.ok(handed < 60, `${handed} were handed over while nobody read`)
+      assert.ok(handed < 60, `${handed} sends resolved while the receiver read nothing`)
       void read(-1)
       await fixture.run(Promise.all(all))
       await fixture.until(() => heard.length >= 61)

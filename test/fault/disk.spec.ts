@@ -109,7 +109,7 @@ describe('a disk that is full, read-only or damaged', () => {
     await file.close()
     await using node = await startAfterRepair(folder.path)
     const received = await receive(node)
-    await until('all but what was damaged', () => received.size >= 199)
+    await until('all undamaged messages', () => received.size >= 199)
     assert.equal(received.size, 199)
   })
 
@@ -127,6 +127,6 @@ describe('a disk that is full, read-only or damaged', () => {
     await until('all before the cut', gapless)
     const { status } = await (await node.agent('sender')).send('receiver', parcel(500, 10), DURABLE)
     assert.ok(status === 'stored' || status === 'delivered')
-    await until('what comes after', () => received.has(500))
+    await until('the later messages', () => received.has(500))
   })
 })

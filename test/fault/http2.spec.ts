@@ -155,7 +155,7 @@ describe('a node that serves HTTP/2', () => {
       ...KNOWN
     })
     stream.end()
-    await until('the request to be under way', () => client.session.state.lastProcStreamID !== undefined)
+    await until('the request to be in flight', () => client.session.state.lastProcStreamID !== undefined)
     await sleep(100)
     stream.close(constants.NGHTTP2_CANCEL)
     await until('the handler to hear of it', () => aborted)

@@ -63,7 +63,7 @@ describe('a node among Erlang nodes', () => {
     received.length = 0
   })
 
-  const comes = (count: number) => until('what was sent', () => received.length >= count)
+  const comes = (count: number) => until('the sent messages', () => received.length >= count)
 
   it('is discovered as a hidden node', async () => {
     assert.deepEqual(await shop.run(`net_adm:ping('${PHOENIX}')`), is('pong'))

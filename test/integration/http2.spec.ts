@@ -114,7 +114,7 @@ describe('agents of any language, over HTTP/2', () => {
       const again = spawn('curl', curl('-N', '-H', `last-event-id: ${firstId}`, `${url}/topics/orders.*`))
       let rest = ''
       again.stdout.on('data', (chunk) => (rest += chunk))
-      await until('what it had not seen', () => rest.includes('"n":3'))
+      await until('the unseen events', () => rest.includes('"n":3'))
       again.kill()
       assert.deepEqual(
         Array.from(rest.matchAll(/"data":(\{.*?\})/g), ([, data]) => data),

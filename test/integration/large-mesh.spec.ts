@@ -38,7 +38,7 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
         ({ members, type, neighbours }) =>
           members === NODES - 1 && type === 'hyparview' && neighbours >= 3 && neighbours <= 8
       )
-    await until('everybody knows everybody and has a few neighbours', settled, TIMEOUT_MS)
+    await until('every node knows all others and has a few neighbours', settled, TIMEOUT_MS)
   })
 
   it('resolve an agent from every node and receive a publication once each', async () => {
@@ -60,8 +60,12 @@ describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
     await Promise.all(hosts.map((host) => host.call('leave', leaving)))
     const rest = NODES - PROCESSES * leaving
     const noticed = async () => (await overlays()).every(({ members }) => members === rest - 1)
-    await until('those who stay know that the others have left', noticed, TIMEOUT_MS)
+    await until('the remaining nodes know that the others have left', noticed, TIMEOUT_MS)
     await hosts[2]!.call('publish', 'news', 'last')
-    await until('news for all who stay', async () => (await news()).every((all) => all.includes('last')), TIMEOUT_MS)
+    await until(
+      'the publication to reach all remaining nodes',
+      async () => (await news()).every((all) => all.includes('last')),
+      TIMEOUT_MS
+    )
   })
 })

@@ -85,8 +85,8 @@ describe('hosts behind NAT', function () {
       [...new Set(await right.call('taken'))].sort((a, b) => a - b),
       Array.from({ length: sent }, (_, i) => i)
     )
-    await until('what peers say of the relay', async () => (await relay.call('reachability'))?.reachable === true)
-    await until('what the relay says of a host', async () => (await left.call('reachability'))?.reachable === false)
+    await until("the relay's reachability", async () => (await relay.call('reachability'))?.reachable === true)
+    await until("the relay's view of a host", async () => (await left.call('reachability'))?.reachable === false)
   })
 
   it('talk directly over QUIC alone', async () => {

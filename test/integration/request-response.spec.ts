@@ -209,7 +209,7 @@ describe('requests between nodes', () => {
       throw new RangeError('out of numbers')
     }
     await assert.rejects(caller.request('listener', broken(), { type: 'listen' }), { message: 'out of numbers' })
-    await until('the handler to be told', () => told !== undefined)
+    await until('the handler to be notified', () => told !== undefined)
     assert.equal(told?.code, 'ERR_ABORTED')
   })
 })

@@ -106,7 +106,7 @@ describe('tracing', () => {
       })
       const customer = await door!.agent('customer')
       await customer.request('clerk', 1, { type: 'order' })
-      assert.deepEqual(exporter.names, ['start'], 'what is not sampled has no spans of its handler’s either')
+      assert.deepEqual(exporter.names, ['start'], 'an unsampled message has no handler spans either')
       await tracer.startActiveSpan('visit', async (span) => {
         await customer.request('clerk', 1, { type: 'order' })
         span.end()

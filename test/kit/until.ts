@@ -8,7 +8,7 @@ export async function until(
 ): Promise<void> {
   const end = performance.now() + deadline
   while (!(await condition())) {
-    if (performance.now() > end) throw new Error(`waited ${deadline} ms in vain for ${what}`)
+    if (performance.now() > end) throw new Error(`timed out after ${deadline} ms waiting for ${what}`)
     await sleep(5)
   }
 }

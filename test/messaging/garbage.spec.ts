@@ -78,18 +78,18 @@ describe('malformed input on delivery streams', () => {
   const R = requestResponse.Kind
   const offences: Record<string, [protocol: string, kind: number, body: Uint8Array]> = {
     'a message without a header': [pointToPoint.PROTOCOL, P.message | COUNTED, bytes()],
-    'a message in a slot that nobody filled': [pointToPoint.PROTOCOL, P.message | COUNTED, bytes(0, 9, 0, 0)],
+    'a message that refers to an undefined slot': [pointToPoint.PROTOCOL, P.message | COUNTED, bytes(0, 9, 0, 0)],
     'a message past its credit': [pointToPoint.PROTOCOL, P.message, bytes(0, 9, 0, 0)],
     'a numbered message without a place': [pointToPoint.PROTOCOL, P.numbered | COUNTED, bytes(1, 1, 0, 0)],
     'a numbered message below its floor': [pointToPoint.PROTOCOL, P.numbered | COUNTED, bytes(1, 1, 3, 3, 0, 9, 0)],
     'a numbered message without a header': [pointToPoint.PROTOCOL, P.numbered | COUNTED, bytes(1, 1, 3, 1)],
     'a numbered message past its credit': [pointToPoint.PROTOCOL, P.numbered, bytes(1, 1, 3, 1, 0, 9, 0, 0)],
-    'a repetition of what was never sent': [pointToPoint.PROTOCOL, P.again, bytes(0, 200)],
-    'an acknowledgement of what was never sent': [pointToPoint.PROTOCOL, P.ack, bytes(0, 200)],
-    'a refusal that is no array': [pointToPoint.PROTOCOL, P.nak, pack({ sequence: 1 })],
+    'a duplicate notice for an unsent message': [pointToPoint.PROTOCOL, P.again, bytes(0, 200)],
+    'an acknowledgement of an unsent message': [pointToPoint.PROTOCOL, P.ack, bytes(0, 200)],
+    'a refusal that is not an array': [pointToPoint.PROTOCOL, P.nak, pack({ sequence: 1 })],
     'a refusal without texts': [pointToPoint.PROTOCOL, P.nak, pack([1, 2, 3, 4, 5, 6, 7])],
     'a hold without a number': [pointToPoint.PROTOCOL, P.hold, bytes(0x80)],
-    'a pause of nobody': [pointToPoint.PROTOCOL, P.pause, bytes()],
+    'a pause without an agent': [pointToPoint.PROTOCOL, P.pause, bytes()],
     'a pause of no type': [pointToPoint.PROTOCOL, P.pause, Buffer.from('echo\0')],
     'a resumption of a mere name': [pointToPoint.PROTOCOL, P.resume, Buffer.from('echo')],
     'an unknown kind': [pointToPoint.PROTOCOL, 0x1f, bytes(1)],
@@ -153,13 +153,13 @@ describe('malformed input on delivery streams', () => {
     const cases: Record<string, [number, Uint8Array][]> = {
       'a key that agrees with none': [offer(0)],
       'keys offered again and again': [offer(9), offer(8)],
-      'an answer to who asked nothing': [offer(9), [Kind.answer, bytes(0)]],
+      'a reply without a request': [offer(9), [Kind.answer, bytes(0)]],
       'content before anything was agreed': [content(Content.probe)],
       'a message that may be lost': [offer(9), content(Content.message, 0)],
       'a request too large for a datagram': [offer(9), [Kind.content | COUNTED, new Uint8Array(MAX_BYTES + 1).fill(2)]],
       'a request without a header': [offer(9), content(Content.request, 1, 0)],
       'an unknown content': [offer(9), content(0x1f)],
-      'a refusal that is no array': [offer(9), content(Content.refuse, 1)]
+      'a refusal that is not an array': [offer(9), content(Content.refuse, 1)]
     }
     for (const [name, frames] of Object.entries(cases)) {
       assert.equal(await attack(PROTOCOL, ...frames), 'reset', name)

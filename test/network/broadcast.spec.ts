@@ -47,7 +47,7 @@ describe('broadcast over gossipsub', () => {
     await new Promise((resolve) => setTimeout(resolve, 200))
     const expected = sent.map((bytes) => `news ${bytes.toString('hex')}`).sort()
     for (const index of [0, 2, 3]) assert.deepEqual(got[index]!.sort(), expected)
-    assert.deepEqual([got[1], got[4]], [[], []], 'not to the sender, not to whoever did not join')
+    assert.deepEqual([got[1], got[4]], [[], []], 'neither the sender nor a peer outside the channel receives it')
 
     nodes[3]!.broadcast.leave('news')
     await until(() => hub!.broadcast.subscribers('news').length === 2)

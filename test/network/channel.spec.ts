@@ -70,7 +70,7 @@ describe('a channel over libp2p', () => {
     assert.equal(near.drains, 0, 'the sender is still waiting')
     assert.equal(far.bytes, 0)
     assert.ok(written <= READ_LIMIT + 256 * 1024, `${written} bytes were taken from a sender whose reader pauses`)
-    assert.deepEqual(far.closes, [], 'a paused reader is no error')
+    assert.deepEqual(far.closes, [], 'a paused reader is not an error')
     far.channel.resume()
     await until(() => far.bytes === written && near.drains > 0)
     await near.channel.close()
@@ -149,7 +149,7 @@ describe('a channel over libp2p', () => {
       assert.equal(closes.length, 1)
       assert.equal((closes[0] as MeshError).code, 'ERR_LINK_CLOSED')
     }
-    assert.equal(near.channel.write(new Uint8Array(1)), true, 'a write after the end is no error of its own')
+    assert.equal(near.channel.write(new Uint8Array(1)), true, 'a write after the end raises no further error')
   })
 
   it('delivers its last bytes and fails if the connection was lost during negotiation', async () => {

@@ -31,9 +31,9 @@ describe('causal order in a mesh', () => {
         for (let i = 0; i < ROUNDS; i++) {
           const direct = seen.findIndex((text) => text.startsWith(`${i},`))
           const relayed = seen.findIndex((text) => text.startsWith(`${i} by 1 by 2`))
-          assert.ok(direct < relayed, `${i} came after what follows it`)
+          assert.ok(direct < relayed, `${i} arrived after its successor`)
           const count = Number(seen[relayed]!.split(', ')[1]!.split(' ')[0])
-          assert.ok(count > i, `the publication of ${i} came after what follows it`)
+          assert.ok(count > i, `the publication of ${i} arrived after its successor`)
         }
       })
     })

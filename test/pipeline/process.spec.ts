@@ -143,7 +143,7 @@ describe('node/pipeline: process', () => {
     assert.equal(source.returned, 1)
     assert.equal(pipeline.stats().inFlight, 0)
     mesh.stage('a', 'one', (n) => n)
-    assert.deepEqual(await collect(pipeline.process([7])), [7], 'the pipeline goes on')
+    assert.deepEqual(await collect(pipeline.process([7])), [7], 'the pipeline continues')
   })
 
   it('returns early while a source read is pending', async () => {

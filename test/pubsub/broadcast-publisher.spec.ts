@@ -146,7 +146,7 @@ describe('broadcast channels', () => {
     await mesh.world.time.advance(200_000)
     keep(channelled, kept[0]!, 1)
     await mesh.world.time.advance(5)
-    assert.deepEqual(read[0], [], 'nobody but its publisher may bring it now')
+    assert.deepEqual(read[0], [], 'only its publisher may deliver it now')
     await mesh.world.time.advance(1_000)
     assert.deepEqual(
       read[0]!.map(({ data }) => data),

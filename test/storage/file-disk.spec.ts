@@ -16,7 +16,7 @@ const simulated = new SimulatedDisk(seededRng('disk').random, { syncLatency: [0,
 /** All implementations must behave alike without a crash. */
 const disks: [string, (path: string) => Disk][] = [
   ['a folder of the operating system', (path) => new FileDisk(path)],
-  ['a folder that gets only what was synced', (path) => new VolatileDisk(new FileDisk(path))],
+  ['a folder that receives only synced data', (path) => new VolatileDisk(new FileDisk(path))],
   ['simulated', (path) => simulated.folder(path)]
 ]
 

@@ -22,7 +22,7 @@ describe('KeyedBuckets', () => {
     assert.equal(buckets.take('a', 15), true)
     assert.equal(buckets.wait('a', 15), 1_500)
     assert.equal(buckets.wait('a', 16), Number.POSITIVE_INFINITY)
-    assert.equal(buckets.level('b'), 15, 'a key that never came is like one that nobody took from')
+    assert.equal(buckets.level('b'), 15, 'an unknown key behaves like an untouched one')
   })
 
   it('scales with its share and discards the excess when that shrinks', () => {

@@ -55,7 +55,7 @@ describe('core/causality: simulation', () => {
     assert.ok(world.stats.waited > 0)
   })
 
-  eachSeed('streams break, and what was on them is lost, sent again or moved', (_seed, random) => {
+  eachSeed('broken streams lose, resend or reroute their messages', (_seed, random) => {
     const world = new World({ hosts: 6, topics: 4, delay: [1, 100], random })
     for (let i = 0; i < 20; i++) {
       traffic(world, random, 20, 10, 0.2)

@@ -60,7 +60,7 @@ class Source {
     const { told } = this.#streams[to]!
     for (const entry of this.sending.past.entries) {
       if (entry.target.name === this.names[to] && entry.producer === 'self') continue
-      assert.ok((told.get(nameOf(entry)) ?? 0) >= entry.number, `${nameOf(entry)} was not told`)
+      assert.ok((told.get(nameOf(entry)) ?? 0) >= entry.number, `${nameOf(entry)} was not transmitted`)
       assert.equal(told.get(nameOf(entry)), entry.number)
     }
   }

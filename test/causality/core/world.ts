@@ -386,7 +386,7 @@ export class World {
     const again = host.handed.has(copy)
     assert.ok(
       again || !host.followed.has(event.id),
-      `${host.name} was handed ${event.id} of ${event.from} after what follows it`
+      `${host.name} received ${event.id} of ${event.from} after its successor`
     )
     host.handed.add(copy)
     for (const id of event.past) host.followed.add(id)

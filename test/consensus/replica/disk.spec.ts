@@ -124,14 +124,14 @@ describe('a replica and its disk', () => {
         [['consensus-failed', 'ERR_STORAGE']]
       )
       assert.equal(victim.role, 'follower')
-      await cluster.until('whoever asked is told', () => changed)
+      await cluster.until('the caller gets the error', () => changed)
       await assert.rejects(victim.replica.propose(bytes('x')), { code: 'ERR_STORAGE' })
       assert.throws(() => victim.replica.query('machine', 'count'), { code: 'ERR_STORAGE' })
       cluster.crash(i)
       cluster.disk(i).conditions.syncFailure = 0
-      await cluster.propose('they go on')
+      await cluster.propose('they continue')
       await cluster.restart(i)
-      await cluster.until('it is one of them again', () => cluster.hosts[i]!.ledger.lines.includes('they go on'))
+      await cluster.until('it is one of them again', () => cluster.hosts[i]!.ledger.lines.includes('they continue'))
     })
   }
 
@@ -182,7 +182,7 @@ describe('a replica and its disk', () => {
     await cluster.boot(0)
     await assert.rejects(cluster.open(0), { code: 'ERR_CORRUPT', details: { ...lost, stored: 0, marked: 1 } })
     await cluster.open(0, 'another')
-    await cluster.propose('the others go on')
+    await cluster.propose('the others continue')
   })
 
   it('refuses to start with an older copy of its store', async () => {

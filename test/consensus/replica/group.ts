@@ -160,7 +160,7 @@ export class Cluster implements AsyncDisposable {
       if (is()) return
       await this.world.time.advance(20)
     }
-    throw new Error(`waited in vain for ${what}`)
+    throw new Error(`timed out waiting for ${what}`)
   }
 
   get living(): Host[] {

@@ -51,7 +51,7 @@ describe('LossDetection', () => {
       [1, 2, 4, 8]
     )
     assert.equal(loss.timeouts, 4)
-    assert.deepEqual(lost, [], 'a time-out alone is no loss')
+    assert.deepEqual(lost, [], 'a timeout alone is not a loss')
     loss.acknowledged(ack(1), 5_000)
     assert.equal(loss.timeouts, 0)
   })
@@ -67,7 +67,7 @@ describe('LossDetection', () => {
     loss.acknowledged(ack(900), 5)
     loss.tick(6)
     assert.deepEqual(arrived, ['a'])
-    assert.deepEqual(lost, [], 'who claims to have had more than was sent does not make us hold it to be lost')
+    assert.deepEqual(lost, [], 'acknowledging unsent packets does not mark others as lost')
   })
 
   it('reports exactly one outcome per packet', () => {
@@ -93,7 +93,7 @@ describe('LossDetection', () => {
         for (const event of events.splice(0)) event.at <= now ? event.run(now) : events.push(event)
         if (now < 2_000 && random() < 0.5 && loss.takes(sent)) send(now)
         if (loss.tick(now)) send(now)
-        assert.ok(now < 100_000, `seed ${seed}: something is under way for ever`)
+        assert.ok(now < 100_000, `seed ${seed}: a packet stays in flight forever`)
       }
       const told = [...arrived, ...lost].map(Number).sort((a, b) => a - b)
       assert.deepEqual(

@@ -36,7 +36,7 @@ describe('SequenceAllocator', () => {
             }
             for (const claim of open.slice(-700)) {
               if (!allocator.maySend(claim)) continue
-              assert(claim.at < written, `${claim.at} left although only what is below ${written} is reserved`)
+              assert(claim.at < written, `${claim.at} was sent although only numbers below ${written} are reserved`)
               left.add(claim.at)
             }
           } else if (step === 'settle') {

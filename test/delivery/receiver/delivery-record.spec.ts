@@ -80,7 +80,7 @@ describe('DeliveryRecord', () => {
     deliveries.done(last)
     const [young, old] = record.changes(deliveries, [last])
     assert.ok(young!.value!.length < 16)
-    assert.deepEqual(old, { key: 'inbox/a/old', value: undefined }, 'of what is settled nothing is kept')
+    assert.deepEqual(old, { key: 'inbox/a/old', value: undefined }, 'no settled number is retained')
   })
 
   it('rejects corrupt records', async () => {

@@ -51,7 +51,7 @@ describe('a stream whose host is gone', () => {
     ['before it left', false, ['far', 'far']],
     ['when some of it was read', true, ['near']]
   ] as const) {
-    it(`${when}: ${begun ? 'fails, since nobody else could go on with it' : 'comes from another'}`, async () => {
+    it(`${when}: ${begun ? 'fails, because no other instance can resume it' : 'comes from another instance'}`, async () => {
       await withMesh({ nodes: [near, near, { region: 'us' }] }, async (mesh) => {
         const watch = (host: string) =>
           async function* () {

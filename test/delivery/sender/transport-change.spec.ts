@@ -6,7 +6,7 @@ const WAYS: Record<string, SendOptions> = {
   'in causal order, until they are acknowledged': { ordering: 'causal', delivery: 'at-least-once' },
   'in causal order, at most once': { ordering: 'causal', delivery: 'at-most-once' },
   'plainly, on the lane for most': { ordering: 'none', delivery: 'at-most-once' },
-  'plainly, on the lane of what is urgent': { ordering: 'none', delivery: 'at-most-once', priority: 'high' }
+  'untracked, on the control lane': { ordering: 'none', delivery: 'at-most-once', priority: 'high' }
 }
 
 describe('a change of transport', () => {

@@ -23,7 +23,7 @@ describe('PresenceCache', () => {
     const [staying, ...going] = names
     for (const name of going) names.delete(name)
     for (const name of going) hub.emit({ at: 0, kind: 'agent-down', name, instance: '1', peer: 'p' })
-    await until('all to be told', () => gone.length === going.length)
+    await until('all departures to be reported', () => gone.length === going.length)
     assert.ok(presence.has(staying!))
     assert.ok(!presence.has(going[0]!))
     stopped.abort()

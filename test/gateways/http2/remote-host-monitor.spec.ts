@@ -40,7 +40,7 @@ describe('agents behind an HTTP/2 peer', () => {
     outside.start()
     await pass(1_000)
     assert.deepEqual([...known], ['worker'])
-    trouble = new MeshError('ERR_BACKPRESSURE', 'every connection has as much under way as it takes')
+    trouble = new MeshError('ERR_BACKPRESSURE', 'every connection is at its request limit')
     await pass(5_000)
     assert.deepEqual([...known], ['worker'])
     trouble = new MeshError('ERR_PEER_UNREACHABLE', 'nobody there')

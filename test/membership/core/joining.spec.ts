@@ -42,57 +42,50 @@ describe('joining and leaving, simulated', () => {
     assertConverges(network, 40_000, `${count} islands`)
   })
 
-  eachSeed(
-    'a node that lost everyone rejoins, through its bootstrap host or through whom it remembers',
-    (seed, random) => {
-      const peers = names(3 + Math.floor(random() * 8))
-      const network = begin(peers, chaos(seed, random), random, 500, 1)
-      assertConverges(network, 30_000, 'before')
-      const [door, ...rest] = peers
-      const lonely = rest.pop()!
-      // Connections are either reset or left half-open.
-      if (seed % 2 === 0) for (const peer of [door!, ...rest]) network.crash(peer)
-      else network.partition(peers.filter((peer) => peer !== lonely))
-      network.run(6_000 + random() * 60_000)
-      const { machine } = network.nodes.get(lonely)!
-      assert.deepEqual([...machine.members()], [])
-      assert.deepEqual(network.neighbours(lonely), [])
-      if (seed % 2 === 0) network.start(seed % 4 === 0 ? door! : (rest[0] ?? door!), { bootstrap: [] })
-      else network.heal()
-      assertConverges(network, 60_000, 'after')
-    }
-  )
+  eachSeed('an isolated node rejoins through its bootstrap host or a remembered peer', (seed, random) => {
+    const peers = names(3 + Math.floor(random() * 8))
+    const network = begin(peers, chaos(seed, random), random, 500, 1)
+    assertConverges(network, 30_000, 'before')
+    const [door, ...rest] = peers
+    const lonely = rest.pop()!
+    // Connections are either reset or left half-open.
+    if (seed % 2 === 0) for (const peer of [door!, ...rest]) network.crash(peer)
+    else network.partition(peers.filter((peer) => peer !== lonely))
+    network.run(6_000 + random() * 60_000)
+    const { machine } = network.nodes.get(lonely)!
+    assert.deepEqual([...machine.members()], [])
+    assert.deepEqual(network.neighbours(lonely), [])
+    if (seed % 2 === 0) network.start(seed % 4 === 0 ? door! : (rest[0] ?? door!), { bootstrap: [] })
+    else network.heal()
+    assertConverges(network, 60_000, 'after')
+  })
 
-  eachSeed(
-    'a leave is announced to all at once, and is neither a death nor the end of its identity',
-    (seed, random) => {
-      const peers = names(3 + Math.floor(random() * 12))
-      const network = begin(peers, { ...chaos(seed, random), loss: 0 }, random, 500)
-      assertConverges(network, 30_000, 'before')
-      const leaver = peers[Math.floor(random() * peers.length)]!
-      const others = peers.filter((peer) => peer !== leaver)
-      network.leave(leaver)
-      const heard = network.runUntil(
-        () => others.every((peer) => network.nodes.get(peer)!.machine.member(leaver)?.state === 'left'),
-        2_000
-      )
-      assert.ok(heard !== undefined, 'not everybody heard it, those included who were not connected yet')
-      network.run(random() * 30_000)
-      for (const peer of others) {
-        // A second-hand leave notice is only a suspicion until the member's own notice arrives.
-        const told = network.nodes.get(peer)!.events.flatMap((event) => {
-          if (event.kind === 'entry' || event.kind === 'member-suspect' || event.member.record.peer !== leaver)
-            return []
-          return [event.kind === 'member-down' ? event.reason : event.kind]
-        })
-        assert.deepEqual(told, ['member-up', 'left'], peer)
-      }
-      network.start(leaver)
-      assertConverges(network, 30_000, 'after the return')
+  eachSeed('a leave is announced immediately, is not reported as a death, and allows a rejoin', (seed, random) => {
+    const peers = names(3 + Math.floor(random() * 12))
+    const network = begin(peers, { ...chaos(seed, random), loss: 0 }, random, 500)
+    assertConverges(network, 30_000, 'before')
+    const leaver = peers[Math.floor(random() * peers.length)]!
+    const others = peers.filter((peer) => peer !== leaver)
+    network.leave(leaver)
+    const heard = network.runUntil(
+      () => others.every((peer) => network.nodes.get(peer)!.machine.member(leaver)?.state === 'left'),
+      2_000
+    )
+    assert.ok(heard !== undefined, 'some nodes missed the leave, possibly those not yet connected')
+    network.run(random() * 30_000)
+    for (const peer of others) {
+      // A second-hand leave notice is only a suspicion until the member's own notice arrives.
+      const told = network.nodes.get(peer)!.events.flatMap((event) => {
+        if (event.kind === 'entry' || event.kind === 'member-suspect' || event.member.record.peer !== leaver) return []
+        return [event.kind === 'member-down' ? event.reason : event.kind]
+      })
+      assert.deepEqual(told, ['member-up', 'left'], peer)
     }
-  )
+    network.start(leaver)
+    assertConverges(network, 30_000, 'after the return')
+  })
 
-  eachSeed('a view that cannot hold everybody says that it is partial', (seed, random) => {
+  eachSeed('a view that cannot hold every node reports that it is partial', (seed, random) => {
     const maxMembers = 2 + Math.floor(random() * 7)
     const peers = names(maxMembers + 2 + someOf([0, 1, 2, 10, 30], 1, random)[0]!)
     const membership = { maxMembers, fullMeshLimit: seed % 2 === 0 ? 50 : Math.floor(random() * 6) }

@@ -183,7 +183,7 @@ describe('claims', () => {
   })
 })
 
-describe('what a node announces', () => {
+describe("a node's announcements", () => {
   it('has capacity for its load entry regardless of its agent count', () => {
     const record = {
       peer: 'a',

@@ -102,9 +102,9 @@ describe('membership, at scale', () => {
     const took = network.runUntil(() => network.converged(), 10_000)
     assert.ok(took !== undefined && took <= 3_000, `${took} ms`)
     network.crash('n22')
-    assert.ok(network.runUntil(() => network.converged(), 10_000) !== undefined, 'not everybody heard of a death')
+    assert.ok(network.runUntil(() => network.converged(), 10_000) !== undefined, 'some nodes missed a death')
     network.start('n99', { bootstrap: ['n01'] })
-    assert.ok(network.runUntil(() => network.converged(), 10_000) !== undefined, 'not everybody heard of a newcomer')
+    assert.ok(network.runUntil(() => network.converged(), 10_000) !== undefined, 'some nodes missed a new member')
     const dead = network.nodes.get('n00')!.machine.member('n22')
     assert.equal(dead?.state, 'dead')
     assert.equal(peers.length, 40)
@@ -119,7 +119,7 @@ describe('membership, at scale', () => {
     const took = network.runUntil(() => holds(network, 'n02', 'n01', 'agent/a/1'), 30_000)
     assert.ok(took !== undefined && took < 10_000, `${took} ms`)
     network.run(60_000)
-    assert.ok(network.converged(), 'whoever is reached through another is alive')
+    assert.ok(network.converged(), 'a member that is reachable indirectly is alive')
   })
 
   it('removes keys on a returning member after their tombstones have expired', () => {

@@ -30,11 +30,11 @@ describe('membership, simulated', () => {
     network.run(20_000)
     for (const node of network.live()) {
       const down = node.events.filter((event) => event.kind === 'member-down' && event.at > from)
-      assert.deepEqual(down, [], `${node.peer} buried somebody in a healthy mesh`)
+      assert.deepEqual(down, [], `${node.peer} declared a member dead in a healthy mesh`)
     }
   })
 
-  eachSeed('the dead are noticed by everybody within the failure timeout', (seed, random) => {
+  eachSeed('every node detects a death within the failure timeout', (seed, random) => {
     const peers = names(5 + Math.floor(random() * 12))
     const network = begin(peers, { ...chaos(seed, random), loss: random() * 0.02 }, random, 500)
     assertConverges(network, 30_000, 'before the crash')
@@ -54,7 +54,7 @@ describe('membership, simulated', () => {
     }
   })
 
-  eachSeed('who dies while others still vouch for it is noticed all the same', (seed, random) => {
+  eachSeed('a member that dies while others still vouch for it is detected', (seed, random) => {
     const peers = names(4 + Math.floor(random() * 3))
     const network = begin(peers, { seed, delay: [1, 300] }, random, 500)
     assertConverges(network, 30_000, 'before the crash')
@@ -75,7 +75,7 @@ describe('membership, simulated', () => {
     }
   })
 
-  eachSeed('a rejoin is not confused with the former life', (seed, random) => {
+  eachSeed('a rejoin is not confused with the earlier incarnation', (seed, random) => {
     const peers = names(4 + Math.floor(random() * 8))
     const network = begin(peers, chaos(seed, random), random, 500)
     assertConverges(network, 30_000, 'before the crash')
@@ -91,14 +91,14 @@ describe('membership, simulated', () => {
     for (const node of network.live()) {
       if (node.peer === victim) continue
       const keys = [...node.machine.member(victim)!.entries.keys()]
-      assert.deepEqual(keys, ['only/in/the/second'], `${node.peer} mixes two lives`)
+      assert.deepEqual(keys, ['only/in/the/second'], `${node.peer} mixes two incarnations`)
       const ups = node.events.filter((e) => e.kind === 'member-up' && e.member.record.peer === victim).length
       const downs = node.events.filter((e) => e.kind === 'member-down' && e.member.record.peer === victim).length
       assert.equal(ups, downs + 1, `${node.peer}: ${ups} up, ${downs} down`)
     }
   })
 
-  eachSeed('nobody is buried because of one broken connection or a stalled event loop', (seed, random) => {
+  eachSeed('no member is declared dead after one broken connection or a stalled event loop', (seed, random) => {
     const peers = names(5 + Math.floor(random() * 8))
     const network = begin(peers, { seed, delay: [1, 20] }, random, 500)
     assertConverges(network, 30_000, 'before')
@@ -108,7 +108,7 @@ describe('membership, simulated', () => {
     network.run(30_000)
     for (const node of network.live()) {
       const down = node.events.filter((event) => event.kind === 'member-down')
-      assert.deepEqual(down, [], `${node.peer} buried somebody`)
+      assert.deepEqual(down, [], `${node.peer} declared a member dead`)
       const accused = node.events.flatMap((event) =>
         event.kind === 'member-suspect' ? [event.member.record.peer] : []
       )
@@ -121,28 +121,24 @@ describe('membership, simulated', () => {
     assertConverges(network, 20_000, 'after')
   })
 
-  eachSeed(
-    'nobody is buried in an overloaded mesh, where every event loop stands still now and then',
-    (seed, random) => {
-      const peers = names(4 + Math.floor(random() * 10))
-      const network = begin(peers, { seed, delay: [1, 40] }, random, 500)
-      assertConverges(network, 30_000, 'before')
-      for (let second = 0; second < 60; second++) {
-        for (const node of network.live()) {
-          // Stall for a quarter of the time, up to two seconds at once.
-          if (random() < 0.2 && node.stalledUntil + 500 < network.now)
-            node.stalledUntil = network.now + random() * 2_000
-        }
-        network.run(1_000)
-      }
+  eachSeed('no member is declared dead in an overloaded mesh whose event loops all stall', (seed, random) => {
+    const peers = names(4 + Math.floor(random() * 10))
+    const network = begin(peers, { seed, delay: [1, 40] }, random, 500)
+    assertConverges(network, 30_000, 'before')
+    for (let second = 0; second < 60; second++) {
       for (const node of network.live()) {
-        assert.deepEqual(buried(node), [], `${node.peer} buried somebody`)
+        // Stall for a quarter of the time, up to two seconds at once.
+        if (random() < 0.2 && node.stalledUntil + 500 < network.now) node.stalledUntil = network.now + random() * 2_000
       }
-      assertConverges(network, 20_000, 'after')
+      network.run(1_000)
     }
-  )
+    for (const node of network.live()) {
+      assert.deepEqual(buried(node), [], `${node.peer} declared a member dead`)
+    }
+    assertConverges(network, 20_000, 'after')
+  })
 
-  eachSeed('whoever stood still for longer than the failure timeout buries nobody for it', (seed, random) => {
+  eachSeed('a node that stalls beyond the failure timeout declares no member dead', (seed, random) => {
     const peers = names(4 + Math.floor(random() * 10))
     const network = begin(peers, { seed, delay: [1, 40] }, random, 500)
     assertConverges(network, 30_000, 'before')
@@ -152,7 +148,7 @@ describe('membership, simulated', () => {
     assert.deepEqual(buried(stalled), [])
     for (const node of network.live()) {
       const others = buried(node).filter((peer) => peer !== stalled.peer)
-      assert.deepEqual(others, [], `${node.peer} buried somebody`)
+      assert.deepEqual(others, [], `${node.peer} declared a member dead`)
     }
     assertConverges(network, 20_000, 'after')
   })

@@ -86,7 +86,7 @@ describe('MisbehaviourTracker', () => {
     for (let i = 0; i < 3; i++) assert.equal(conduct.refused('a', undefined, 0), false)
     assert.equal(conduct.refusals('a', 0), 3)
     assert.equal(conduct.refused('a', undefined, 0), true)
-    assert.equal(conduct.refused('a', undefined, 0), false, 'it is said once')
+    assert.equal(conduct.refused('a', undefined, 0), false, 'it is reported once')
     assert.deepEqual(
       [conduct.isBanned('a', 999), conduct.isBanned('a', 1_000), conduct.isBanned('b', 0)],
       [true, false, false]
@@ -99,7 +99,7 @@ describe('MisbehaviourTracker', () => {
     for (let i = 0; i < 12; i++) assert.equal(conduct.refused(`sybil-${i}`, '192.0.2.7', 0), false)
     assert.equal(conduct.refused('sybil-12', '192.0.2.7', 0), true)
     assert.equal(conduct.refused('a', '192.0.2.8', 0), false)
-    assert.equal(conduct.isBanned('sybil-0', 0), false, 'who does nothing more is left in peace')
+    assert.equal(conduct.isBanned('sybil-0', 0), false, 'a peer that stops is not penalised further')
   })
 
   it('forgets violations over time', () => {

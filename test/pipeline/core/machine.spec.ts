@@ -108,7 +108,7 @@ describe('core/pipeline: machine', () => {
     assert.equal(machine.capacity, 0)
     assert.throws(() => enter(3), RangeError)
     succeed(0, 1)
-    assert.equal(machine.capacity, 0, 'a result that nobody took still counts')
+    assert.equal(machine.capacity, 0, 'an unconsumed result still counts')
     assert.deepEqual(kinds(handle({ kind: 'release' })), ['room'])
     assert.equal(machine.capacity, 1)
   })

@@ -120,7 +120,7 @@ export class World {
       case 'cancel':
       case 'cancel-timer': {
         const index = this.#events.findIndex((event) => event.key === `${effect.kind}-${effect.sequence}`)
-        assert.ok(index >= 0, 'only what is under way is cancelled')
+        assert.ok(index >= 0, 'only in-flight calls are cancelled')
         // Half of the cancelled calls still reply.
         if (effect.kind === 'cancel-timer' || this.#random() < 0.5) this.#events.splice(index, 1)
         this.#offStages(effect.sequence)

@@ -102,7 +102,7 @@ describe('protocols/consensus', () => {
       'a negative number': pack(['group', [[-1, Op.index]]]),
       'an argument too many': call(Op.index, 1),
       'an argument too few': call(Op.read, 1, 'part'),
-      'a command that is no bytes': call(Op.propose, 'text'),
+      'a command that is not bytes': call(Op.propose, 'text'),
       'a long part': call(Op.read, 1, 'x'.repeat(65), new Uint8Array()),
       'too many voters': call(Op.change, Array(65).fill('peer'), []),
       'a long peer': call(Op.transfer, 'x'.repeat(200))

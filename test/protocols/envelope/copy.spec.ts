@@ -5,7 +5,7 @@ import { copyFrom } from '../../../protocols/envelope/copy.ts'
 describe('small copies', () => {
   const ways = {
     'for an agent here': cloneData,
-    'of what came over the wire': (bytes: Uint8Array) => copyFrom(bytes, 0)
+    'of data received over the wire': (bytes: Uint8Array) => copyFrom(bytes, 0)
   }
   for (const [which, copy] of Object.entries(ways)) {
     it(`${which} are copied to a worker, because a transfer would detach shared memory`, () => {

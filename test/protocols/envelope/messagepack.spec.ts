@@ -33,7 +33,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('c1', 'the token that is never used')
     refuses('d4 00 01', 'undefined with something in it')
     refuses('c7 00 42', 'bigint of no byte')
-    refuses('d4 05 00', 'an extension of nobody')
+    refuses('d4 05 00', 'an unknown extension')
   })
 
   it('rejects non-string keys and keys that would be renamed', () => {

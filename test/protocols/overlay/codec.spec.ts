@@ -83,7 +83,7 @@ function decodeOrCode(kind: number, body: Uint8Array): string {
     decodeMessage(kind, body)
     return 'fine'
   } catch (error) {
-    assert.ok(error instanceof MeshError, `${error} is no MeshError`)
+    assert.ok(error instanceof MeshError, `${error} is not a MeshError`)
     return error.code
   }
 }

@@ -169,7 +169,7 @@ describe('protocols/raft', () => {
   const wrong: Record<string, [kind: number, body: Uint8Array]> = {
     'no group': [Kind.timeoutNow, new ByteWriter(10).number(0).number(5).finish()],
     'a group that is too long': [Kind.timeoutNow, new ByteWriter(400).text('g'.repeat(256)).number(5).finish()],
-    'a group that is no UTF-8': [Kind.timeoutNow, new ByteWriter(10).bytes(Uint8Array.of(0xff)).number(5).finish()],
+    'a group that is not UTF-8': [Kind.timeoutNow, new ByteWriter(10).bytes(Uint8Array.of(0xff)).number(5).finish()],
     'a leader of no term': [Kind.timeoutNow, new ByteWriter(10).text('g').number(0).finish()],
     'a term that is too great': [
       Kind.timeoutNow,
@@ -178,7 +178,7 @@ describe('protocols/raft', () => {
         .number(MAX_NUMBER + 1)
         .finish()
     ],
-    'what follows the last field': [Kind.timeoutNow, head().number(0).finish()],
+    'trailing bytes': [Kind.timeoutNow, head().number(0).finish()],
     'a flag that is none': [Kind.voteReply, head().number(2).number(0).finish()],
     'a vote whose log is of a later term': [Kind.vote, head().number(0).number(0).number(1).number(6).finish()],
     'no heartbeat': [Kind.heartbeats, new ByteWriter(10).number(0).finish()],
@@ -210,7 +210,7 @@ describe('protocols/raft', () => {
         entries: [{ ...command, term: 0 }]
       }).body
     ],
-    'an entry of a kind that nobody knows': [
+    'an entry of an unknown kind': [
       Kind.append,
       head().number(0).number(0).number(0).number(1).number(1).number(3).finish()
     ],

@@ -28,7 +28,7 @@ function explained(
 
 describe("the explanation of a topic's route", () => {
   const cases: [string, RouteExplanation, string, RegExp, [string, RegExp] | undefined][] = [
-    ['nobody wants it', explained([]), 'local', /^no other host/, undefined],
+    ['no subscribers', explained([]), 'local', /^no other host/, undefined],
     [
       'one host',
       explained(peers(1)),

@@ -17,7 +17,7 @@ describe("a publisher's accepted epoch", () => {
     assert(heard([20, 1]).isStale(10, 1))
     assert(!heard([20, 1]).isStale(10, 2))
     const later = heard([20, 1], [10, 2])
-    assert(later.isStale(20, 2), 'what others have kept of the life before')
+    assert(later.isStale(20, 2), 'replicas of the previous incarnation')
     assert(!later.isStale(10, 2))
     assert(!later.isStale(21, 2))
   })

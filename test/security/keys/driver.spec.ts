@@ -127,7 +127,7 @@ describe('keys of agents', () => {
       code: /ERR_UNTRUSTED|ERR_PEER_UNREACHABLE/
     })
     await fixture.advance(MINUTE)
-    assert.deepEqual([...b.services.membership.members()], [], 'nobody keeps a connection with it')
+    assert.deepEqual([...b.services.membership.members()], [], 'no node stays connected to it')
   })
 
   it("are rejected and reported if their host's clock is far off", async () => {

@@ -44,7 +44,7 @@ class Traffic {
   async sealed(delay: number): Promise<void> {
     const { id } = await this.#other.services.keys.of(this.#agent.peer, 'worker')
     await this.#fixture.world.sleep(delay)
-    assert.ok(this.#agent.services.keys.ownById(id), 'what was sealed can be opened')
+    assert.ok(this.#agent.services.keys.ownById(id), 'a sealed message can be opened')
     this.arrived++
   }
 }

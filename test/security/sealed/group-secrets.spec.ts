@@ -75,7 +75,7 @@ describe('group keys', () => {
     const answers = new Set<string>()
     for (let i = 0; i < 600; i++) answers.add(await ask(reader, Buffer.from(`certificate ${i}`)))
     assert.deepEqual([...answers], ['ERR_UNTRUSTED', 'ERR_LIMIT'])
-    assert.equal(await ask(reader), 'key', 'who is known may ask on')
+    assert.equal(await ask(reader), 'key', 'a known reader may keep asking')
     assert.equal(await ask(other), 'key')
   })
 })

@@ -21,13 +21,13 @@ const cas = (expected: unknown, wanted: unknown, result: boolean | null, ...time
 const verdict = (...history: Operation[]): Verdict => check(history)[0]!
 
 const linearizable: Record<string, Operation[]> = {
-  'nothing there, and then what was written': [read(null, 1, 2), write(1, 3, 4), read(1, 5, 6)],
-  'a read beside a write, that sees it or not': [write(1, 1, 9), read(null, 2, 3), read(1, 4, 5)],
-  'two writes beside each other, in the other order': [write(1, 1, 5), write(2, 2, 6), read(1, 7, 8)],
+  'an empty read, then the written value': [read(null, 1, 2), write(1, 3, 4), read(1, 5, 6)],
+  'a read concurrent with a write, with either result': [write(1, 1, 9), read(null, 2, 3), read(1, 4, 5)],
+  'two concurrent writes in reverse order': [write(1, 1, 5), write(2, 2, 6), read(1, 7, 8)],
   'an end and a start at the same time, which overlap': [write(1, 1, 3), read(null, 3, 4)],
-  'a write of which nobody knows, seen late': [write(1, 1, null), read(null, 2, 3), read(1, 50, 51)],
-  'a write of which nobody knows, never seen': [write(1, 1, null), read(null, 50, 51)],
-  'a compare-and-set that only a write of which nobody knows can have hindered': [
+  'a write with unknown outcome, observed late': [write(1, 1, null), read(null, 2, 3), read(1, 50, 51)],
+  'a write with unknown outcome, never observed': [write(1, 1, null), read(null, 50, 51)],
+  'a failed compare-and-set that only a write with unknown outcome explains': [
     write(1, 1, 2),
     write(2, 3, null),
     cas(1, 3, false, 10, 11)
@@ -44,15 +44,15 @@ const linearizable: Record<string, Operation[]> = {
 const not: Record<string, Operation[]> = {
   'a write that is not seen after its end': [write(1, 1, 2), read(null, 3, 4)],
   'a value from nowhere': [write(1, 1, 2), read(2, 3, 4)],
-  'back to the old value while a write is under way': [write(1, 1, 20), read(1, 2, 3), read(null, 4, 5)],
+  'a return to the old value during a write': [write(1, 1, 20), read(1, 2, 3), read(null, 4, 5)],
   'a value seen before it was written': [read(1, 1, 2), write(1, 3, 4)],
   'two compare-and-sets that both found what one must have taken away': [
     write(1, 1, 2),
     cas(1, 2, true, 3, 9),
     cas(1, 3, true, 4, 8)
   ],
-  'a compare-and-set that missed what was surely there': [write(1, 1, 2), cas(1, 2, false, 3, 4)],
-  'a write of which nobody knows that took effect twice': [
+  'a compare-and-set that fails although the value matched': [write(1, 1, 2), cas(1, 2, false, 3, 4)],
+  'a write with unknown outcome that takes effect twice': [
     write(1, 1, null),
     read(1, 2, 3),
     write(2, 4, 5),

@@ -54,7 +54,7 @@ describe('a line of a history', async () => {
 
   for (const [name, fault] of Object.entries({
     'an operation of another kind': { op: 'delete' },
-    'a key that is no string': { key: 7 },
+    'a key that is not a string': { key: 7 },
     'no start': { start: undefined },
     'a compare-and-set without both values': { value: 1 },
     'a compare-and-set without an outcome': { result: null }

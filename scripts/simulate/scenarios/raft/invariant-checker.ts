@@ -104,7 +104,7 @@ export class InvariantChecker {
     log.leads = role === 'leader'
     if (!log.leads) return
     log.led = term
-    const leader = `${id} in life ${life}`
+    const leader = `${id} in incarnation ${life}`
     const known = this.#leaders.get(term)
     this.#sim.must((known ?? leader) === leader, 'election safety: at most one leader per term', {
       term,

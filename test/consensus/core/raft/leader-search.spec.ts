@@ -90,7 +90,7 @@ describe('LeaderSearch', () => {
     const spoke = MEMBERS[1]!
     assert(!targets(() => (search.target === spoke ? search.refused(undefined) : search.silent())).includes('stranger'))
     for (let i = 0; i < 40 * MEMBERS.length; i++) search.refused(undefined)
-    assert(targets(() => search.refused(undefined)).includes('stranger'), 'nobody knows a leader for long')
+    assert(targets(() => search.refused(undefined)).includes('stranger'), 'no leader is known for a long time')
     search.answered()
     const asked = targets(() => search.silent())
     assert(asked.includes('stranger'))

@@ -75,7 +75,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
     assert.equal(node.status.role, 'follower')
     assert.deepEqual([node.status.commit, node.status.last], [3, 3])
     const told = node.sent('append').map(({ to, commit }) => `${to} ${commit}`)
-    assert.ok(told.includes('b 3') && told.includes('c 3'), 'those who go on know that it is committed')
+    assert.ok(told.includes('b 3') && told.includes('c 3'), 'the remaining members know that it is committed')
   })
 
   it('is undone when its entry is truncated', () => {

@@ -122,7 +122,7 @@ describe('replication', () => {
     node.receive('b', term, { kind: 'append-reply', index: 4, rejected: { index: 3, term } })
     assert.deepEqual(prevs(), [3], 'looked for, one at a time')
     node.agree('b', 4)
-    assert.deepEqual(prevs(), [4], 'one is under way where two were')
+    assert.deepEqual(prevs(), [4], 'one append is in flight instead of two')
     node.receive('b', term, { kind: 'append-reply', index: 6, rejected })
     assert.deepEqual(prevs(), [])
     node.agree('b', 5)
@@ -153,7 +153,7 @@ describe('replication', () => {
   it('never truncates committed entries', () => {
     const node = new LoneNode({ log: logOf(1, 1), hardState: { commit: 2 } })
     node.receive('b', 2, append(0, 0, logOf(1)))
-    assert.equal(node.sent('append-reply')[0]!.index, 2, 'the leader is told what is committed')
+    assert.equal(node.sent('append-reply')[0]!.index, 2, 'the leader learns the commit index')
     assert.throws(() => node.receive('b', 2, append(0, 0, logOf(2, 2))), /The leader lacks committed entry 2/)
     assert.throws(() => node.receive('b', 2, append(2, 1, [logOf(2, 2)[1]!])), RangeError)
   })

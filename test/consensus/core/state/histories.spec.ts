@@ -144,8 +144,8 @@ describe('replicas that apply the same log', () => {
           if (restarts) follower = follower.copy()
         }
         const bytes = Buffer.from(whole.state.snapshot())
-        assert.ok(bytes.equals(follower.state.snapshot()), 'who was restored on the way holds something else')
-        assert.ok(late === undefined || bytes.equals(late.state.snapshot()), 'who came late holds something else')
+        assert.ok(bytes.equals(follower.state.snapshot()), 'a restored replica has different state')
+        assert.ok(late === undefined || bytes.equals(late.state.snapshot()), 'a late replica has different state')
       }),
       { numRuns: 300 }
     ))

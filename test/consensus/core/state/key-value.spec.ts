@@ -46,7 +46,7 @@ const SAME: [name: string, one: () => unknown, other: () => unknown][] = [
       ])
   ],
   ['a Set', () => new Set(['a', 'b']), () => new Set(['b', 'a'])],
-  ['a Set of what has parts', () => new Set([{ a: 1 }, [2]]), () => new Set([[2], { a: 1 }])]
+  ['a Set of objects', () => new Set([{ a: 1 }, [2]]), () => new Set([[2], { a: 1 }])]
 ]
 
 const DIFFERENT: [name: string, one: unknown, other: unknown][] = [
@@ -78,7 +78,7 @@ const DIFFERENT: [name: string, one: unknown, other: unknown][] = [
   ],
   ['a Map and a Set', new Map(), new Set()],
   ['Sets', new Set([1]), new Set([2])],
-  ['Sets of what has parts', new Set([[1], [1]]), new Set([[1], [2]])],
+  ['Sets of objects', new Set([[1], [1]]), new Set([[1], [2]])],
   ['a Set and an object', new Set(), {}]
 ]
 

@@ -192,7 +192,7 @@ function judge(moves: readonly Move[]): void {
     push: (effect: HoldBackEffect<Item>) => {
       if (effect.kind === 'void') {
         for (let number = effect.from; number <= effect.to; number++) {
-          assert(!over.has(number), 'what was handled is not void')
+          assert(!over.has(number), 'a handled number is not void')
           voids.add(number)
         }
         return
@@ -202,7 +202,7 @@ function judge(moves: readonly Move[]): void {
       if (effect.kind === 'refuse') return
       const { number } = item
       assert.equal(running, undefined, 'one is at work')
-      assert(!voids.has(number), 'nothing void is handed out')
+      assert(!voids.has(number), 'no void number is delivered')
       for (let before = 1; before < number; before++) {
         assert(over.has(before) || voids.has(before), `${before} has met its end before ${number}`)
       }

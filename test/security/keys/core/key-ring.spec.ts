@@ -22,7 +22,7 @@ describe('KeyRing', () => {
         const current = ring.current(now)!
         assert.ok(current.from <= now && now < current.until)
         if (current === inUse) continue
-        assert.ok(now < inUse.until, 'what was signed a moment ago is still taken')
+        assert.ok(now < inUse.until, 'a recent signature is still accepted')
         assert.ok(current.use >= inUse.renewal)
         inUse = current
       }

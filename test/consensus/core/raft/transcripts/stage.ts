@@ -19,7 +19,7 @@ export class Stage {
     this.#told = []
     const [verb, ...words] = command.split(' ') as [string, ...string[]]
     const deed = this.#deeds[verb]
-    if (deed === undefined) throw new SyntaxError(`nobody knows how to ${verb}`)
+    if (deed === undefined) throw new SyntaxError(`unknown command ${verb}`)
     deed(words)
     return this.#told
   }
@@ -111,7 +111,7 @@ export class Stage {
 
   #actor(id: string | undefined): Actor {
     const actor = this.#actors.get(id ?? '')
-    if (actor === undefined) throw new SyntaxError(`nobody is called ${id}`)
+    if (actor === undefined) throw new SyntaxError(`unknown node ${id}`)
     return actor
   }
 }

@@ -27,7 +27,7 @@ describe('the transcript', () => {
   }
 
   it('rejects unknown commands', () => {
-    assert.throws(() => played(parse('group a b\n\ndance a\n')), /nobody knows how to dance/)
-    assert.throws(() => played(parse('group a b\n\ncampaign c\n')), /nobody is called c/)
+    assert.throws(() => played(parse('group a b\n\ndance a\n')), /unknown command dance/)
+    assert.throws(() => played(parse('group a b\n\ncampaign c\n')), /unknown node c/)
   })
 })
