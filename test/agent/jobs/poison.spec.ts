@@ -47,10 +47,10 @@ describe('poison messages', () => {
     withMesh({ nodes: [{ limits: { maxCrashes: 1 } }], disks: true }, async (mesh) => {
       const planner = await mesh.nodes[0]!.agent('planner')
       for (const n of numbers(2)) await planner.send('worker', { n, ms: n * 60_000 }, SENDS['durable'])
-      const first = await hire(mesh, 0)
+      const first = await addWorker(mesh, 0)
       await mesh.advance(2_000)
       await mesh.restart(0)
-      const second = await hire(mesh, 0)
+      const second = await addWorker(mesh, 0)
       await mesh.advance(5_000)
       assert.deepEqual([first.started, second.started], [[0, 1], []])
       const letters = await mesh.run(Array.fromAsync(mesh.nodes[0]!.deadLetters.list()))

@@ -41,10 +41,10 @@ describe('late binding', () => {
     it(`${path}: queued jobs follow their keys to workers that join`, () =>
       withMesh({ nodes: 4, disks: true }, async (mesh) => {
         const planner = await mesh.nodes[0]!.agent('planner')
-        const workers = [await hire(mesh, 1)]
+        const workers = [await addWorker(mesh, 1)]
         const jobs = numbers(24).map((n) => submit(planner, path, { n, ms: 1_000 }, { key: `k${n}` }))
         await mesh.advance(300)
-        workers.push(await hire(mesh, 2), await hire(mesh, 3))
+        workers.push(await addWorker(mesh, 2), await addWorker(mesh, 3))
         await mesh.run(Promise.all(jobs))
         assert.deepEqual(ascending(workers.flatMap(({ started }) => started)), numbers(24))
         const first = workers.map(({ started }) => ascending(started.splice(0).filter((n) => n > 0)))
@@ -119,7 +119,7 @@ describe('draining', () => {
     it(`${path}: stop() of the caller waits for the job that it has started`, () =>
       withMesh({ nodes: 2 }, async (mesh) => {
         const planner = await mesh.nodes[0]!.agent('planner')
-        const worker = await hire(mesh, 1)
+        const worker = await addWorker(mesh, 1)
         const job = settlementOf(submit(planner, path, { n: 0, ms: 12_000 }))
         await mesh.advance(300)
         await mesh.nodes[0]!.stop()
@@ -131,14 +131,14 @@ describe('draining', () => {
     it(`delivers a ${kind} message to all after a worker has restarted`, () =>
       withMesh({ nodes: 2, disks: true }, async (mesh) => {
         const planner = await mesh.nodes[0]!.agent('planner')
-        const first = await hire(mesh, 1)
+        const first = await addWorker(mesh, 1)
         for (const n of numbers(3)) {
           await planner.send('worker', { n, ms: 1_000 }, { type: 'job', durable: true, to: 'all', ...options })
         }
         await mesh.advance(300)
         await mesh.nodes[1]!.stop()
         await mesh.restart(1)
-        const second = await hire(mesh, 1)
+        const second = await addWorker(mesh, 1)
         await mesh.advance(20_000)
         assert.deepEqual([first.started, ascending(second.started)], [[0], [1, 2]])
       }))
