@@ -96,6 +96,41 @@ describe('connection rules on outbound connections', () => {
       await followsRules(client, server, origin)
     })
 
+    for (const bridge of ['a2a', 'mcp', 'sse'] as const) {
+      it(`apply to a remote ${bridge} server at ${host}`, async () => {
+        await using server = await listener('127.0.0.1')
+        const url = `http://${host}:${server.port}/`
+        const remote = { url, ...(bridge === 'sse' && { type: bridge }) }
+        const options = bridge === 'a2a' ? { a2a: { agents: { remote } } } : { mcp: { servers: { remote } } }
+        await using denied = await createNode({ ...options, security })
+        for await (const event of denied.events()) {
+          if (event.kind !== 'a2a-card-failed' && event.kind !== 'mcp-server-down') continue
+          assert.match(event.message, /security\.connections/)
+          break
+        }
+        assert.equal(server.connections, 0)
+      })
+    }
+
+    it(`let requests through to permitted A2A and MCP servers at ${host}`, async () => {
+      const exposed = { expose: ['greeter'] }
+      const http2 = { listen: '127.0.0.1:0' }
+      await using server = await createNode({ transports: { http2 }, a2a: exposed, mcp: exposed })
+      await server.agent('greeter', { handle: { greet: () => 'hello' } })
+      const origin = server.endpoints[0]!.replace('127.0.0.1', host)
+      await using client = await createNode({
+        security: { connections: { allow: LOCAL } },
+        a2a: { agents: { remote: `${origin}/a2a/greeter` } },
+        mcp: { servers: { tools: { url: `${origin}/mcp` } } }
+      })
+      const caller = await client.agent('caller')
+      const call = () => caller.request('remote', 'hi', { type: 'greet', timeout: 30_000 })
+      assert.equal((await call()).data, 'hello')
+      await until('the MCP server is connected', () => client.agents('tools').length > 0)
+      client.gate!.use({ ...client.gate!.rules, deny: LOCAL })
+      await until('a refusal', async () => (await call().catch(({ code }) => code)) === 'ERR_FORBIDDEN')
+    })
+
     it(`apply to an Erlang node at ${host}`, async () => {
       await using mapper = await startPortMapper()
       const cluster = { cookie: 'a-cookie-for-this-test-only', epmdPort: mapper.port }

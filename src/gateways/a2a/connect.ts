@@ -10,6 +10,8 @@ import {
 } from '@a2a-js/sdk/client'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
+import type { Gatekeeper } from '../../base/ports.ts'
+import { gatedFetch } from '../../system/gated-fetch.ts'
 import { taggingIntegers } from './wire-json.ts'
 
 export interface RemoteEndpoint {
@@ -22,11 +24,12 @@ export interface RemoteEndpoint {
 /** Fetches a remote agent's card, and creates a client for the version and binding that it offers. */
 export async function connect(
   endpoint: RemoteEndpoint,
+  gate: Gatekeeper | undefined,
   signal: AbortSignal
 ): Promise<{ client: Client; card: AgentCard }> {
   const url = new URL(endpoint.url)
   if (!url.pathname.endsWith('.json')) url.pathname = url.pathname.replace(/\/?$/, `/${AGENT_CARD_PATH}`)
-  const options = { fetchImpl: confinedFetch(endpoint), legacyCompat: { enabled: true } }
+  const options = { fetchImpl: confinedFetch(endpoint, gatedFetch(gate)), legacyCompat: { enabled: true } }
   const fetchImpl: typeof fetch = (input, init) => options.fetchImpl(input, { ...init, signal })
   const card = await new DefaultAgentCardResolver({ ...options, fetchImpl }).resolve(url.href, '')
   const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)]
@@ -34,7 +37,7 @@ export async function connect(
 }
 
 /** Neither a card nor a redirect can direct the node's requests, or its token, to another origin. */
-function confinedFetch({ url, token, maxBytes }: RemoteEndpoint): typeof fetch {
+function confinedFetch({ url, token, maxBytes }: RemoteEndpoint, send: typeof fetch): typeof fetch {
   const { origin } = new URL(url)
   return async (input, init) => {
     const target = new URL(String(input))
@@ -44,7 +47,7 @@ function confinedFetch({ url, token, maxBytes }: RemoteEndpoint): typeof fetch {
     }
     const headers = new Headers(init?.headers)
     if (token !== undefined) headers.set('authorization', `Bearer ${token}`)
-    const response = await fetch(target, { ...init, headers, redirect: 'error' })
+    const response = await send(target, { ...init, headers, redirect: 'error' })
     let bytes = 0
     const limiter = new TransformStream<Uint8Array, Uint8Array>({
       transform(chunk, controller) {

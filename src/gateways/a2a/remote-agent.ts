@@ -7,7 +7,7 @@ import { describeThrown, MeshError, propertyOf } from '../../../protocols/errors
 import type { Agent } from '../../agent/agent.ts'
 import type { Context } from '../../agent/types.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
-import type { Timer } from '../../base/ports.ts'
+import type { Gatekeeper, Timer } from '../../base/ports.ts'
 import type { AgentContract } from '../../contracts/types.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
@@ -29,6 +29,7 @@ export class RemoteA2aAgent implements Gateway {
   readonly #conversations = new BoundedMap<string, { contextId: string; taskId: string }>(MAX_CONVERSATIONS)
   #connection: { client: Client; card: AgentCard } | undefined
   #registered: { agent: Agent; contract: string } | undefined
+  #gate: Gatekeeper | undefined
   #timer: Timer | undefined
 
   constructor(name: string, endpoint: RemoteEndpoint) {
@@ -38,6 +39,7 @@ export class RemoteA2aAgent implements Gateway {
 
   /** A remote agent that is down does not fail the node's start. Its calls report the problem. */
   async start(components: GatewayComponents): Promise<void> {
+    this.#gate = components.gate
     await this.#refresh(components)
     if (this.#registered === undefined) await this.#register(components, undefined)
   }
@@ -64,7 +66,8 @@ export class RemoteA2aAgent implements Gateway {
   }
 
   async #connect(signal: AbortSignal): Promise<{ client: Client; card: AgentCard }> {
-    this.#connection = await connect(this.#endpoint, AbortSignal.any([signal, AbortSignal.timeout(CARD_TIMEOUT_MS)]))
+    const bounded = AbortSignal.any([signal, AbortSignal.timeout(CARD_TIMEOUT_MS)])
+    this.#connection = await connect(this.#endpoint, this.#gate, bounded)
     return this.#connection
   }
 

@@ -5,6 +5,7 @@ import type { Agent } from '../../agent/agent.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { RandomSource, Timer } from '../../base/ports.ts'
+import { gatedFetch } from '../../system/gated-fetch.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
 import type { ListName } from './conventions.ts'
@@ -92,6 +93,7 @@ export class Supervisor {
     const upstream: Upstream = new Upstream({
       server,
       maxBytes,
+      fetch: gatedFetch(this.#components.gate),
       onListChanged: (list) => {
         this.#revisions.set(list, (this.#revisions.get(list) ?? 0) + 1)
         this.#stale = true

@@ -36,6 +36,8 @@ const NOT_JSON = Kind.date | Kind.bytes | Kind.typedArray | Kind.map | Kind.set 
 export interface UpstreamOptions {
   readonly server: McpCommandServer | McpUrlServer
   readonly maxBytes: number
+  /** For a server behind a URL. */
+  readonly fetch: typeof fetch
   onListChanged(list: ListName): void
   /** Receives the child's standard error. */
   onOutput(line: string): void
@@ -143,7 +145,7 @@ export class Upstream {
   }
 
   #connect(server: McpCommandServer | McpUrlServer, mode: 'auto' | 'legacy'): Promise<void> {
-    this.#transport = 'url' in server ? httpTransport(server) : this.#stdioTransport(server)
+    this.#transport = 'url' in server ? httpTransport(server, this.#options.fetch) : this.#stdioTransport(server)
     this.#client.setVersionNegotiation({ mode })
     return this.#client.connect(this.#transport, { timeout: START_TIMEOUT_MS })
   }
@@ -184,9 +186,9 @@ function refusesPost(error: unknown): boolean {
   return error instanceof SdkHttpError && [400, 404, 405].includes(error.status)
 }
 
-function httpTransport({ type, url, headers = {} }: McpUrlServer): Transport {
+function httpTransport({ type, url, headers = {} }: McpUrlServer, fetch: UpstreamOptions['fetch']): Transport {
   const HttpTransport = type === 'sse' ? SSEClientTransport : StreamableHTTPClientTransport
-  return new HttpTransport(new URL(url), { requestInit: { headers } })
+  return new HttpTransport(new URL(url), { requestInit: { headers }, fetch })
 }
 
 /** A hosted server does not know the tagged forms, so values that JSON cannot hold are refused. */
