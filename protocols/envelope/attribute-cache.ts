@@ -1,3 +1,5 @@
+/** Caches decoded attribute sets by their encoded bytes. */
+
 import { type AttributeSet, decodeAttributes } from './attributes.ts'
 
 /** Estimated to be well above the number of attribute sets that a node sees. */

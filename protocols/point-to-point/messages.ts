@@ -1,3 +1,5 @@
+/** Decides which point-to-point messages are urgent. */
+
 import type { Message, Priority } from '../envelope/message.ts'
 
 /** The priorities that let a message overtake queued messages. */

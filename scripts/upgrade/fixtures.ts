@@ -1,3 +1,5 @@
+/** Reads and writes the recorded fixtures of the upgrade tests. */
+
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'

@@ -271,7 +271,7 @@ export class Agent {
    * `ERR_INVALID_MESSAGE`, `ERR_CONFIG`, `ERR_NO_DATA_DIR` or `ERR_STORAGE`.
    *
    * @example
-   * const evidence = await planner.publish('orders.eu.created', order, { waitFor: { subscribers: 2 }, timeout: 1_000 })
+   * const result = await planner.publish('orders.eu.created', order, { waitFor: { subscribers: 2 }, timeout: 1_000 })
    */
   publish<T>(
     topic: TopicContract<T, unknown>,

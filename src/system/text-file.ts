@@ -1,4 +1,4 @@
-/** Reads text that people wrote. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16. */
+/** Reads text files that users edit. Windows editors add a byte order mark, and PowerShell's `>` writes UTF-16. */
 
 import { readFile } from 'node:fs/promises'
 

@@ -1,3 +1,5 @@
+/** Mutants of causal ordering. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'causal order'

@@ -1,3 +1,5 @@
+/** Mutants of the handling of clones, restores and disk faults. */
+
 import type { Mutant } from './types.ts'
 
 const common = { guarantee: 'data faults lose nothing silently', scenario: 'data-faults' } as const

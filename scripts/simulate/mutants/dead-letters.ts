@@ -1,3 +1,5 @@
+/** Mutants of dead-letter storage and replay. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'dead letters are never lost'

@@ -1,3 +1,5 @@
+/** Mutants of deduplication and exactly-once commits. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'no effect is applied twice'

@@ -1,3 +1,5 @@
+/** Mutants of durable subscriptions and their cursors. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'subscriptions report every gap'

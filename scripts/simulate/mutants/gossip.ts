@@ -1,3 +1,5 @@
+/** Mutants of rumour repair and gossip maps. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'gossip converges'

@@ -1,3 +1,5 @@
+/** The list of all mutants. */
+
 import { causalOrder } from './causal-order.ts'
 import { consensus } from './consensus.ts'
 import { dataFaults } from './data-faults.ts'

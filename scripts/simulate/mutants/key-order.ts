@@ -1,3 +1,5 @@
+/** Mutants of per-key ordering. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'messages with one key stay in order'

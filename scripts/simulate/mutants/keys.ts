@@ -1,3 +1,5 @@
+/** Mutants of key revocation. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'revocations are permanent'

@@ -1,3 +1,5 @@
+/** Mutants of the log, outbox and delivery records, which must not lose an acknowledged message. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'acknowledged messages are never lost'

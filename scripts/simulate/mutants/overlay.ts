@@ -1,3 +1,5 @@
+/** Mutants of HyParView and Plumtree. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'the overlay stays connected'

@@ -1,3 +1,5 @@
+/** Mutants of group keys, replay windows and secure channels. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'protected messages stay protected'

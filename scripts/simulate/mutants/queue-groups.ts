@@ -1,3 +1,5 @@
+/** Mutants of queue groups. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'a queue group shares its publications'

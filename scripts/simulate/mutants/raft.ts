@@ -1,3 +1,5 @@
+/** Mutants of the Raft state machine. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'committed entries are never lost'

@@ -1,3 +1,5 @@
+/** Mutants of consensus restore and recovery. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'a group survives restores'

@@ -1,3 +1,5 @@
+/** Mutants of total ordering. */
+
 import type { Mutant } from './types.ts'
 
 const guarantee = 'total order'

@@ -1,3 +1,5 @@
+/** Mutants of worker pools: slots, returned jobs, cancellation and draining. */
+
 import type { Mutant } from './types.ts'
 
 const POOL = { guarantee: 'a pool shares and finishes its jobs', scenario: 'worker-pool' } as const

@@ -1,3 +1,5 @@
+/** A simulated consensus group that scenarios can back up, restore and recover. */
+
 import type { Disk } from '../../../../src/base/ports.ts'
 import { planRecovery } from '../../../../src/consensus/replica/recovery-plan.ts'
 import { markRestored } from '../../../../src/consensus/replica/restore-marker.ts'

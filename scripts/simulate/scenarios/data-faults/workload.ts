@@ -1,3 +1,5 @@
+/** The workload and checks of the data-faults scenario. */
+
 import type { Agent, MeshError, NodeEvent, Subscription } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'

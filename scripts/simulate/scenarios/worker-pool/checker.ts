@@ -1,3 +1,5 @@
+/** The invariants of the worker-pool scenario. */
+
 import type { Mesh } from '../../../../src/testing/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 

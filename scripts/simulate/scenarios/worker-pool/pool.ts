@@ -1,3 +1,5 @@
+/** The senders and workers of the worker-pool scenario. */
+
 import type { Agent } from '../../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../../src/messaging/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'

@@ -1,4 +1,4 @@
-/** The delivered message IDs of one source. */
+/** Deduplication record for coordinated delivery: the message IDs of one source. */
 
 import { DeliveryPage, type PagePosition, pageNameOf } from './delivery-page.ts'
 import { GenerationalMap } from './generational-map.ts'
