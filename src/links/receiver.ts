@@ -4,6 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { COUNTED, FIRST_PROTOCOL_KIND, Kind } from '../../protocols/framing/constants.ts'
 import { FrameReader, type OnFrame } from '../../protocols/framing/frame-reader.ts'
 import type { Credit } from '../../protocols/framing/messages.ts'
+import { paceCollector } from '../base/collector-pacing.ts'
 import type { Clock } from '../base/ports.ts'
 import { releaseBuffer } from '../base/release-buffer.ts'
 import { ReceiveCredit } from './credit.ts'
@@ -87,6 +88,7 @@ export class LinkReceiver {
       }
       this.chargeUncounted(1)
     }
+    paceCollector(body.length)
     this.#handler.frame(link, kind & ~COUNTED, body)
   }
 

@@ -8,7 +8,6 @@ import type { Broadcast, Verdict } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
 import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
-import { batchWindowUpdates } from './patches/window-updates.ts'
 import { scores } from './scores.ts'
 
 /**
@@ -29,8 +28,6 @@ export function gossip(limits: HostLimits, refusals: (peer: string) => number) {
     ...scores(refusals)
   })
 }
-
-const GOSSIP_PROTOCOLS = ['/meshsub/1.0.0', '/meshsub/1.1.0', '/meshsub/1.2.0']
 
 const RESULTS: Readonly<Record<Verdict, TopicValidatorResult>> = {
   genuine: TopicValidatorResult.Accept,
@@ -62,12 +59,6 @@ export class GossipBroadcast implements Broadcast {
     this.#limits = limits
     this.#refused = refused
     this.expect = expect
-    for (const protocol of GOSSIP_PROTOCOLS) {
-      libp2p.use(protocol, (stream, connection, next) => {
-        if (stream.direction === 'inbound') batchWindowUpdates(stream, () => undefined)
-        next(stream, connection)
-      })
-    }
     // Gossipsub accepts subscriptions only while running, so earlier joins are applied on start.
     libp2p.addEventListener('start', () => {
       for (const channel of this.#joined) gossip.subscribe(channel)

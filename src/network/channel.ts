@@ -1,7 +1,8 @@
 import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
-import { batchWindowUpdates } from './patches/window-updates.ts'
+import { chunksOf, readDirectly } from './chunks.ts'
+import { YamuxStream } from './yamux/stream.ts'
 
 const ignore = (): void => {}
 
@@ -44,7 +45,7 @@ export class StreamChannel implements Channel {
     roundTrip: () => number | undefined
   ) {
     this.#stream = stream
-    batchWindowUpdates(stream, roundTrip)
+    if (stream instanceof YamuxStream) stream.roundTrip = roundTrip
     this.#closeTimeout = closeTimeout
     this.peer = peer
     this.transport = transport
@@ -67,6 +68,7 @@ export class StreamChannel implements Channel {
     if (this.#reading) return
     this.#reading = true
     this.#stream.addEventListener('message', this.#received)
+    readDirectly(this.#stream, this.#receivedChunk)
     queueMicrotask(this.#closeWhenRead)
   }
 
@@ -163,11 +165,14 @@ export class StreamChannel implements Channel {
   }
 
   readonly #received = (event: StreamMessageEvent): void => {
-    const data = event.data
-    if (this.#paused) this.#held.push(...(data instanceof Uint8Array ? [data] : data))
-    else if (data instanceof Uint8Array) this.#onBytes(data)
-    else this.#deliver([...data])
+    if (this.#paused) this.#held.push(...chunksOf(event.data))
+    else this.#deliver(chunksOf(event.data))
     if (this.#peerFinished) queueMicrotask(this.#closeWhenRead)
+  }
+
+  readonly #receivedChunk = (chunk: Uint8Array): void => {
+    if (this.#paused) this.#held.push(chunk)
+    else this.#onBytes(chunk)
   }
 
   #deliver(pieces: Uint8Array[]): void {

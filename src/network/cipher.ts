@@ -1,4 +1,4 @@
-/** ChaCha20-Poly1305 for Noise: WebAssembly for small messages and node:crypto for larger ones. */
+/** ChaCha20-Poly1305: WebAssembly for small messages and node:crypto for larger ones. */
 
 import {
   type Cipheriv,
@@ -15,9 +15,9 @@ import { Uint8ArrayList } from 'uint8arraylist'
 /** Noise depends on an older Uint8ArrayList. The versions recognise each other through a shared symbol. */
 type Bytes = Parameters<ICryptoInterface['chaCha20Poly1305Encrypt']>[0]
 
-const ALGORITHM = 'chacha20-poly1305'
-const TAG_BYTES = 16
-const OPTIONS = { authTagLength: TAG_BYTES }
+export const ALGORITHM = 'chacha20-poly1305'
+export const TAG_BYTES = 16
+export const OPTIONS = { authTagLength: TAG_BYTES }
 /** Up to this size, concatenating chunks is cheaper than one cipher call per chunk. */
 const MAX_CONCAT_BYTES = 16_384
 
@@ -25,7 +25,7 @@ const MAX_CONCAT_BYTES = 16_384
 const keyObjects = new WeakMap<Uint8Array, KeyObject>()
 
 /** From about this size, node:crypto is faster than WebAssembly. */
-const MIN_NATIVE_BYTES = 512
+export const MIN_NATIVE_BYTES = 512
 
 /**
  * The Noise package switches at 1,200 bytes because creating a native cipher from raw key bytes takes about 12 µs. With

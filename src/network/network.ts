@@ -1,10 +1,9 @@
 /** Assembles the libp2p node with its transports, encryption, gate, gossipsub and DHT. */
 
 import { identify } from '@libp2p/identify'
-import type { Address, Libp2p, PeerId, Transport } from '@libp2p/interface'
+import type { Address, Libp2p, PeerId, StreamMuxerFactory, Transport } from '@libp2p/interface'
 import { ping } from '@libp2p/ping'
 import { circuitRelayAddressesLast, loopbackAddressLast, publicAddressesFirst } from '@libp2p/utils'
-import { yamux } from '@libp2p/yamux'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { KAD_PROTOCOL } from '../../protocols/directory/constants.ts'
@@ -24,17 +23,18 @@ import { defaultHostLimits, type HostLimits } from './limits.ts'
 import { checkedFactories, type Libp2pModules, requireProtection, withServices } from './modules.ts'
 import { NameResolver } from './name-resolver.ts'
 import { Nat } from './nat/nat.ts'
+import { NoiseEncrypter } from './noise/encrypter.ts'
 import { withNullLogger } from './null-logger.ts'
 import { OwnAddresses } from './own-addresses.ts'
 import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
-import { fastNoise } from './patches/fast-noise.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { protectorOf } from './private-network.ts'
 import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
 import { rankOf, transportOf } from './transports.ts'
+import { yamuxMuxer } from './yamux/muxer.ts'
 
 export interface NetworkOptions {
   identity: Identity
@@ -115,7 +115,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     peerDiscovery: checkedFactories('peerDiscovery', 'addEventListener', modules.peerDiscovery).map(
       (create) => (components) => discovery.watch(create(components))
     ),
-    connectionEncrypters: [fastNoise()],
+    connectionEncrypters: [(components) => new NoiseEncrypter(components)],
     streamMuxers: [multiplexer(limits)],
     connectionGater: { ...relayGater(relay), ...gate.gater },
     ...(connectionProtector && { connectionProtector }),
@@ -155,21 +155,9 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   }
 }
 
-/**
- * The read buffer must hold a full window. With libp2p's defaults (16 MiB window, 4 MiB buffer), a paused stream is
- * reset instead of slowing its sender.
- */
-function multiplexer(limits: HostLimits) {
-  const streams = limits.streamsPerProtocol * 32
-  return yamux({
-    maxInboundStreams: streams,
-    maxOutboundStreams: streams,
-    maxEarlyStreams: limits.streamsPerProtocol,
-    streamOptions: {
-      maxStreamWindowSize: limits.channelReadBytes,
-      maxReadBufferLength: limits.channelReadBytes + 2 ** 18
-    }
-  })
+function multiplexer({ streamsPerProtocol, channelReadBytes }: HostLimits): () => StreamMuxerFactory {
+  return () =>
+    yamuxMuxer({ streams: streamsPerProtocol * 32, earlyStreams: streamsPerProtocol, windowBytes: channelReadBytes })
 }
 
 type TransportFactory = (components: never) => Transport

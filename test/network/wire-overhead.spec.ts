@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
-import type { Stream } from '@libp2p/interface'
 import { loadIdentity } from '../../src/network/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
-import { batchWindowUpdates } from '../../src/network/patches/window-updates.ts'
 
-/** Write coalescing and window batching use libp2p internals. These tests detect an upgrade that breaks them. */
+/** Write coalescing uses libp2p internals. This test detects an upgrade that breaks it. */
 describe('the cost of a single small message', () => {
   const networks: Libp2pNetwork[] = []
 
@@ -65,56 +63,4 @@ describe('the cost of a single small message', () => {
     }
     assert.equal(received, 100 * 201)
   })
-
-  for (const [roundTrip, window] of [
-    [undefined, 2 ** 21],
-    [1, 2 ** 21],
-    [24, 3_000_000],
-    [200, 4 * 2 ** 20]
-  ] as const) {
-    it(`uses a window of ${window} bytes for an RTT of ${roundTrip ?? 'unknown'} ms`, () => {
-      const stream = yamuxLike()
-      assert.ok(batchWindowUpdates(stream as unknown as Stream, () => roundTrip))
-      stream.recvWindowCapacity = 100
-      stream.sendWindowUpdate()
-      assert.deepEqual(stream.granted, [window - 100])
-      stream.recvWindowCapacity = window / 2 + 1
-      stream.sendWindowUpdate()
-      assert.equal(stream.granted.length, 1, 'less than half of it is used')
-    })
-  }
-
-  it('uses the minimum RTT, since higher samples include queueing', () => {
-    const stream = yamuxLike()
-    const told = [24, 40, 3]
-    batchWindowUpdates(stream as unknown as Stream, () => told.shift())
-    for (let i = 0; i < 3; i++) {
-      stream.recvWindowCapacity = 0
-      stream.sendWindowUpdate()
-    }
-    assert.deepEqual(stream.granted, [3_000_000, 3_000_000, 3_000_000])
-  })
-
-  it('leaves streams of other kinds alone', () => {
-    assert.equal(
-      batchWindowUpdates({} as Stream, () => undefined),
-      false
-    )
-  })
 })
-
-/** The Yamux receive state that batchWindowUpdates uses. */
-function yamuxLike() {
-  return {
-    state: 3,
-    recvWindow: 2 ** 18,
-    recvWindowCapacity: 2 ** 18,
-    maxStreamWindowSize: 4 * 2 ** 20,
-    granted: [] as number[],
-    getRTT: () => 7,
-    sendWindowUpdate() {
-      this.granted.push(this.recvWindow - this.recvWindowCapacity)
-      this.recvWindowCapacity = this.recvWindow
-    }
-  }
-}

@@ -1,3 +1,4 @@
+import { connections } from './connections.ts'
 import { delivery } from './delivery.ts'
 import { envelope } from './envelope.ts'
 import { gateways } from './gateways.ts'
@@ -19,5 +20,6 @@ export const targets: readonly Target[] = [
   ...replicas,
   ...security,
   ...storage,
-  ...gateways
+  ...gateways,
+  ...connections
 ]

@@ -1,14 +1,15 @@
 import { Server, type Socket } from 'node:net'
 import type { Transport } from '@libp2p/interface'
 import { type TCPComponents, tcp } from '@libp2p/tcp'
-import type { Uint8ArrayList } from 'uint8arraylist'
+import type { AbstractMultiaddrConnection } from '@libp2p/utils'
 import { releaseBuffer } from '../../base/release-buffer.ts'
+import { type DirectSource, isFlowing } from '../chunks.ts'
 import { beforeUpgrades } from '../upgrades.ts'
 import { guardError } from './guard-error.ts'
 
 /**
- * libp2p's TCP transport with coalesced writes. `@libp2p/tcp` writes the length, Yamux header, data and authentication
- * tag separately. This wrapper uses one system call.
+ * libp2p's TCP transport with coalesced writes. `@libp2p/tcp` queues each message and writes its parts separately.
+ * This wrapper uses one system call.
  */
 export function coalescingTcp(
   options: { shared?: boolean; onServer?: (server: Server) => void } = {}
@@ -31,7 +32,7 @@ export function coalescingTcp(
     return beforeUpgrades(transport, (connection, { initiator }) => {
       // In a simultaneous open, one side must use the listener's stream numbering.
       if (initiator === false) connection.direction = 'inbound'
-      gather(connection as unknown as SocketConnection)
+      useSocket(connection as unknown as SocketConnection)
     })
   }
 }
@@ -48,30 +49,36 @@ function sharePorts(transport: Transport): void {
   }
 }
 
-interface SocketConnection {
-  readonly socket: Socket
-  sendData(data: Uint8ArrayList): { sentBytes: number; canSendMore: boolean }
+/** Smaller writes are not worth a callback. */
+const RELEASE_BYTES = 16_384
+
+type SocketConnection = AbstractMultiaddrConnection & DirectSource & { readonly socket: Socket }
+
+/** Sends each message with one write, and leaves buffering to the socket. Passes reads to `onChunk` if it is set. */
+function useSocket(connection: SocketConnection): void {
+  const { socket } = connection
+  const send = connection.send.bind(connection)
+  const onData = connection.onData.bind(connection)
+  connection.send = (data) => {
+    // libp2p throws the usual error.
+    if (connection.writeStatus !== 'writable') return send(data)
+    const bytes = data instanceof Uint8Array ? data : data.subarray()
+    return bytes.length < RELEASE_BYTES ? socket.write(bytes) : writeAndRelease(socket, bytes)
+  }
+  connection.onChunk = undefined
+  connection.onData = (data) => {
+    if (connection.onChunk !== undefined && isFlowing(connection)) connection.onChunk(data as Uint8Array)
+    else onData(data)
+  }
 }
 
-/** Up to this size, one copy is cheaper than a vectored write. */
-const COPIED = 16_384
-
-function gather(connection: SocketConnection): void {
-  const { socket } = connection
-  connection.sendData = (data) => {
-    const sentBytes = data.byteLength
-    if (sentBytes <= COPIED) {
-      return { sentBytes, canSendMore: socket.write(data.subarray()) }
-    }
-    const pieces = [...data]
-    const last = pieces.length - 1
-    socket.cork()
-    for (let i = 0; i < last; i++) socket.write(pieces[i]!)
-    const canSendMore = socket.write(pieces[last]!, (error) => {
-      // Nothing else references this ciphertext. After an error the system may still be reading it.
-      if (error == null) pieces.forEach(releaseBuffer)
-    })
-    socket.uncork()
-    return { sentBytes, canSendMore }
-  }
+/** Large writes are ciphertext, which nothing else references. */
+function writeAndRelease(socket: Socket, bytes: Uint8Array): boolean {
+  const canSendMore = socket.write(bytes, (error) => {
+    // After an error the system may still be reading the bytes.
+    if (error == null) releaseBuffer(bytes)
+  })
+  // Most writes finish at once. Memory that is freed now is still in the CPU cache for the next write.
+  if (socket.writableLength === 0 && !socket.destroyed) releaseBuffer(bytes)
+  return canSendMore
 }

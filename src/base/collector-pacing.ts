@@ -1,0 +1,24 @@
+/** Smaller buffers come with enough heap garbage of their own. */
+const MIN_BYTES = 4_096
+/** Heap bytes per off-heap byte. It fills a young generation of 32 MiB before 64 MiB of buffers have accumulated. */
+const HEAP_RATIO = 0.75
+const SLOT_BYTES = 8
+/** Keeps the filler among the ordinary young objects, which end at 128 KiB. */
+const MAX_SLOTS = 8_192
+
+/** The filler is stored, so that the compiler cannot remove its allocation. */
+const latest: { filler?: unknown[] } = {}
+
+/**
+ * Makes the young generation's collector keep up with a buffer that cannot be released explicitly, such as the data
+ * given to a handler. It allocates short-lived filler on the heap, in proportion to `bytes`.
+ *
+ * V8 starts a minor collection when the young generation is full, but a full one after 64 MiB of off-heap allocation.
+ * Large messages use almost no heap, so without filler every 64 MiB marks the application's whole heap. That takes half
+ * of a receiver's CPU time. The filler takes about 3 µs per 64 KiB.
+ */
+export function paceCollector(bytes: number): void {
+  if (bytes < MIN_BYTES) return
+  for (let slots = Math.ceil((bytes * HEAP_RATIO) / SLOT_BYTES); slots > 0; slots -= MAX_SLOTS)
+    latest.filler = new Array(Math.min(slots, MAX_SLOTS))
+}

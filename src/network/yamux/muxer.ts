@@ -1,0 +1,214 @@
+/** Yamux (`/yamux/1.0.0`), as specified in https://github.com/libp2p/specs/tree/master/yamux. */
+
+import {
+  type AbortOptions,
+  type Logger,
+  type MessageStream,
+  MuxerClosedError,
+  type StreamMuxerFactory,
+  serviceCapabilities,
+  TooManyOutboundProtocolStreamsError
+} from '@libp2p/interface'
+import { AbstractStreamMuxer } from '@libp2p/utils'
+import type { Uint8ArrayList } from 'uint8arraylist'
+import { MeshError } from '../../../protocols/errors.ts'
+import { chunksOf, readDirectly } from '../chunks.ts'
+import { NoiseStream } from '../noise/stream.ts'
+import { Flag, type FrameListener, FrameType, GoAwayCode, HEADER_BYTES, writeHeader, YamuxReader } from './frames.ts'
+import { type YamuxSession, YamuxStream } from './stream.ts'
+
+const PROTOCOL = '/yamux/1.0.0'
+/** Keeps an idle connection from reaching the TCP transport's two-minute timeout. */
+const PING_INTERVAL_MS = 30_000
+/** Limit on control frames that queue up while the peer does not read. It can provoke them, for example with pings. */
+const MAX_QUEUED_CONTROL_FRAMES = 16_384
+const MAX_STREAM_ID = 2 ** 32 - 1
+const NO_BODY = new Uint8Array(0)
+const header = new Uint8Array(new ArrayBuffer(HEADER_BYTES))
+
+export interface YamuxLimits {
+  /** Open streams per direction. */
+  readonly streams: number
+  /** Inbound streams before libp2p has finished setting up the connection. */
+  readonly earlyStreams: number
+  /** The largest receive window of a stream. */
+  readonly windowBytes: number
+}
+
+export function yamuxMuxer(limits: YamuxLimits): StreamMuxerFactory & { [serviceCapabilities]: string[] } {
+  return {
+    protocol: PROTOCOL,
+    [serviceCapabilities]: ['@libp2p/stream-multiplexing'],
+    createStreamMuxer: (connection) => new YamuxMuxer(connection, limits)
+  }
+}
+
+/** One Yamux session. A protocol violation resets the connection. */
+class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSession, FrameListener {
+  declare readonly log: Logger
+  pingTime: number | undefined
+  readonly #limits: YamuxLimits
+  readonly #reader = new YamuxReader(this)
+  readonly #byId = new Map<number, YamuxStream>()
+  readonly #open = { inbound: 0, outbound: 0 }
+  readonly #keepAlive: NodeJS.Timeout
+  /** The dialler's streams have odd ids and the listener's have even ids. */
+  #nextId: number
+  /** The stream of the frame being read. Undefined if it has closed. */
+  #current: YamuxStream | undefined
+  #pingId = 0
+  #pingSentAt = 0
+  #queuedControlFrames = 0
+
+  constructor(connection: MessageStream, limits: YamuxLimits) {
+    super(connection, { protocol: PROTOCOL, name: 'yamux', maxEarlyStreams: limits.earlyStreams })
+    this.#limits = limits
+    this.#nextId = connection.direction === 'outbound' ? 1 : 2
+    this.#keepAlive = setInterval(() => this.#ping(), PING_INTERVAL_MS).unref()
+    readDirectly(connection, (chunk) => this.#receive(chunk))
+    this.#ping()
+  }
+
+  // ---- streams -----------------------------------------------------------------------------------------------------
+
+  onCreateStream(): YamuxStream {
+    const id = this.#nextId
+    if (id > MAX_STREAM_ID) {
+      const error = new MuxerClosedError('The connection has used all stream ids. Connect again.')
+      this.maConn.abort(error)
+      throw error
+    }
+    if (this.#open.outbound >= this.#limits.streams)
+      throw new TooManyOutboundProtocolStreamsError(`The connection has ${this.#open.outbound} outbound streams.`)
+    this.#nextId += 2
+    const stream = this.#addStream(id, 'outbound')
+    this.sendControl(FrameType.windowUpdate, Flag.syn, id, 0)
+    return stream
+  }
+
+  #accept(id: number): void {
+    if (id % 2 === this.#nextId % 2 || this.#byId.has(id)) throw violation(`opened stream ${id}, which it may not use`)
+    if (this.status === 'open' && this.#open.inbound < this.#limits.streams)
+      this.onRemoteStream(this.#addStream(id, 'inbound'))
+    else this.sendControl(FrameType.windowUpdate, Flag.rst, id, 0)
+  }
+
+  #addStream(id: number, direction: 'inbound' | 'outbound'): YamuxStream {
+    const stream = new YamuxStream(this, id, direction, this.#limits.windowBytes)
+    this.#byId.set(id, stream)
+    this.#open[direction]++
+    stream.addEventListener('close', () => {
+      if (this.#byId.delete(id)) this.#open[direction]--
+    })
+    return stream
+  }
+
+  // ---- sending -----------------------------------------------------------------------------------------------------
+
+  get saturated(): boolean {
+    return this.maConn.writableNeedsDrain
+  }
+
+  sendData(flags: number, stream: number, body: Uint8Array): boolean {
+    writeHeader(header, FrameType.data, flags, stream, body.length)
+    return this.#write(body)
+  }
+
+  sendControl(type: number, flags: number, stream: number, length: number): void {
+    this.#queuedControlFrames = this.saturated ? this.#queuedControlFrames + 1 : 0
+    if (this.#queuedControlFrames > MAX_QUEUED_CONTROL_FRAMES) {
+      this.maConn.abort(new MeshError('ERR_LIMIT', 'The peer does not read the replies to its Yamux frames.'))
+      return
+    }
+    writeHeader(header, type, flags, stream, length)
+    try {
+      this.#write(NO_BODY)
+    } catch {
+      // The connection is closing, and its close event ends all streams.
+    }
+  }
+
+  #write(body: Uint8Array): boolean {
+    const connection = this.maConn
+    if (connection instanceof NoiseStream) return connection.write(header, body)
+    return connection.send(Buffer.concat([header, body]))
+  }
+
+  #ping(): void {
+    this.#pingSentAt = performance.now()
+    this.sendControl(FrameType.ping, Flag.syn, 0, ++this.#pingId)
+  }
+
+  // ---- receiving ---------------------------------------------------------------------------------------------------
+
+  onData(data: Uint8Array | Uint8ArrayList): void {
+    for (const chunk of chunksOf(data)) this.#receive(chunk)
+  }
+
+  #receive(chunk: Uint8Array): void {
+    try {
+      this.#reader.push(chunk)
+    } catch (error) {
+      this.#fail(error as Error, GoAwayCode.protocolError)
+      this.maConn.abort(error as Error)
+    }
+  }
+
+  header(type: number, flags: number, id: number, length: number): void {
+    const forSession = type === FrameType.ping || type === FrameType.goAway
+    if (forSession !== (id === 0)) throw violation(`sent a frame of type ${type} for stream ${id}`)
+    if (!forSession && (flags & Flag.syn) !== 0) this.#accept(id)
+    const stream = this.#byId.get(id)
+    this.#current = stream
+    if (type === FrameType.data) {
+      if (stream?.receiveWindow.allows(length) === false) throw violation(`exceeded the window of stream ${id}`)
+    } else if (type === FrameType.windowUpdate) stream?.granted(length)
+    else if (type === FrameType.ping) this.#pinged(flags, length)
+    else if (length === GoAwayCode.normal) this.onTransportClosed()
+    else this.abort(new MeshError('ERR_LINK_CLOSED', `The peer ended the Yamux session with error code ${length}.`))
+  }
+
+  body(part: Uint8Array): void {
+    this.#current?.received(part)
+  }
+
+  end(flags: number): void {
+    if ((flags & Flag.fin) !== 0) this.#current?.onRemoteCloseWrite()
+    if ((flags & Flag.rst) !== 0) this.#current?.onRemoteReset()
+  }
+
+  #pinged(flags: number, id: number): void {
+    if ((flags & Flag.syn) !== 0) this.sendControl(FrameType.ping, Flag.ack, 0, id)
+    else if (id === this.#pingId)
+      this.pingTime = Math.min(this.pingTime ?? Number.POSITIVE_INFINITY, performance.now() - this.#pingSentAt)
+  }
+
+  // ---- ending ------------------------------------------------------------------------------------------------------
+
+  override async close(options?: AbortOptions): Promise<void> {
+    if (this.status !== 'open') return
+    clearInterval(this.#keepAlive)
+    await super.close(options)
+    this.sendControl(FrameType.goAway, Flag.none, 0, GoAwayCode.normal)
+  }
+
+  override abort(error: Error): void {
+    this.#fail(error, GoAwayCode.internalError)
+  }
+
+  #fail(error: Error, code: number): void {
+    if (this.status === 'closed') return
+    clearInterval(this.#keepAlive)
+    super.abort(error)
+    this.sendControl(FrameType.goAway, Flag.none, 0, code)
+  }
+
+  override onTransportClosed(error?: Error): void {
+    clearInterval(this.#keepAlive)
+    super.onTransportClosed(error)
+  }
+}
+
+function violation(what: string): MeshError {
+  return new MeshError('ERR_PROTOCOL', `The Yamux peer ${what}.`)
+}

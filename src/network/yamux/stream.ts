@@ -1,0 +1,130 @@
+import type { Logger } from '@libp2p/interface'
+import { AbstractStream, type SendResult } from '@libp2p/utils'
+import type { Uint8ArrayList } from 'uint8arraylist'
+import { type DirectSource, isFlowing, type OnChunk } from '../chunks.ts'
+import { INITIAL_WINDOW_BYTES, ReceiveWindow } from '../core/receive-window.ts'
+import { Flag, FrameType, HEADER_BYTES } from './frames.ts'
+
+/** Two full Noise messages. Larger writes are split, so that backpressure applies between their frames. */
+const MAX_BODY_BYTES = 2 * 65_519 - HEADER_BYTES
+
+/** The muxer, as seen by a stream. */
+export interface YamuxSession {
+  readonly log: Logger
+  /** Whether the connection is waiting to drain. */
+  readonly saturated: boolean
+  /** In ms. Undefined until the peer has answered a ping. */
+  readonly pingTime: number | undefined
+  /** Copies `body`. Returns false if the connection is saturated, and throws if it is closed. */
+  sendData(flags: number, stream: number, body: Uint8Array): boolean
+  /** Sends a frame without a body. Does nothing if the connection is closed. */
+  sendControl(type: number, flags: number, stream: number, length: number): void
+}
+
+/** A Yamux stream. Data skips libp2p's read and write buffers unless it has to wait. */
+export class YamuxStream extends AbstractStream implements DirectSource {
+  onChunk: OnChunk | undefined = undefined
+  /** A better estimate of the round-trip time than the session's rare pings, in ms. It sizes the receive window. */
+  roundTrip: (() => number | undefined) | undefined = undefined
+  readonly receiveWindow: ReceiveWindow
+  readonly #session: YamuxSession
+  readonly #number: number
+  #sendWindow = INITIAL_WINDOW_BYTES
+  /** An inbound stream is acknowledged by the first frame that it sends. */
+  #pendingFlags: number
+
+  constructor(session: YamuxSession, number: number, direction: 'inbound' | 'outbound', maxWindowBytes: number) {
+    // The read buffer must hold a full window. Otherwise a paused stream is reset instead of slowing its sender.
+    const maxReadBufferLength = maxWindowBytes + INITIAL_WINDOW_BYTES
+    super({ id: `${number}`, direction, log: session.log.newScope(`${direction}:${number}`), maxReadBufferLength })
+    this.#session = session
+    this.#number = number
+    this.#pendingFlags = direction === 'inbound' ? Flag.ack : Flag.none
+    this.receiveWindow = new ReceiveWindow(maxWindowBytes)
+  }
+
+  // ---- sending -----------------------------------------------------------------------------------------------------
+
+  override send(data: Uint8Array | Uint8ArrayList): boolean {
+    const fits = data instanceof Uint8Array && data.length > 0 && data.length <= this.#sendable
+    const waits = this.writableNeedsDrain || this.sendingData || this.writeBuffer.byteLength > 0
+    if (!fits || waits || this.writeStatus !== 'writable') return super.send(data)
+    if (this.#sendFrame(data)) return true
+    this.writableNeedsDrain = true
+    return false
+  }
+
+  sendData(data: Uint8ArrayList): SendResult {
+    let sentBytes = 0
+    while (sentBytes < data.byteLength) {
+      const end = Math.min(data.byteLength, sentBytes + this.#sendable)
+      if (end === sentBytes) return { sentBytes, canSendMore: false }
+      if (!this.#sendFrame(data.subarray(sentBytes, end))) return { sentBytes: end, canSendMore: false }
+      sentBytes = end
+    }
+    return { sentBytes, canSendMore: true }
+  }
+
+  /** The largest body that may be sent now. */
+  get #sendable(): number {
+    return Math.min(this.#sendWindow, MAX_BODY_BYTES)
+  }
+
+  #sendFrame(body: Uint8Array): boolean {
+    this.#sendWindow -= body.length
+    return this.#session.sendData(this.#takeFlags(), this.#number, body)
+  }
+
+  #takeFlags(): number {
+    const flags = this.#pendingFlags
+    this.#pendingFlags = Flag.none
+    return flags
+  }
+
+  /** Applies the peer's window update. A peer that does not read cannot use updates to fill the socket's buffer. */
+  granted(bytes: number): void {
+    this.#sendWindow += bytes
+    if (!this.#session.saturated) this.onMuxerDrain()
+  }
+
+  override onMuxerDrain(): void {
+    const windowAllows = this.#sendWindow > 0 || this.writeBuffer.byteLength === 0
+    if (this.writableNeedsDrain && windowAllows) super.onMuxerDrain()
+  }
+
+  async sendCloseWrite(): Promise<void> {
+    this.#session.sendControl(FrameType.windowUpdate, this.#takeFlags() | Flag.fin, this.#number, 0)
+  }
+
+  sendReset(): void {
+    this.#session.sendControl(FrameType.windowUpdate, Flag.rst, this.#number, 0)
+  }
+
+  // ---- receiving ---------------------------------------------------------------------------------------------------
+
+  received(chunk: Uint8Array): void {
+    if (this.remoteWriteStatus === 'closed') return
+    this.receiveWindow.use(chunk.length)
+    if (this.onChunk !== undefined && isFlowing(this)) this.onChunk(chunk)
+    else this.onData(chunk)
+    if (this.receiveWindow.updateDue) this.#updateWindow()
+  }
+
+  #updateWindow(): void {
+    if (this.readStatus === 'paused' || this.remoteWriteStatus === 'closed') return
+    const increment = this.receiveWindow.update(
+      this.roundTrip === undefined ? this.#session.pingTime : this.roundTrip()
+    )
+    this.#session.sendControl(FrameType.windowUpdate, this.#takeFlags(), this.#number, increment)
+  }
+
+  /** A paused stream sends no window updates, which stops the peer. */
+  sendPause(): void {}
+
+  sendResume(): void {
+    if (this.receiveWindow.updateDue) this.#updateWindow()
+  }
+
+  /** Yamux cannot signal this. Further data is discarded on arrival. */
+  async sendCloseRead(): Promise<void> {}
+}

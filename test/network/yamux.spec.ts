@@ -1,0 +1,169 @@
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import type { Stream, StreamMuxer } from '@libp2p/interface'
+import { AbstractMessageStream, type SendResult } from '@libp2p/utils'
+import type { Uint8ArrayList } from 'uint8arraylist'
+import { INITIAL_WINDOW_BYTES } from '../../src/network/core/receive-window.ts'
+import { withNullLogger } from '../../src/network/null-logger.ts'
+import { Flag, FrameType, GoAwayCode, HEADER_BYTES, writeHeader, YamuxReader } from '../../src/network/yamux/frames.ts'
+import { yamuxMuxer } from '../../src/network/yamux/muxer.ts'
+import { RawPeer } from '../kit/raw-peer.ts'
+import { Loopback, until } from './loopback.ts'
+
+type Header = [type: number, flags: number, stream: number, length: number]
+
+/** An inbound connection whose peer is the test. */
+class ScriptedConnection extends AbstractMessageStream {
+  readonly sent: Header[] = []
+  readonly muxer: StreamMuxer
+  readonly accepted: Stream[] = []
+  error: Error | undefined
+  reads = true
+  readonly #reader = new YamuxReader({ header: (...header) => this.sent.push(header), body() {}, end() {} })
+
+  constructor() {
+    super({ log: withNullLogger().logger!.forComponent('test'), direction: 'inbound' })
+    this.muxer = yamuxMuxer({ streams: 2, earlyStreams: 2, windowBytes: 2 ** 20 }).createStreamMuxer(this)
+    this.muxer.addEventListener('stream', ({ detail }) => this.accepted.push(detail))
+    this.sent.length = 0
+  }
+
+  /** A data frame gets a body of zeros. */
+  frame(...[type, flags, stream, length]: Header): void {
+    const bytes = new Uint8Array(HEADER_BYTES + (type === FrameType.data ? length : 0))
+    writeHeader(bytes, type, flags, stream, length)
+    this.onData(bytes)
+  }
+
+  open(stream: number): Stream {
+    this.frame(FrameType.windowUpdate, Flag.syn, stream, 0)
+    return this.accepted.at(-1)!
+  }
+
+  sendData(data: Uint8ArrayList): SendResult {
+    this.#reader.push(data.subarray())
+    return { sentBytes: data.byteLength, canSendMore: this.reads }
+  }
+
+  sendReset(error: Error): void {
+    this.error = error
+  }
+
+  sendPause(): void {}
+  sendResume(): void {}
+  async close(): Promise<void> {}
+}
+
+describe('Yamux', () => {
+  let peer: ScriptedConnection
+  beforeEach(() => {
+    peer = new ScriptedConnection()
+  })
+  afterEach(() => peer.onTransportClosed())
+
+  it('acknowledges a stream with its first frame, and sends no more than the window', async () => {
+    const stream = peer.open(1)
+    assert.equal(stream.send(new Uint8Array(INITIAL_WINDOW_BYTES + 10)), false)
+    assert.deepEqual(
+      peer.sent.map(([, flags]) => flags),
+      [Flag.ack, Flag.none, Flag.none]
+    )
+    assert.equal(stream.writeBufferLength, 10)
+    peer.frame(FrameType.windowUpdate, Flag.none, 1, 100)
+    await until(() => stream.writeBufferLength === 0)
+    assert.deepEqual(peer.sent.at(-1), [FrameType.data, Flag.none, 1, 10])
+  })
+
+  it('ignores window updates until a saturated connection has drained', async () => {
+    const stream = peer.open(1)
+    peer.reads = false
+    assert.equal(stream.send(new Uint8Array(1)), false)
+    peer.frame(FrameType.windowUpdate, Flag.none, 1, 100)
+    assert.equal(stream.writableNeedsDrain, true)
+    peer.safeDispatchEvent('drain')
+    assert.equal(stream.writableNeedsDrain, false)
+  })
+
+  it('grants no window while a stream is paused', () => {
+    const stream = peer.open(1)
+    stream.addEventListener('message', () => {})
+    stream.pause()
+    peer.frame(FrameType.data, Flag.none, 1, INITIAL_WINDOW_BYTES)
+    assert.deepEqual(peer.sent, [])
+    stream.resume()
+    assert.deepEqual(peer.sent, [[FrameType.windowUpdate, Flag.ack, 1, 2 ** 20]])
+  })
+
+  it('delivers the data of a final frame before the end of the stream', async () => {
+    const stream = peer.open(1)
+    peer.frame(FrameType.data, Flag.fin, 1, 5)
+    peer.frame(FrameType.data, Flag.none, 1, 7)
+    assert.deepEqual(await Array.fromAsync(stream, (chunk) => chunk.byteLength), [5])
+  })
+
+  it('resets streams beyond the limit, and accepts one again after a close', () => {
+    for (const id of [1, 3, 5]) peer.open(id)
+    assert.deepEqual(peer.sent, [[FrameType.windowUpdate, Flag.rst, 5, 0]])
+    peer.frame(FrameType.windowUpdate, Flag.rst, 1, 0)
+    peer.frame(FrameType.data, Flag.none, 1, 9)
+    peer.open(7)
+    assert.deepEqual(
+      peer.accepted.map(({ id, status }) => `${id} ${status}`),
+      ['1 reset', '3 open', '7 open']
+    )
+  })
+
+  it('answers pings, but not without limit if the peer does not read', () => {
+    peer.frame(FrameType.ping, Flag.syn, 0, 42)
+    assert.deepEqual(peer.sent, [[FrameType.ping, Flag.ack, 0, 42]])
+    peer.reads = false
+    for (let i = 0; i < 17_000; i++) peer.frame(FrameType.ping, Flag.syn, 0, i)
+    assert.match(String(peer.error), /does not read/)
+  })
+
+  for (const [violation, header] of Object.entries<Header>({
+    'data beyond the window': [FrameType.data, Flag.none, 1, INITIAL_WINDOW_BYTES + 1],
+    'a stream that is opened twice': [FrameType.windowUpdate, Flag.syn, 1, 0],
+    "a stream id of the listener's": [FrameType.windowUpdate, Flag.syn, 2, 0],
+    'data without a stream': [FrameType.data, Flag.none, 0, 1],
+    'a ping on a stream': [FrameType.ping, Flag.syn, 1, 0],
+    'an unknown frame type': [4, Flag.none, 1, 0]
+  })) {
+    it(`resets the connection after ${violation}`, () => {
+      const stream = peer.open(1)
+      peer.frame(...header)
+      assert.deepEqual([peer.status, stream.status], ['aborted', 'aborted'])
+      assert.deepEqual(peer.sent.at(-1), [FrameType.goAway, Flag.none, 0, GoAwayCode.protocolError])
+    })
+  }
+})
+
+describe("a connection with libp2p's own Noise and Yamux", function () {
+  this.timeout(60_000)
+  const loopback = new Loopback()
+  afterEach(() => loopback.stop())
+
+  /** Never pauses, because libp2p's default window is larger than the buffer of a paused stream. */
+  async function echo(stream: Stream): Promise<void> {
+    for await (const chunk of stream) stream.send(chunk)
+    await stream.close()
+  }
+
+  /** Sends writes of many sizes, several windows in total, and expects them back. */
+  async function assertEchoes(stream: Stream): Promise<void> {
+    const writes = [1, 499, 500, 65_507, 65_508, 3, 131_027, 5_000_000, 20].map((size) => randomBytes(size))
+    const echoed = Array.fromAsync(stream, (chunk) => chunk.slice())
+    for (const bytes of writes) if (!stream.send(bytes)) await once(stream, 'drain')
+    await stream.close()
+    assert.ok(Buffer.concat(await echoed).equals(Buffer.concat(writes)))
+  }
+
+  it('carries streams that either side opens', async () => {
+    const { libp2p, host } = await loopback.start()
+    await using stock = await RawPeer.to(host.addresses()[0]!)
+    for (const each of [libp2p, stock.libp2p]) await each.handle('/echo', echo)
+    await assertEchoes(await stock.open('/echo'))
+    await assertEchoes(await libp2p.dialProtocol(stock.libp2p.peerId, '/echo'))
+  })
+})
