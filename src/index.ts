@@ -129,15 +129,11 @@ export type {
 export type {
   AgentHostView,
   AgentView,
-  DeadLetterPage,
   GroupMemberView,
   GroupView,
   LatencySummary,
   LinkView,
-  MeshDeadLetters,
-  MeshObserver,
   MeshSnapshot,
-  MeshTraces,
   NodeState,
   NodeView,
   PipelineView,
@@ -145,7 +141,8 @@ export type {
   Trace,
   TraceQuery,
   TraceSummary
-} from './monitoring/types.ts'
+} from './monitoring/core/views.ts'
+export type { DeadLetterPage, MeshDeadLetters, MeshObserver, MeshTraces } from './monitoring/types.ts'
 export type { NodeConfig, NodeOptions } from './node/config/config.ts'
 export type { ObservabilityOptions } from './node/config/observability.ts'
 export { createNode } from './node/create.ts'

@@ -49,6 +49,8 @@ export interface NodeRates {
 export interface MetricReport {
   peer: string
   agents: AgentReport[]
+  /** Jobs of this node that wait here for a free worker of the agent. */
+  waiting: { agent: string; count: number }[]
   links: LinkReport[]
   subscriptions: SubscriptionReport[]
   queues: QueueReport[]
@@ -56,7 +58,7 @@ export interface MetricReport {
   groups: GroupReport[]
   circuits: CircuitReport[]
   /** The number of entries that were cut from each list. */
-  omitted: Record<'agents' | 'links' | 'subscriptions' | 'queues' | 'pipelines' | 'groups' | 'circuits', number>
+  omitted: Record<Exclude<keyof MetricReport, 'peer' | 'omitted'>, number>
 }
 
 /** All instances of one agent on one node. */
@@ -212,4 +214,28 @@ export interface DeadLetterReport {
   at: number
   traceId?: string | undefined
   pipeline?: { id: string; stage: string; sequence: number } | undefined
+}
+
+/** The type and data of a report. */
+export type Report =
+  | { type: 'phoenix.health.status.report'; data: HealthReport }
+  | { type: 'phoenix.telemetry.metric.update'; data: MetricReport }
+  | { type: 'phoenix.telemetry.trace.span'; data: SpanReport }
+  | { type: 'phoenix.telemetry.log.entry'; data: LogReport }
+  | { type: ControlReport['type']; data: ControlReport }
+
+/** What an observer asks a node to do. */
+export type Operation =
+  | { op: 'trace'; traceId: string }
+  | { op: 'letters'; agent?: string | undefined; limit: number }
+  | { op: 'replay' | 'drop'; letter: string }
+
+/** `id` is chosen by the observer, and is repeated in the answer. */
+export type Call = Operation & { id: number }
+
+/** An `item` or `end` frame. Only the latter can have an `error`. */
+export interface Answer {
+  id: number
+  value?: unknown
+  error?: { code: string; message: string } | undefined
 }

@@ -34,7 +34,7 @@ import { ActiveHandlers } from './active-handlers.ts'
 import type { ReceiveContext } from './context.ts'
 import type { AgentEvent } from './events.ts'
 import { AgentManager } from './host/agent-manager.ts'
-import { agentNode } from './host/agent-node.ts'
+import { agentNode, type ReportTopics } from './host/agent-node.ts'
 import { LoadShedder } from './host/load-shedder.ts'
 import { Mailboxes } from './host/mailboxes.ts'
 import { AgentRegistry } from './host/registry.ts'
@@ -109,6 +109,7 @@ interface AgentsComponents extends Components, RegistryServices, SealingServices
   consensus: ConsensusGroups
   sent: Pick<SentLog, 'transportTo'>
   work: AgentMetrics
+  reports: ReportTopics
   state: () => LocalStateBackend
   spills: () => SpillFolders | undefined
 }
@@ -124,6 +125,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
   const { groupFor } = consensus
   const node = agentNode({
     discovery: components.discovery,
+    reports: components.reports,
     invalidPublication: (owner, pattern, { message }) =>
       coalescer.note(`invalid ${owner} ${pattern}`, 0, (count) =>
         emit({ kind: 'invalid-publication', owner, pattern, count, message })
@@ -176,7 +178,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
       spills,
       forwarder: () => forwarder
     }),
-    node: tracer === undefined ? node : tracedSends(node, tracer, sent.transportTo),
-    recorder: tracer && ((agent) => new HandlerRecorder(tracer, agent))
+    node: tracedSends(node, tracer, sent.transportTo),
+    recorder: (agent) => new HandlerRecorder(tracer, agent, clock)
   })
 }

@@ -28,5 +28,7 @@ export type AgentEvent =
   | { kind: 'handler-failed'; agent: string; type: string; id: string; attempt: number; error: unknown }
   /** A handler is still running after its `ctx.signal` was aborted. `reason` says why it was aborted. */
   | { kind: 'handler-stuck'; agent: string; type: string; id: string; runningMs: number; reason: string }
+  /** A placed agent became active on this node (`placed`), or its move from the node `from` to this one began or ended. */
+  | { kind: 'placement-changed'; agent: string; change: 'placed' | 'moving' | 'moved'; from: string | undefined }
   /** The event loop was blocked for longer than `failureTimeout`, so peers may have declared this node dead. */
   | { kind: 'event-loop-blocked'; blockedMs: number; failureTimeout: number }

@@ -66,6 +66,13 @@ export class Inbox {
     return pending
   }
 
+  /** Handlers that have not returned. */
+  get running(): number {
+    let running = 0
+    for (const queue of this.#queues()) running += queue.running
+    return running
+  }
+
   receive(type: string | undefined, handler: Receiver, options: HandlerOptions): void {
     const known = type === undefined ? this.#receiver !== undefined : this.#receivers.has(type)
     if (known) throw alreadyRegistered(type ?? 'every type')

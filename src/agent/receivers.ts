@@ -27,7 +27,6 @@ export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost,
   readonly limits: MailboxLimits
   /** Times out handlers. */
   readonly timerQueue: TimerQueue<ReceiveContext>
-  /** Omitted when tracing is off. */
   readonly recorder?: HandlerRecorder | undefined
 }
 
@@ -102,6 +101,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#start(inbound)
       return
     }
+    this.#host.recorder?.queued(inbound.message)
     const urgency = urgencyOf(inbound.message)
     this.#mailboxes.for(urgency).push(inbound)
     // A slot may be free while normal messages wait for the disk.
@@ -168,8 +168,10 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   #start(inbound: Inbound): void {
     const key = this.concurrency > 1 || this.#exactlyOnce ? inbound.message.routing?.key : undefined
-    if (key !== undefined && !this.#byKey.enter(key, inbound)) inbound.detach()
-    else this.#work(inbound, key)
+    if (key !== undefined && !this.#byKey.enter(key, inbound)) {
+      this.#host.recorder?.queued(inbound.message)
+      inbound.detach()
+    } else this.#work(inbound, key)
   }
 
   /** Runs a message, then those waiting for its key, for as long as the handler finishes synchronously. */

@@ -1,5 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { isSampled } from '../../protocols/envelope/trace.ts'
+import type { Clock } from '../base/ports.ts'
 import { following, hasAmbientContext, isThenable } from '../messaging/trace-context.ts'
 import { observeIterable } from '../telemetry/observe-iterable.ts'
 import type { Operation, Span, Tracer } from '../telemetry/types.ts'
@@ -8,6 +9,9 @@ import type { Context } from './types.ts'
 
 type Handler<C extends Context> = (message: Message, context: C) => unknown
 
+/** When sampled messages entered a queue, in monotonic ms. */
+const queuedAt = new WeakMap<Message, number>()
+
 /**
  * Wraps handlers in a tracing span for sampled messages. Messages that a handler sends become children of that span.
  */
@@ -15,10 +19,22 @@ export class HandlerRecorder {
   readonly #tracer: Tracer
   /** The agent's name. */
   readonly #name: string
+  readonly #clock: Pick<Clock, 'monotonic'>
 
-  constructor(tracer: Tracer, name: string) {
+  constructor(tracer: Tracer, name: string, clock: Pick<Clock, 'monotonic'>) {
     this.#tracer = tracer
     this.#name = name
+    this.#clock = clock
+  }
+
+  /** Notes that a message has to wait for its handler. */
+  queued(message: Message): void {
+    if (isTraced(message) && !queuedAt.has(message)) queuedAt.set(message, this.#clock.monotonic())
+  }
+
+  /** Records that the handler threw. A sampled message has a span already. */
+  failed(message: Message, attempt: number, error: unknown): void {
+    if (!isTraced(message)) this.#tracer.failedUnsampled(this.#operation(message, attempt), message.trace, error)
   }
 
   receiver<C extends Context>(handler: Handler<C>): Handler<C> {
@@ -31,22 +47,28 @@ export class HandlerRecorder {
 
   #recorded<C extends Context>(handler: Handler<C>, role: Operation['role']): Handler<C> {
     return (message, context) => {
-      const span = isTraced(message)
-        ? this.#start(message, context, role)
-        : hasAmbientContext()
-          ? unrecorded(message)
-          : undefined
+      const span =
+        isTraced(message) && this.#tracer.samples(message.trace)
+          ? this.#start(message, context, role)
+          : hasAmbientContext()
+            ? unrecorded(message)
+            : undefined
       return span === undefined ? handler(message, context) : runInSpan(span, () => handler(message, context))
     }
   }
 
   #start(message: Message, { attempt, signal }: Context, role: Operation['role']): Span {
-    const attributes = { ...attributesOf(message), 'phoenix.attempt': attempt }
-    const operation = { role, name: 'process', type: 'process', destination: this.#name, attributes } as const
-    const span = this.#tracer.start(operation, message.trace)
+    const since = queuedAt.get(message)
+    const queued = since === undefined ? undefined : this.#clock.monotonic() - since
+    const span = this.#tracer.start(this.#operation(message, attempt, role, queued), message.trace)
     // End the span on abort, because the handler may never return.
     signal.addEventListener('abort', () => span.end(signal.reason), { once: true })
     return span
+  }
+
+  #operation(message: Message, attempt: number, role: Operation['role'] = 'consumer', queued?: number): Operation {
+    const attributes = { ...attributesOf(message), 'phoenix.attempt': attempt, 'phoenix.queued_ms': queued }
+    return { role, name: 'process', type: 'process', destination: this.#name, attributes }
   }
 }
 

@@ -27,7 +27,6 @@ export interface ResponderHost extends ContextHost, HandlerQueueHost {
   shed(peer: string, priority: Priority | undefined): MeshError
   /** Reports a request rejected because the queue is full. */
   refused(peer: string): void
-  /** Omitted when tracing is off. */
   readonly recorder?: HandlerRecorder | undefined
 }
 
@@ -139,6 +138,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     }
     if (this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, call.bytes)) {
       call.onCancel = this.#onQueuedCancel
+      this.#host.recorder?.queued(call.message)
       this.watchQueue()
     } else {
       this.#host.refused(call.peer)

@@ -19,6 +19,7 @@ import { keysOperations } from './keys-operations.ts'
 import { mcpOperations } from './mcp-operations.ts'
 import { parseParameters } from './parameters.ts'
 import { toPlainMessage } from './plain-message.ts'
+import { traceOperations } from './trace-operations.ts'
 
 /** The agent that sends on behalf of CLI commands. */
 const COMMAND_AGENT = 'phoenix.command'
@@ -75,6 +76,7 @@ export function operationsOf(node: Node): Operations {
     ...gossipOperations(node),
     ...authorityOperations(node),
     ...keysOperations(node),
+    ...traceOperations(node),
     ...mcpOperations(node, sender),
     info: () => infoOf(node),
     counters: () => node.counters(),

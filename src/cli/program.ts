@@ -26,6 +26,7 @@ import { send } from './commands/send.ts'
 import { start } from './commands/start.ts'
 import { subscribe } from './commands/subscribe.ts'
 import { top } from './commands/top.ts'
+import { trace } from './commands/trace.ts'
 
 const COMMANDS: readonly Register[] = [
   init,
@@ -48,6 +49,7 @@ const COMMANDS: readonly Register[] = [
   bench,
   counters,
   top,
+  trace,
   doctor,
   data,
   keys,

@@ -1,19 +1,10 @@
 /** The public interface of `node.observe()`. Every value is plain JSON, and text in it comes from other nodes. */
 
-import type {
-  AgentReport,
-  CircuitReport,
-  ControlReport,
-  DeadLetterReport,
-  GroupReport,
-  HealthReport,
-  LinkReport,
-  LogReport,
-  SpanReport,
-  SubscriptionReport
-} from '../../protocols/monitoring/messages.ts'
-import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
+import type { DeadLetterReport } from '../../protocols/monitoring/messages.ts'
 import type { WaitOptions } from '../messaging/types.ts'
+import type { MeshSnapshot, Trace, TraceQuery, TraceSummary } from './core/views.ts'
+
+export type * from './core/views.ts'
 
 /**
  * A live view of the whole mesh. Nodes send reports only while an observer is open. Asynchronous calls time out after
@@ -36,124 +27,6 @@ export interface MeshObserver extends AsyncDisposable {
   close(): Promise<void>
 }
 
-/** The state of the mesh. Durations are in ms and rates are per second. */
-export interface MeshSnapshot {
-  /** When it was taken, in ms since the Unix epoch. */
-  at: number
-  /** The peer ID of the observing node. */
-  observer: string
-  /** True if the mesh may have more nodes than the observing node's membership view holds. */
-  partial: boolean
-  /** Sorted by name. Nodes that failed or left stay listed for ten minutes, or one minute if they left. */
-  nodes: NodeView[]
-  links: LinkView[]
-  /** Sorted by name. */
-  agents: AgentView[]
-  topics: TopicView[]
-  /** Queue groups, with the publications that wait for a member on all publishers. */
-  queues: { name: string; backlog: number }[]
-  pipelines: PipelineView[]
-  groups: GroupView[]
-  /** The latest joins, leaves, placements and migrations, newest first. */
-  events: ControlReport[]
-  /** The latest warnings and errors of all nodes, newest first. */
-  logs: LogReport[]
-  /** The number of entries that were left out to bound the size of reports and of the snapshot. */
-  omitted: { agents: number; links: number; topics: number }
-}
-
-/**
- * - `connecting`: no report has arrived yet.
- * - `up`: reports arrive.
- * - `silent`: the node is a member, but has missed three reports.
- * - `suspect`: the failure detector suspects the node.
- * - `failed`: the node was declared dead.
- * - `left`: the node stopped gracefully.
- * - `too-old`: the node runs a release without monitoring.
- * - `forbidden`: the node's rules do not give the observing node the `admin` permission.
- */
-export type NodeState = 'connecting' | 'up' | 'silent' | 'suspect' | 'failed' | 'left' | 'too-old' | 'forbidden'
-
-export interface NodeView {
-  peer: string
-  name: string
-  region?: string | undefined
-  zone?: string | undefined
-  state: NodeState
-  /** When the node entered this state, by the observer's clock. */
-  since: number
-  /** When its last report arrived, by the observer's clock. */
-  reportedAt?: number | undefined
-  /** Its last report, which is outdated unless the state is `up`. */
-  health?: HealthReport | undefined
-}
-
-/** The connection between two nodes. Each pair appears once. `sent` flows from `from` to `to`. */
-export interface LinkView extends Omit<LinkReport, 'peer'> {
-  from: string
-  to: string
-}
-
-/** Percentiles of the latest timed handler runs. They are upper bounds, at most 19 % above the true value. */
-export interface LatencySummary {
-  /** The number of timed runs. */
-  count: number
-  p50: number
-  p90: number
-  p99: number
-}
-
-/** One agent name across the mesh. The figures are sums over the hosts that reported them. */
-export interface AgentView extends Omit<AgentReport, 'durations'> {
-  latency?: LatencySummary | undefined
-  hosts: AgentHostView[]
-  /** The latest failures and dead letters, newest first. */
-  errors: LogReport[]
-  /** Circuit breakers that are not closed. `from` is the calling node. */
-  circuits: (CircuitReport & { from: string })[]
-}
-
-export interface AgentHostView {
-  peer: string
-  instances: number
-  /** Undefined if the node does not report, or left this agent out of its report. */
-  stats?: (Omit<AgentReport, 'name' | 'instances' | 'durations'> & { latency?: LatencySummary | undefined }) | undefined
-}
-
-/** The subscriptions to one topic or pattern. */
-export interface TopicView {
-  pattern: string
-  /** The highest lag among the subscribers. */
-  lag: number
-  /** Deliveries per second to all subscribers. */
-  rate: number
-  subscribers: (Omit<SubscriptionReport, 'pattern'> & { peer: string })[]
-}
-
-/** A pipeline and its stages. `peer` is the coordinating node. */
-export type PipelineView = PipelineStats & { peer: string }
-
-/** A Raft group, as its member with the highest term sees it. */
-export interface GroupView {
-  name: string
-  leader?: string | undefined
-  term: number
-  commit: number
-  members: GroupMemberView[]
-}
-
-export interface GroupMemberView {
-  peer: string
-  voter: boolean
-  /** Undefined if the member does not report. */
-  role?: GroupReport['role'] | undefined
-  applied?: number | undefined
-  /** Committed entries that the member lacks. Undefined if neither it nor the leader reports. */
-  lag?: number | undefined
-  /** The error code, if the replica is out of service. */
-  error?: string | undefined
-}
-
 /** The recent traces of the mesh. */
 export interface MeshTraces {
   /** Lists the traces that this observer has received, newest first. The default `limit` is 100. */
@@ -162,41 +35,6 @@ export interface MeshTraces {
    * Collects a trace from the buffers of all nodes. Resolves with undefined if none has it. Rejects with `ERR_CONFIG`.
    */
   get(traceId: string, options?: WaitOptions): Promise<Trace | undefined>
-}
-
-export interface TraceQuery {
-  /** Only traces with a span for this agent, topic or pipeline. */
-  destination?: string | undefined
-  /** Only traces with a failed span. */
-  failed?: boolean | undefined
-  limit?: number | undefined
-}
-
-export interface TraceSummary {
-  traceId: string
-  /** The operation, destination and message type of the first span. */
-  operation: string
-  destination: string
-  type?: string | undefined
-  start: number
-  duration: number
-  spanCount: number
-  /** The peer IDs of the nodes that recorded spans. */
-  peers: string[]
-  /** The code of the first failed span. */
-  error?: string | undefined
-  /** True if a span had not ended when it was reported. */
-  running: boolean
-}
-
-export interface Trace extends TraceSummary {
-  /**
-   * In waterfall order: each span is followed by its children, earliest first. If the clocks of two nodes differ so
-   * much that a child would start before its parent, its `start` is corrected.
-   */
-  spans: (SpanReport & { depth: number })[]
-  /** The nodes that could not be asked, so their spans may be missing. */
-  unreachable: string[]
 }
 
 /** The dead letters of all nodes. Under access rules each call needs the `admin` permission on the node. */

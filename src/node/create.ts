@@ -81,6 +81,7 @@ export async function createNodeOn(
     clock: systemClock,
     rng: systemRng,
     busy: busyTime,
+    memory: process.memoryUsage.rss,
     logging,
     isLoading,
     identity: new HostKey(seedOf(identity))

@@ -43,6 +43,7 @@ export class Lifecycle {
     if (services.platform.busy !== undefined) services.shedder.start(services.platform.busy)
     services.events.endBacklog()
     this.#readiness.started()
+    services.monitoring.reporter.phase = 'ready'
   }
 
   async #openGateways(): Promise<void> {
@@ -87,6 +88,7 @@ export class Lifecycle {
   async drained(): Promise<void> {
     const services = this.#services
     services.caller.beginDrain()
+    services.monitoring.reporter.phase = 'draining'
     this.#readiness.stopping()
     services.pubsub.flush()
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
@@ -130,6 +132,7 @@ export class Lifecycle {
     await services.gossip.stop()
     services.rates.stop()
     services.discovery.stop()
+    services.monitoring.stop()
     services.sealing.stop()
     services.keys.stop()
     // Release locks and leadership so that peers need not wait for the leases to expire.

@@ -42,6 +42,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'agent-up': 'debug',
   'agent-down': 'debug',
   'agent-moved': 'debug',
+  'placement-changed': 'debug',
   'circuit-half-opened': 'debug',
   'transport-changed': 'debug',
   'member-recorded': 'debug'

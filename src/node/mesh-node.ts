@@ -19,6 +19,7 @@ import { gossipOf } from '../gossip/api.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
+import type { MeshObserver } from '../monitoring/types.ts'
 import type { PipelineFeed } from '../pipeline/feed.ts'
 import type { PipelineOptions } from '../pipeline/options.ts'
 import type { Pipeline } from '../pipeline/pipeline.ts'
@@ -230,6 +231,11 @@ export class MeshNode implements Node {
 
   metrics(): Metric[] {
     return metricsOf(this.#services)
+  }
+
+  async observe(): Promise<MeshObserver> {
+    this.#assertRunning()
+    return this.#services.monitoring.observe()
   }
 
   async flush(): Promise<void> {

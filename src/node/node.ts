@@ -14,6 +14,7 @@ import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contrac
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { Receipt, Target, WaitOptions } from '../messaging/types.ts'
+import type { MeshObserver } from '../monitoring/types.ts'
 import type { PipelineFeed } from '../pipeline/feed.ts'
 import type { PipelineOptions } from '../pipeline/options.ts'
 import type { Pipeline } from '../pipeline/pipeline.ts'
@@ -193,6 +194,15 @@ export interface Node extends AsyncDisposable {
    * const pending = node.metrics().find(({ name }) => name === 'phoenix_agent_pending')
    */
   metrics(): Metric[]
+  /**
+   * Opens a live [view of the whole mesh](docs/monitoring.md). Resolves once every known node has answered, or after a
+   * second. Under access rules, a node reports only if this node has the `admin` permission for it.
+   *
+   * @example
+   * await using observer = await node.observe()
+   * const stuck = observer.snapshot().agents.filter(({ queued, rate }) => queued > 0 && rate === 0)
+   */
+  observe(): Promise<MeshObserver>
   /**
    * Writes pending batches now, as far as flow control allows, instead of at the end of the event-loop iteration. It
    * does not wait for delivery; use receipts for that.

@@ -1,6 +1,6 @@
 import { setAmbientContext } from '../messaging/trace-context.ts'
 import type { TracingEnvironment } from '../telemetry/environment.ts'
-import type { Tracer } from '../telemetry/types.ts'
+import type { ExportingTracer } from '../telemetry/types.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { Platform } from './platform.ts'
 
@@ -9,7 +9,7 @@ export async function openTracer(
   { name, observability: { tracing } }: NodeConfig,
   { clock, rng, network }: Pick<Platform, 'clock' | 'rng' | 'network'>,
   environment: TracingEnvironment = {}
-): Promise<Tracer | undefined> {
+): Promise<ExportingTracer | undefined> {
   if (tracing === undefined || environment.disabled) return undefined
   const { OpenTelemetryTracer } = await import('../telemetry/tracer.ts')
   const { openExporter } = await import('../telemetry/exporter.ts')

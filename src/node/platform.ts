@@ -1,9 +1,10 @@
 import type { Clock, Datagrams, Disk, Network, RandomSource } from '../base/ports.ts'
 import type { Gateway } from '../gateways/gateway.ts'
+import type { ObserverModule } from '../monitoring/monitoring.ts'
 import type { HostKey } from '../security/keys/host-key.ts'
 import type { BackupResult, DataOptions } from '../storage/types.ts'
 import type { WatchedFile } from '../system/watched-file.ts'
-import type { Tracer } from '../telemetry/types.ts'
+import type { ExportingTracer } from '../telemetry/types.ts'
 import type { LogConfig } from './event-log.ts'
 import type { NodeEvent } from './events.ts'
 
@@ -33,7 +34,11 @@ export interface Platform {
   /** Whether the application is still registering its agents. The node is not ready until it has finished. */
   isLoading?: (() => boolean) | undefined
   /** Present if tracing is configured. */
-  tracer?: Tracer | undefined
+  tracer?: ExportingTracer | undefined
+  /** The resident memory of the process in bytes. Omitted in simulations. */
+  memory?: (() => number) | undefined
+  /** The observer's code, for a platform that cannot wait for it to load. By default it is imported on first use. */
+  observing?: ObserverModule | undefined
   /** Where events are logged. A simulated node has none, and logs only to a configured logger. */
   logging?: LogConfig | undefined
   /** Observes every event synchronously, for tests. */

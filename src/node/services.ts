@@ -35,6 +35,8 @@ import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { PointToPoint } from '../messaging/point-to-point.ts'
 import type { RequestResponse } from '../messaging/request-response.ts'
 import type { SentLog } from '../messaging/sent-log.ts'
+import { Monitoring } from '../monitoring/monitoring.ts'
+import { reportTopics } from '../monitoring/report-topics.ts'
 import { createOverlay } from '../overlay/create.ts'
 import type { OverlayDriver } from '../overlay/overlay.ts'
 import { createPipelines } from '../pipeline/create.ts'
@@ -61,11 +63,14 @@ import type { Store } from '../storage/types.ts'
 import { AgentMetrics } from '../telemetry/agent-metrics.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { Counters } from '../telemetry/core/counters.ts'
+import { NodeTracer } from '../telemetry/node-tracer.ts'
 import type { NodeConfig } from './config/config.ts'
 import { EventLog } from './event-log.ts'
 import type { NodeEvent, NodeEventBody } from './events.ts'
 import { NodeStorage } from './persistence.ts'
 import type { Platform } from './platform.ts'
+import { reportEvent } from './reports/events.ts'
+import { NodeReports } from './reports/node-reports.ts'
 
 /** The composition root: calls the factory of each feature and connects the resulting services. */
 export class Services {
@@ -120,6 +125,8 @@ export class Services {
   /** Event counts by kind. */
   readonly eventCounts = new Map<string, number>()
   readonly refusals: RefusalReporter
+  readonly tracer: NodeTracer
+  readonly monitoring: Monitoring
 
   constructor(config: NodeConfig, platform: Platform) {
     const { network, clock, rng } = platform
@@ -134,6 +141,7 @@ export class Services {
     const persistence = (this.persistence = new NodeStorage(platform, config.limits.spillBytes, emit))
     this.coalescer = new Coalescer(clock)
     this.work = new AgentMetrics(clock, config.observability.listen !== undefined)
+    this.tracer = new NodeTracer({ clock, rng, name: this.name, peer: host.peer, exporter: platform.tracer })
 
     // Each tier extends the components of the one below, so using a service before it exists is a type error.
     const foundation = {
@@ -144,7 +152,7 @@ export class Services {
       emit,
       coalescer: this.coalescer,
       work: this.work,
-      tracer: platform.tracer,
+      tracer: this.tracer,
       identity: platform.identity,
       gate: network.gate,
       store: () => persistence.store,
@@ -226,7 +234,19 @@ export class Services {
       config.bootstrap.length === 0 && config.bootstrapFile === undefined && !config.libp2p?.peerDiscovery?.length
     this.rates = new RateLimitDriver({ clock, links, membership, first })
     this.discovery = new Discovery(routingTier)
-    this.agents = createAgents(config, { ...deliveryTier, ...sealed, pubsub: this.pubsub, discovery: this.discovery })
+    this.monitoring = new Monitoring({
+      ...deliveryTier,
+      letters: sending.delivery.letters,
+      source: new NodeReports(this),
+      observing: platform.observing
+    })
+    this.agents = createAgents(config, {
+      ...deliveryTier,
+      ...sealed,
+      pubsub: this.pubsub,
+      discovery: this.discovery,
+      reports: reportTopics(this.monitoring, deliveryTier)
+    })
     this.load = platform.busy && new LoadReporter(membership, clock, platform.busy, () => rng.random())
     this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
 
@@ -283,6 +303,8 @@ export class Services {
     this.platform.log?.(stamped)
     this.log.write(stamped)
     this.events.emit(stamped)
+    // Events can be emitted while the services are being built.
+    if (this.monitoring !== undefined) reportEvent(stamped, this.host.peer, this.monitoring.reporter)
     this.eventCounts.set(event.kind, (this.eventCounts.get(event.kind) ?? 0) + 1)
     // A wrong clock is one cause of these refusals.
     if (event.kind === 'refused' && ('code' in event ? event.code === 'ERR_UNTRUSTED' : event.reason === 'stale')) {

@@ -36,13 +36,13 @@ export function createPipelines({ limits }: { limits: Limits }, components: Comp
     router,
     agents,
     protect: protectBy(policy),
-    caller: { request: tracer ? tracedRequest(request, tracer, sent.transportTo) : request }
+    caller: { request: tracedRequest(request, tracer, sent.transportTo) }
   })
   return new Pipelines({
     port,
     clock,
     rng,
-    record: tracer && ((owner, pipeline) => tracedItem(owner, pipeline, tracer)),
+    record: (owner, pipeline) => tracedItem(owner, pipeline, tracer),
     events: (event) => {
       emit(event)
       if (event.kind === 'pipeline-dead-letter') void delivery.letters.addItem(event)

@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineAgent } from '../../protocols/pipeline/constants.ts'
+import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import type { Clock, RandomSource } from '../base/ports.ts'
 import type { LostItem } from '../delivery/sender/lost-item.ts'
 import { type DriverOptions, PipelineDriver } from './driver.ts'
@@ -37,6 +38,10 @@ export class Pipelines {
   /** Ids that this node coordinates. */
   get ids(): string[] {
     return [...this.#local.keys()]
+  }
+
+  stats(): PipelineStats[] {
+    return Array.from(this.#drivers, (driver) => driver.stats())
   }
 
   /** Resolves once the mesh can find it. Throws `ERR_CONFIG` naming the key, `ERR_ALREADY_REGISTERED`. */

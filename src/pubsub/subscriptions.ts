@@ -211,11 +211,12 @@ export class Subscriptions {
       const { owner, pattern } = subscription
       const key = `${pattern} ${owner}`
       const unfetched = subscription instanceof ReliableSubscription ? (subscription.feed?.unfetched() ?? 0) : 0
-      lags.set(key, {
-        owner,
-        pattern,
-        messages: (lags.get(key)?.messages ?? 0) + subscription.stats().queued + unfetched
-      })
+      const { queued, delivered, dropped } = subscription.stats()
+      const sum = lags.get(key) ?? { owner, pattern, messages: 0, delivered: 0, dropped: 0 }
+      sum.messages += queued + unfetched
+      sum.delivered += delivered
+      sum.dropped += dropped
+      lags.set(key, sum)
     }
     return [...lags.values()]
   }

@@ -235,6 +235,9 @@ export interface SubscriptionLag {
   pattern: string
   /** Queued messages plus unfetched log entries, some of which may not match the pattern. */
   messages: number
+  /** Totals since the subscriptions were opened. */
+  delivered: number
+  dropped: number
 }
 
 export type PubSubEvent =

@@ -20,7 +20,9 @@ export interface UnsealedSubscriptionComponents {
   readonly unsealing: Unsealer
   /** Checks the access rules again, now that the signing key is verified. */
   readonly mayDeliver: (message: Message, publisher: string) => boolean
-  /** Creates the tracing state of a loop, if tracing is enabled. */
+  /** Whether a message needs no protection, whatever the policy says. */
+  readonly isExempt?: ((message: Message) => boolean) | undefined
+  /** Creates the tracing state of a loop. */
   readonly reading?: (() => ReadObserver) | undefined
 }
 
@@ -140,6 +142,7 @@ export class UnsealedSubscription implements Subscription {
   }
 
   async #open(message: WireMessage, inner: AsyncIterator<Message> & Partial<ReliableIterator>): Promise<boolean> {
+    if (this.#components.isExempt?.(message)) return this.#wants(message)
     const author = authorOf(message.source)
     const { unsealing } = this.#components
     let refusal = await unsealing.openWithinBudget(message, this.#reader, author, this.#isReliable)

@@ -10,6 +10,6 @@ export interface FeatureContext<Event = never> {
   rng: RandomSource
   counters: Counters
   coalescer: Coalescer
-  tracer: Tracer | undefined
+  tracer: Tracer
   emit: (event: Event) => void
 }

@@ -1,4 +1,4 @@
-/** Implements the Tracer interface with the OpenTelemetry SDK. */
+/** Exports spans with the OpenTelemetry SDK. */
 
 import {
   type Span as ApiSpan,
@@ -18,7 +18,7 @@ import { Sampler } from './core/sampler.ts'
 import type { OpenExporter } from './exporter.ts'
 import { SpanQueue } from './span-queue.ts'
 import { RecordedSpan, spanOf } from './spans.ts'
-import { type Operation, SendContext, type Tracer } from './types.ts'
+import { type ExportingTracer, type Operation, SendContext } from './types.ts'
 
 export interface TracerComponents extends OpenExporter {
   /** Sampling ratio for new traces, from 0 to 1. */
@@ -34,7 +34,7 @@ export interface TracerComponents extends OpenExporter {
  * Loaded only if tracing is enabled, since it costs about 0.4 s and 25 MB. Ids and times come from the injected random
  * source and clock, so simulations are reproducible.
  */
-export class OpenTelemetryTracer implements Tracer {
+export class OpenTelemetryTracer implements ExportingTracer {
   /** Undefined unless the application runs OpenTelemetry itself. */
   readonly ambient: AmbientContext | undefined
   readonly #sampler: Sampler

@@ -27,13 +27,19 @@ export interface Span {
   end(error?: unknown): void
 }
 
-/** Records and exports sampled spans. Recording never throws or waits for the exporter. */
+/** Records spans. Recording never throws or waits. */
 export interface Tracer {
   /** Follows the parent's sampling decision, or makes one for a new trace. Call it once, before `start`. */
   samples(parent: TraceContext | undefined): boolean
   start(operation: Operation, parent: TraceContext | undefined): Span
   /** Adds a failed attempt to the send span of `trace`, if it is sampled. */
   failed(trace: TraceContext | undefined, peer: string, error: unknown): void
+  /** Records the failure of an operation that has no span. Without `parent` it starts a trace. */
+  failedUnsampled(operation: Operation, parent: TraceContext | undefined, error: unknown): void
+}
+
+/** Sends sampled spans to a collector. */
+export interface ExportingTracer extends Omit<Tracer, 'failedUnsampled'> {
   /** Receives the number of spans that could not be exported. */
   onDropped: (spans: number) => void
   /** Flushes for at most one second. */

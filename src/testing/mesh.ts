@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { markRestored } from '../consensus/replica/restore-marker.ts'
+import * as observing from '../monitoring/observer/index.ts'
 import { assemble } from '../node/assemble.ts'
 import { type NodeOptions, resolveConfig } from '../node/config/config.ts'
 import type { Node } from '../node/node.ts'
@@ -264,7 +265,7 @@ export class Mesh implements AsyncDisposable {
     const config = resolveConfig({ name: label(i), ...given })
     // Load modules outside `run`, so that loading takes no virtual time.
     const tracer = await openTracer(config, place)
-    const node = watchNode(await this.run(assemble(config, { ...place, tracer })), this.#waits)
+    const node = watchNode(await this.run(assemble(config, { ...place, tracer, observing })), this.#waits)
     this.#addresses.set(i, address)
     this.nodes[i] = node
     return node

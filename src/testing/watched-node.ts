@@ -35,6 +35,13 @@ export function watchNode(node: Node, waits: Waits): Node {
       listen: (...given) => watchIterator(node.gossip.listen(...given), 'reading', follow),
       map: ((...given: Parameters<Gossip['map']>) => watchShared(node.gossip.map(...given), follow)) as Gossip['map']
     }),
+    observe: async () => {
+      const observer = await follow('call', node.observe())
+      return watch(observer, follow, {
+        traces: watch(observer.traces, follow),
+        deadLetters: watch(observer.deadLetters, follow)
+      })
+    },
     keys: watch(node.keys, follow),
     pipelines: { get: (id) => watch(node.pipelines.get(id), follow) },
     rateLimits: watch(node.rateLimits, follow, {

@@ -28,6 +28,7 @@ import { gossip, gossipMap } from './gossip.ts'
 import { http1Requests, http2Bulk, http2Requests } from './http2.ts'
 import { local, localRequests, localStream, pipeline } from './local.ts'
 import { mcpToolCalls } from './mcp.ts'
+import { monitoring } from './monitoring.ts'
 import { oneWay } from './one-way.ts'
 import { pools } from './pools.ts'
 import { protectedOneWay, replayWindow } from './protected.ts'
@@ -70,6 +71,7 @@ export const cases: readonly Case[] = [
   ...formatCases,
   ...authority,
   ...floodCases,
+  ...monitoring,
   http1Requests,
   http2Requests,
   http2Bulk,

@@ -59,7 +59,9 @@ export const TABLES: Readonly<Record<string, readonly TableRow[]>> = {
     ['requests/batched', 'Requests, 256 in flight', 'Batched loop'],
     ['batching/flushed', 'Effect of batching', 'A flush after each message'],
     ['bulk-64KiB/batched', '64 KiB messages', 'Batched loop'],
-    ['causal/unordered', 'Causal order among ten nodes', 'No ordering']
+    ['causal/unordered', 'Causal order among ten nodes', 'No ordering'],
+    ['observer-open/unobserved', 'Requests with an open observer or dashboard', 'No observer'],
+    ['observer-closed/unobserved', 'Requests after it is closed', 'No observer']
   ],
   latency: [
     ['lone-normal/plain', 'One acknowledged message on an idle link', 'Plain libp2p'],

@@ -4,6 +4,7 @@ import { envelope } from './envelope.ts'
 import { gateways } from './gateways.ts'
 import { groups } from './groups.ts'
 import { members } from './members.ts'
+import { monitoring } from './monitoring.ts'
 import { replicas } from './replicas.ts'
 import { security } from './security.ts'
 import { storage } from './storage.ts'
@@ -21,5 +22,6 @@ export const targets: readonly Target[] = [
   ...security,
   ...storage,
   ...gateways,
-  ...connections
+  ...connections,
+  ...monitoring
 ]

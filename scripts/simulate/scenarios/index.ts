@@ -19,6 +19,7 @@ import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
 import { keyOrder } from './key-order.ts'
 import { membership } from './membership.ts'
+import { monitoring } from './monitoring.ts'
 import { overlays } from './overlays.ts'
 import { pipeline } from './pipeline.ts'
 import { protectedMessages } from './protected-messages.ts'
@@ -51,6 +52,7 @@ const claims: readonly Scenario[] = [
   protectedMessages,
   protectedTopics,
   membership,
+  monitoring,
   gossip,
   gossipMaps,
   hyparview,

@@ -216,6 +216,7 @@ export class AgentManager {
         return this.#announce(local, {})
       },
       down: () => void this.#withdraw(local),
+      changed: (change, from) => this.#components.emit({ kind: 'placement-changed', agent: name, change, from }),
       mayHave: (peer) => this.mayHave(name, peer),
       isUp: (peer) => this.isUp(name, peer)
     })
@@ -319,13 +320,16 @@ export class AgentManager {
     const source = sourceOf(self, name)
     const replies = new Map<string, AttributeSet>()
     const { offers, emit } = this.#components
+    const ownRecorder = recorder?.(name)
     return {
       name,
       self,
       offers,
       permits: (job, type) => registry.permits(job, type),
-      handlerFailed: ({ type, id }, attempt, error) =>
-        emit({ kind: 'handler-failed', agent: name, type, id, attempt, error }),
+      handlerFailed: (message, attempt, error) => {
+        emit({ kind: 'handler-failed', agent: name, type: message.type, id: message.id, attempt, error })
+        ownRecorder?.failed(message, attempt, error)
+      },
       handlerStuck: ({ type, id }, runningMs, reason) =>
         emit({ kind: 'handler-stuck', agent: name, type, id, runningMs, reason }),
       clock,
@@ -336,7 +340,7 @@ export class AgentManager {
       state,
       coordinator,
       placed,
-      recorder: recorder?.(name),
+      recorder: ownRecorder,
       random: () => rng.random(),
       attributes: (type) => {
         let set = replies.get(type)

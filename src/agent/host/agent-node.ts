@@ -14,10 +14,11 @@ import { agentOf, isForeign } from '../../messaging/source.ts'
 import { parentOf } from '../../messaging/trace-context.ts'
 import { provenMayPublish } from '../../pubsub/authorization.ts'
 import type { PublicationFactory } from '../../pubsub/publishing.ts'
-import type { PubSub } from '../../pubsub/types.ts'
+import type { PubSub, SubscribeOptions, Subscription } from '../../pubsub/types.ts'
 import { UnsealedSubscription } from '../../pubsub/unsealed-subscription.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
+import type { Principal } from '../../security/authorization/core/types.ts'
 import { delegate } from '../../security/authorization/delegate.ts'
 import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
 import type { ProtectionPolicy } from '../../security/core/policy.ts'
@@ -27,6 +28,18 @@ import type { TopicReaders } from '../../security/sealed/topic-readers.ts'
 import type { Unsealer } from '../../security/sealed/unsealer.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import { TracedReader } from '../tracing/traced-reader.ts'
+
+/** Feeds monitoring reports to a subscription. Returns undefined if it gets none. Throws `ERR_FORBIDDEN` or `ERR_CONFIG`. */
+export type ReportTopics = (reader: Principal, pattern: string, options: SubscribeOptions) => ReportFeed | undefined
+
+export interface ReportFeed {
+  /** The options with which to open the subscription. */
+  readonly options: SubscribeOptions
+  isReport(message: Message): boolean
+  /** Starts the reports, and makes the subscription's `ready` wait for that. */
+  open(subscription: Subscription): void
+  close(): void
+}
 
 interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPublication'> {
   clock: Clock
@@ -42,7 +55,8 @@ interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPubl
   sealer: Sealer
   unsealing: Unsealer
   readers: TopicReaders
-  tracer: Tracer | undefined
+  tracer: Tracer
+  reports: ReportTopics
   /** The id of a local agent's signing key. */
   keyOf: (agent: string) => string
   /** In ms. */
@@ -87,20 +101,24 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         ? pubsub.publish(message, options)
         : sealed.then(() => pubsub.publish(message, options))
     },
-    subscribe: (source, pattern, options, closed) => {
+    subscribe: (source, pattern, given, closed) => {
       const agent = agentOf(source)
       const refusal = (): MeshError | undefined =>
         authority.refusal('subscribe', principalOf({ source }, self), pattern)
       const before = refusal()
       if (before !== undefined) throw before
+      const feed = components.reports(principalOf({ source }, self), pattern, given)
+      const options = feed?.options ?? given
       // A filter runs while a publication is routed. Binding it keeps the publisher's async context out of it.
       const filter = typeof options.filter === 'function' ? AsyncLocalStorage.bind(options.filter) : options.filter
       const isWanted = filter && ((message: Message) => unsealing.concerns(message) || filter(message))
       const inner = pubsub.subscribe(pattern, isWanted ? { ...options, filter: isWanted } : options, agent, () => {
         readers.remove(agent, pattern)
         reading.delete(opened)
+        feed?.close()
         closed(opened)
       })
+      feed?.open(inner)
       const mayDeliver = (message: Message, peer: string): boolean => provenMayPublish(authority, message, peer, self)
       const opened = new UnsealedSubscription(
         inner,
@@ -109,7 +127,8 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         {
           unsealing,
           mayDeliver,
-          reading: tracer && (() => new TracedReader(tracer))
+          isExempt: feed?.isReport,
+          reading: () => new TracedReader(tracer)
         }
       )
       readers.add(agent, pattern)

@@ -16,6 +16,8 @@ export interface PlacedAgentComponents {
   up(): Promise<void>
   /** Withdraws the agent. */
   down(): void
+  /** Reports that the agent became active here, or that its move from another node began or ended. */
+  changed(change: 'placed' | 'moving' | 'moved', from?: string): void
   /** Whether the peer is a member that has registered the agent. `isUp` tells whether it is active there. */
   mayHave(peer: string): boolean
   isUp(peer: string): boolean
@@ -52,6 +54,8 @@ export class PlacedAgent {
   /** The newest record seen. */
   #record: PlacementRecord | undefined
   #active = false
+  /** The node from which the agent is moving to this one. */
+  #movingFrom: string | undefined
   #reconciling: Promise<void> | undefined
   /** Ends a pause of `#reconcile`. */
   #wake: (() => void) | undefined
@@ -96,12 +100,22 @@ export class PlacedAgent {
   /** Ignores older records, which come from a deposed leader. */
   #onRecord(record: PlacementRecord | undefined): void {
     if (record !== undefined && record.since < (this.#record?.since ?? 0)) return
+    this.#noteMove(record)
     this.#record = record
     this.#wake?.()
     this.#reconciling ??= this.#reconcile().finally(() => {
       this.#reconciling = undefined
       this.#known.resolve()
     })
+  }
+
+  /** A failover has no record with `to`, and the watch may skip such a record. */
+  #noteMove(record: PlacementRecord | undefined): void {
+    const { self, changed } = this.#components
+    const previous = this.#record?.at === self ? this.#movingFrom : this.#record?.at
+    const from = record?.at === self ? previous : record?.to === self ? record.at : undefined
+    if (from !== undefined && from !== this.#movingFrom) changed('moving', from)
+    this.#movingFrom = from
   }
 
   /** Loops until the local state matches the record. */
@@ -134,6 +148,8 @@ export class PlacedAgent {
     if (this.#active) return
     const announced = up()
     this.#active = true
+    this.#components.changed(this.#movingFrom === undefined ? 'placed' : 'moved', this.#movingFrom)
+    this.#movingFrom = undefined
     await announced
   }
 

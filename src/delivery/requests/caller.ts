@@ -24,6 +24,7 @@ import {
   streamOf
 } from './outgoing-request.ts'
 import { RemoteCalls } from './remote-calls.ts'
+import { traceFailure } from './traced-request.ts'
 
 /** Maximum attempts per request, not counting rejections for capacity. */
 const MAX_ATTEMPTS = 4
@@ -339,6 +340,7 @@ export class Caller {
   #failed(request: OutgoingRequest, error: unknown, call?: OpenCall): unknown {
     this.#components.asked.failed++
     this.#concluded(request)
+    traceFailure(this.#components.tracer, request, error)
     return this.#explained(request, error, call?.transmitted ? call.started : false)
   }
 

@@ -37,7 +37,7 @@ export interface CallerComponents {
   paths: Pick<PathMonitor, 'transport' | 'isRealTime'>
   sent: Pick<SentLog, 'asked'>
   pools: JobPools
-  tracer?: Pick<Tracer, 'failed'> | undefined
+  tracer?: Pick<Tracer, 'failed' | 'failedUnsampled'> | undefined
   /** Client-side request metrics. */
   asked: OperationStats
 }

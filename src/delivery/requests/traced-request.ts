@@ -1,11 +1,13 @@
 /** Adds tracing spans to outgoing requests. */
 
+import { isSampled } from '../../../protocols/envelope/trace.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { propertyOf, wasThrown } from '../../../protocols/errors.ts'
 import { authorOf } from '../../messaging/source.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Operation, Tracer } from '../../telemetry/types.ts'
 import { withSpan } from '../../telemetry/with-span.ts'
-import type { CallOptions } from './outgoing-request.ts'
+import type { CallerComponents, CallOptions, OutgoingRequest } from './outgoing-request.ts'
 
 type TransportTo = (peer: string) => string
 
@@ -30,6 +32,18 @@ export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage,
       }
     )
   }
+}
+
+/** Records the failure of an unsampled request, unless its caller aborted it or its handler's node has recorded it. */
+export function traceFailure(
+  tracer: CallerComponents['tracer'],
+  { template, options, stream }: OutgoingRequest,
+  error: unknown
+): void {
+  const parent = options.overrides?.parent
+  if (options.internal || wasThrown(error) || propertyOf(error, 'code') === 'ERR_ABORTED') return
+  if (parent !== undefined && isSampled(parent)) return
+  tracer?.failedUnsampled(asking(template, stream ? 'stream' : 'request'), parent, error)
 }
 
 export function asking({ name: destination, attributes }: Template, name: string): Operation {

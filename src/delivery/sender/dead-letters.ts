@@ -1,6 +1,8 @@
 /** The dead-letter queue behind `node.deadLetters`. */
 
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
+import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
+import { isSampled } from '../../../protocols/envelope/trace.ts'
 import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
@@ -10,6 +12,7 @@ import { Draft } from '../../messaging/message-builder.ts'
 import { type Protect, storedTemplate, type Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { Store } from '../../storage/types.ts'
+import type { Tracer } from '../../telemetry/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import type { DeliveryEvent } from '../events.ts'
 import type { DeadLetterHeader } from './dead-letter-record.ts'
@@ -86,6 +89,7 @@ export interface DeadLettersComponents {
   store: () => Store
   emit: (event: DeliveryEvent) => void
   limits: GuaranteeDefaults
+  tracer?: Pick<Tracer, 'failedUnsampled'> | undefined
   protect: Protect
   /** Loads a message from the outbox. */
   load: (record: string) => Promise<Draft>
@@ -178,6 +182,18 @@ export class DeadLetterQueue implements DeadLetters {
     const { agent, code, reason: message, attempts } = given
     for (const old of gone) emit({ kind: 'dead-letter-dropped', id: old.id, agent: old.agent, reason: 'full' })
     emit({ kind: 'dead-letter', id, agent, code, message, attempts, kept: true })
+    this.#trace(given, draft)
+  }
+
+  /** A sampled message has a span already. */
+  #trace({ agent: destination, code, attempts }: Omit<DeadLetterHeader, 'at'>, draft: Draft): void {
+    const { idText: id, trace = rootTrace(id, draft.id === undefined) } = draft
+    if (isSampled(trace)) return
+    const { type } = draft.attributes
+    const attributes = { 'messaging.message.id': id, 'cloudevents.event_type': type, 'phoenix.attempt': attempts }
+    this.#components.tracer?.failedUnsampled({ role: 'producer', name: 'send', destination, attributes }, trace, {
+      code
+    })
   }
 
   /** Reports a dead letter that could not be stored. Any outbox record remains. */
@@ -186,9 +202,19 @@ export class DeadLetterQueue implements DeadLetters {
     this.#components.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
   }
 
-  async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
+  list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
+    return this.#read(this.#components.letterStore.list(agent))
+  }
+
+  /** Reads up to `limit` dead letters, newest first. `total` counts all that match. */
+  newest(agent: string | undefined, limit: number): { total: number; letters: AsyncGenerator<DeadLetter> } {
+    const entries = this.#components.letterStore.list(agent)
+    return { total: entries.length, letters: this.#read(entries.reverse().slice(0, limit)) }
+  }
+
+  async *#read(entries: readonly StoredDeadLetter[]): AsyncGenerator<DeadLetter> {
     const { letterStore } = this.#components
-    for (const entry of letterStore.list(agent)) {
+    for (const entry of entries) {
       const letter = await letterStore.read(entry)
       if (letter === undefined) continue
       const { head, message } = letter

@@ -75,6 +75,7 @@ export class DeliveryService {
       limits,
       feed,
       protect: components.protect,
+      tracer: components.tracer,
       load: (record) => this.#outboxStore.load(record),
       restore: (template, draft, accepted) => this.#dispatcher.factory.restore(template, draft, accepted),
       sendReliably: (trackedSend) => this.#dispatcher.sendReliably(trackedSend),

@@ -63,6 +63,11 @@ export class JobPools {
     this.#components = components
   }
 
+  /** The number of waiting jobs of each flow. */
+  backlogs(): [agent: string, jobs: number][] {
+    return Array.from(this.#pools.values(), (pool) => [pool.agent, pool.size])
+  }
+
   nextTicket(): number {
     return ++this.#tickets
   }
@@ -159,6 +164,10 @@ class JobPool {
     this.#components = components
     this.#onClose = onClose
     this.#timer = components.clock.after(REVIEW_MS, () => this.#review())
+  }
+
+  get size(): number {
+    return this.#backlog.length
   }
 
   add(entry: Entry): void {

@@ -154,6 +154,16 @@ export class Router {
     return explainChoice(group, chosen, now, this.settings.penalties, constraints?.key !== undefined)
   }
 
+  /** The number of calls that wait for a concurrency slot, for each agent that has any. */
+  *backlogs(): Iterable<[agent: string, calls: number]> {
+    for (const [name, { flows, targets }] of this.#groups) {
+      let calls = 0
+      for (const { line } of flows.all()) calls += line.length
+      for (const target of targets.values()) for (const flow of target.flows) calls += flow?.line.length ?? 0
+      if (calls > 0) yield [name, calls]
+    }
+  }
+
   /** Counts a call as in flight until `ended`. */
   began(member: Member, type: string): void {
     member.inFlight++

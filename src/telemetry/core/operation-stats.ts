@@ -1,6 +1,7 @@
 /** Count, failures and duration of a repeated operation. */
 
 import type { DurationHistogram } from './duration-histogram.ts'
+import type { RecentDurations } from './recent-durations.ts'
 
 /** Returned by `begin` while timing is off. */
 const UNTIMED = -1
@@ -18,6 +19,10 @@ export class OperationStats {
   /** Number and total duration of the timed operations. */
   timed = 0
   ms = 0
+  /** The number of operations that are timed even though the stopwatch is off. Monitoring refills it. */
+  quota = 0
+  /** Set while the node is watched. Holds the latest durations. */
+  recent: RecentDurations | undefined
   readonly #stopwatch: Stopwatch
   readonly #durations: DurationHistogram
 
@@ -30,7 +35,9 @@ export class OperationStats {
   /** Returns the value to pass to `end`. */
   begin(): number {
     this.begun++
-    return this.#stopwatch.running ? this.#stopwatch.now() : UNTIMED
+    if (this.quota > 0) this.quota--
+    else if (!this.#stopwatch.running) return UNTIMED
+    return this.#stopwatch.now()
   }
 
   end(began: number): void {
@@ -41,5 +48,6 @@ export class OperationStats {
     this.timed++
     this.ms += ms
     this.#durations.note(ms)
+    this.recent?.note(ms)
   }
 }

@@ -1,0 +1,26 @@
+/** The operations behind `phoenix trace` and `phoenix request --trace`. */
+
+import * as v from 'valibot'
+import type { Node } from '../node/node.ts'
+import type { Operations } from '../system/control/types.ts'
+import { parseParameters } from './parameters.ts'
+
+const shape = {
+  trace: v.object({ id: v.string() }),
+  traces: v.object({ failed: v.optional(v.boolean()) })
+}
+
+export function traceOperations(node: Node): Operations {
+  return {
+    trace: async (params, signal) => {
+      const { id } = parseParameters(shape.trace, params)
+      await using observer = await node.observe()
+      return await observer.traces.get(id, { signal })
+    },
+    traces: async (params) => {
+      const query = parseParameters(shape.traces, params)
+      await using observer = await node.observe()
+      return observer.traces.list(query)
+    }
+  }
+}

@@ -1,0 +1,4 @@
+/** The observing side of monitoring. A node imports it on first use. */
+
+export { Collector, type ReportListener } from './collector.ts'
+export { Observer } from './observer.ts'

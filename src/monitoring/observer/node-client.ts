@@ -1,0 +1,121 @@
+import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
+import { encodeFrame } from '../../../protocols/monitoring/codec.ts'
+import { Kind, LEASE_MS, MAX_ITEMS, MONITORING } from '../../../protocols/monitoring/constants.ts'
+import type { Operation, Report } from '../../../protocols/monitoring/messages.ts'
+import { decodeAnswer, decodeReport } from '../../../protocols/monitoring/report-decoder.ts'
+import { type WaitBounds, withDeadline } from '../../base/deadline.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { Link, Links } from '../../links/types.ts'
+import { RateCap } from '../../telemetry/core/rate-cap.ts'
+
+/** A lease survives two lost renewals. */
+const RENEW_MS = LEASE_MS / 3
+/** The delay before a closed link is opened again. The link table adds its backoff. */
+const RETRY_MS = 1_000
+/** An upgraded node joins as a new member and is asked at once, so this retry only corrects a mistake. */
+const TOO_OLD_RETRY_MS = 60_000
+/** Several times what a node sends in one interval. Excess reports are dropped. */
+const MAX_REPORTS_PER_SECOND = 1_000
+const EMPTY = new Uint8Array(0)
+
+export interface CallResult {
+  readonly items: unknown[]
+  readonly value: unknown
+}
+
+export interface NodeClientComponents {
+  readonly links: Links
+  readonly clock: Clock
+  reported(report: Report): void
+  refused(peer: string, why: 'too-old' | 'forbidden'): void
+}
+
+/** Links outlive their clients, so call ids must not repeat within the process. */
+let lastCallId = 0
+
+/** The observing end of the link to one node. It renews the lease, validates reports and matches answers to calls. */
+export class NodeClient {
+  readonly #peer: string
+  readonly #components: NodeClientComponents
+  readonly #calls = new Map<number, PromiseWithResolvers<CallResult> & { items: unknown[]; link: Link }>()
+  readonly #reports = new RateCap(MAX_REPORTS_PER_SECOND)
+  #link: Link | undefined
+  /** When to send `watch` next, in monotonic ms. */
+  #due = Number.NEGATIVE_INFINITY
+
+  constructor(peer: string, components: NodeClientComponents) {
+    this.#peer = peer
+    this.#components = components
+  }
+
+  renew(now: number): void {
+    if (now < this.#due) return
+    this.#due = now + RENEW_MS
+    try {
+      this.#send(Kind.watch, EMPTY)
+    } catch {
+      // The node is stopping, or the peer has stopped reading and will show as silent.
+    }
+  }
+
+  async call(operation: Operation, wait: WaitBounds): Promise<CallResult> {
+    const id = ++lastCallId
+    const link = this.#send(Kind.call, encodeFrame({ ...operation, id }))
+    const call = { ...Promise.withResolvers<CallResult>(), items: [], link }
+    this.#calls.set(id, call)
+    const late = (): MeshError =>
+      new MeshError('ERR_TIMEOUT', `Node ${this.#peer} did not answer within ${wait.timeout} ms.`)
+    return withDeadline(call.promise, this.#components.clock, wait, late).finally(() => this.#calls.delete(id))
+  }
+
+  /** Throws `ERR_PROTOCOL`, `ERR_MALFORMED` or `ERR_LIMIT`. */
+  frame(kind: number, body: Uint8Array): void {
+    const { clock, reported, refused } = this.#components
+    if (kind === Kind.report) {
+      const report = this.#reports.admits(clock.monotonic()) ? decodeReport(body, this.#peer) : undefined
+      if (report !== undefined) reported(report)
+    } else if (kind === Kind.denied) refused(this.#peer, 'forbidden')
+    else if (kind === Kind.item || kind === Kind.end) this.#answered(kind, body)
+    else throw new MeshError('ERR_PROTOCOL', `Unexpected monitoring frame of kind ${kind}.`)
+  }
+
+  closed(link: Link, error: Error | undefined): void {
+    for (const call of this.#calls.values()) {
+      if (call.link === link)
+        call.reject(error ?? new MeshError('ERR_LINK_CLOSED', 'The link closed before the answer.'))
+    }
+    if (link !== this.#link) return
+    this.#link = undefined
+    const isTooOld = (error as MeshError | undefined)?.code === 'ERR_UNSUPPORTED'
+    if (isTooOld) this.#components.refused(this.#peer, 'too-old')
+    this.#due = this.#components.clock.monotonic() + (isTooOld ? TOO_OLD_RETRY_MS : RETRY_MS)
+  }
+
+  /** Ends the lease, and fails the open calls with `error`. */
+  stop(error: MeshError): void {
+    for (const call of this.#calls.values()) call.reject(error)
+    if (this.#link?.closed === false && this.#link.writable) this.#link.send(Kind.unwatch, EMPTY, true)
+  }
+
+  #send(kind: number, body: Uint8Array): Link {
+    const link = this.#components.links.to(this.#peer, MONITORING, 'normal')
+    // The link table replaces a link when it finds a better connection.
+    if (link !== this.#link && this.#link?.closed === false) {
+      if (this.#link.writable) this.#link.send(Kind.unwatch, EMPTY, true)
+      if (kind !== Kind.watch) this.#due = Number.NEGATIVE_INFINITY
+    }
+    this.#link = link
+    link.send(kind, body, true)
+    return link
+  }
+
+  #answered(kind: number, body: Uint8Array): void {
+    const { id, value, error } = decodeAnswer(body)
+    const call = this.#calls.get(id)
+    if (call === undefined) return
+    if (kind === Kind.item) {
+      if (call.items.push(value) > MAX_ITEMS) throw new MeshError('ERR_LIMIT', `An answer has over ${MAX_ITEMS} items.`)
+    } else if (error === undefined) call.resolve({ items: call.items, value })
+    else call.reject(meshErrorOf(error.code, error.message))
+  }
+}

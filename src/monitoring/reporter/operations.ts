@@ -1,0 +1,54 @@
+/** Performs the calls of observers on this node. */
+
+import { parseTraceparent } from '../../../protocols/envelope/trace.ts'
+import { MAX_REASON_CHARS } from '../../../protocols/monitoring/constants.ts'
+import type { DeadLetterReport, Operation } from '../../../protocols/monitoring/messages.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { DeadLetter, DeadLetterQueue } from '../../delivery/sender/dead-letters.ts'
+import type { NodeTracer } from '../../telemetry/node-tracer.ts'
+
+/** A replayed job can run for minutes, so its caller is told after this long that it is under way. */
+const REPLAY_WAIT_MS = 2_000
+
+export interface OperationComponents {
+  host: { readonly peer: string }
+  clock: Clock
+  tracer: NodeTracer
+  letters: DeadLetterQueue
+}
+
+/** Passes each item of the answer to `item`, and resolves with its final value. The caller checks the permission. */
+export async function perform(
+  { host, clock, tracer, letters }: OperationComponents,
+  operation: Operation,
+  item: (value: unknown) => unknown
+): Promise<unknown> {
+  switch (operation.op) {
+    case 'trace':
+      for (const span of tracer.spansOf(operation.traceId)) await item(span)
+      return undefined
+    case 'letters': {
+      const newest = letters.newest(operation.agent, operation.limit)
+      for await (const letter of newest.letters) await item(reportOf(host.peer, letter))
+      return newest.total
+    }
+    case 'replay': {
+      const late = Promise.withResolvers<string>()
+      const timer = clock.after(REPLAY_WAIT_MS, () => late.resolve('pending'))
+      const delivered = letters
+        .replay(operation.letter)
+        .then((receipt) => receipt?.settled)
+        .then(() => 'delivered')
+      return Promise.race([delivered, late.promise]).finally(() => timer.cancel())
+    }
+    case 'drop':
+      return letters.drop(operation.letter)
+  }
+}
+
+function reportOf(peer: string, letter: DeadLetter): DeadLetterReport {
+  const { id, agent, type, code, attempts, at, pipeline, message } = letter
+  const [source, reason] = [letter.source.slice(0, MAX_REASON_CHARS), letter.reason.slice(0, MAX_REASON_CHARS)]
+  const traceId = message.trace && parseTraceparent(message.trace.traceparent)?.traceId
+  return { peer, id, agent, type, source, code, reason, attempts, at, traceId, pipeline }
+}

@@ -1,0 +1,48 @@
+/** Measures the local agents for a metric report. */
+
+import type { AgentReport } from '../../../protocols/monitoring/messages.ts'
+import type { AgentRegistry } from '../../agent/host/registry.ts'
+import { RecentDurations } from '../../telemetry/core/recent-durations.ts'
+import type { Rates } from './rates.ts'
+
+/** Handler runs of each agent and kind that are timed in one interval. Timing all of them would slow a busy agent. */
+const TIMED_RUNS = 50
+
+type Measured = Omit<AgentReport, 'durations'> & { readonly recent: RecentDurations }
+
+/** Measures every agent and renews its timing. The most active agents come first. */
+export function measureAgents(registry: AgentRegistry, rates: Rates): Measured[] {
+  const agents: Measured[] = []
+  for (const [name, instances] of registry.groups()) {
+    const { messages, requests } = instances[0]!.inbox.work
+    const recent = (messages.recent ??= new RecentDurations())
+    requests.recent = recent
+    messages.quota = requests.quota = TIMED_RUNS
+    let [running, pending] = [0, 0]
+    for (const { inbox } of instances) {
+      running += inbox.running
+      pending += inbox.pending
+    }
+    const handled = messages.begun + requests.begun
+    const failed = messages.failed + requests.failed
+    const [rate, failureRate] = [rates.of(messages, handled), rates.of(messages, failed, 1)]
+    const queued = pending - running
+    agents.push({ name, instances: instances.length, running, queued, rate, failureRate, handled, failed, recent })
+  }
+  const activity = ({ running, queued, rate }: Measured): number => running + queued + rate
+  return agents.sort((a, b) => activity(b) - activity(a) || b.handled - a.handled)
+}
+
+/** Computes the histograms lazily, because only the first agents fit in a report. */
+export function* agentReports(agents: readonly Measured[]): Iterable<AgentReport> {
+  for (const { recent, ...agent } of agents) yield { ...agent, durations: recent.histogram() }
+}
+
+export function stopTiming(registry: AgentRegistry): void {
+  for (const { inbox } of registry) {
+    for (const stats of [inbox.work.messages, inbox.work.requests]) {
+      stats.quota = 0
+      stats.recent = undefined
+    }
+  }
+}
