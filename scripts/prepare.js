@@ -10,5 +10,6 @@ const isProductionInstall = NODE_ENV === 'production' && (command === 'ci' || co
 if (!isProductionInstall || existsSync('node_modules/typescript')) {
   // Files from an earlier build must not end up in the package.
   rmSync('dist', { recursive: true, force: true })
-  execSync('tsc -p tsconfig.build.json --noCheck', { stdio: 'inherit' })
+  execSync('tsc -p tsconfig.build.json --noCheck --emitDeclarationOnly', { stdio: 'inherit' })
+  execSync('node scripts/bundle-package.js', { stdio: 'inherit' })
 }

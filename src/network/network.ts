@@ -30,7 +30,6 @@ import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
-import { protectorOf } from './private-network.ts'
 import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
 import { rankOf, transportOf } from './transports.ts'
@@ -85,7 +84,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const relay = options.relay ?? defaultRelay
   const nat = new Nat()
   const gate = new ConnectionGate(options.gate)
-  const connectionProtector = options.privateNetwork && (await protectorOf(options.privateNetwork))
+  const connectionProtector = options.privateNetwork && (await loadProtector(options.privateNetwork))
   const names = new NameResolver((host, ip) => gate.checkDial(host, ip))
   const discovery = new DiscoveryDialer()
   const transports = await transportsOf(options, limits, gate)
@@ -176,6 +175,12 @@ async function transportsOf(
     transports.push(privateNetwork === undefined ? create : (components) => requireProtection(create(components)))
   }
   return transports.map(withAddressTimeout(limits.addressDialTimeout))
+}
+
+/** Imported on demand, because most nodes have no pre-shared key. */
+async function loadProtector(key: string) {
+  const { protectorOf } = await import('./private-network.ts')
+  return protectorOf(key)
 }
 
 /** Imported on demand, because the package loads a native binary that some systems cannot run. */

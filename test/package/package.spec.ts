@@ -26,11 +26,17 @@ const OLDEST_NODE = '22.15.0'
 const features = `
 import { registerHooks } from 'node:module'
 const loaded = []
-registerHooks({ resolve: (name, context, next) => (loaded.push(name), next(name, context)) })
+const files = new Set()
+registerHooks({
+  resolve: (name, context, next) => (loaded.push(name), next(name, context)),
+  load: (url, context, next) => (files.add(url), next(url, context))
+})
 const { createNode } = await import('phoenix-mesh')
 const first = await createNode({ dataDir: './features' })
-const optional = /^(@hpke|@peculiar|@opentelemetry|prom-client|tar|yaml|pino|hdr-)|(erlang|http2).gateway/
+const optional = /^(@hpke|@peculiar|@opentelemetry|prom-client|tar|yaml|pino|hdr-|@libp2p.pnet|@a2a|@modelcontext|node:http)/
 console.log(loaded.includes('libp2p'), loaded.filter((name) => optional.test(name)))
+const count = (pattern) => [...files].filter((url) => pattern.test(url)).length
+console.log(count(/node_modules.phoenix-mesh.dist/) < 100, count(/uint8arrays.dist.src.alloc/) < 5)
 await first.agent('echo', { handle: { echo: ({ data }) => data } })
 const exporter = { export: (spans, done) => done({ code: 0 }) }
 const observability = { listen: '127.0.0.1:0', tracing: { sample: 1, exporter } }
@@ -60,6 +66,20 @@ for (const name of process.argv.slice(2)) {
 }
 `
 
+/** Prints whether the entry points share their classes, and the first frame of an error's stack. */
+const bundled = `
+import { MeshError } from 'phoenix-mesh'
+import { decode } from 'phoenix-mesh/protocols/envelope'
+import { createMesh } from 'phoenix-mesh/testing'
+const errors = [await createMesh({ nodes: -1 }).catch((error) => error)]
+try {
+  decode(new Uint8Array())
+} catch (error) {
+  errors.push(error)
+}
+console.log(errors.map((error) => error instanceof MeshError).join(), errors[1].stack.split('\\n')[1])
+`
+
 const typed = `
 import { createNode, MeshError, type Node } from 'phoenix-mesh'
 import { createMesh } from 'phoenix-mesh/testing'
@@ -77,6 +97,7 @@ async function commitCopy(repository: string): Promise<void> {
     'src',
     'protocols',
     'scripts/prepare.js',
+    'scripts/bundle-package.js',
     'tsconfig.json',
     'tsconfig.build.json',
     'package-lock.json',
@@ -85,8 +106,8 @@ async function commitCopy(repository: string): Promise<void> {
     await cp(join(root, name), join(repository, name), { recursive: true })
   }
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-  const { typescript, '@types/node': types } = manifest.devDependencies
-  manifest.devDependencies = { typescript, '@types/node': types }
+  const { typescript, rolldown, '@types/node': types } = manifest.devDependencies
+  manifest.devDependencies = { typescript, rolldown, '@types/node': types }
   await writeFile(join(repository, 'package.json'), JSON.stringify(manifest))
   const git = (...args: string[]) => run('git', args, { cwd: repository })
   await git('init')
@@ -117,6 +138,7 @@ describe('the packed package in an empty project', function () {
       'features.js': features,
       'simulation.js': simulation,
       'subpaths.js': subpaths,
+      'bundled.js': bundled,
       'typed.ts': typed
     }
     for (const [name, text] of Object.entries({ ...files, ...more })) await writeFile(join(project, name), text)
@@ -155,7 +177,12 @@ describe('the packed package in an empty project', function () {
   })
 
   it('loads optional features on first use, on the oldest Node.js', async () => {
-    assert.equal(await inProject(oldestNode(), 'features.js'), 'true []\nsecret\nitem\n200 true')
+    assert.equal(await inProject(oldestNode(), 'features.js'), 'true []\ntrue true\nsecret\nitem\n200 true')
+  })
+
+  it('shares its classes between entry points, and maps stack traces to the source', async () => {
+    const printed = await inProject(process.execPath, '--enable-source-maps', 'bundled.js')
+    assert.match(printed, /^true,true +at .*protocols\/.*\.ts:\d+/)
   })
 
   it('tells an older Node.js which version it needs', async () => {

@@ -62,14 +62,14 @@ export const peerCases: readonly Case[] = [
     name: 'peer-startup-time',
     unit: 'ms',
     value: ({ seconds }) => seconds * 1_000,
-    against: [{ job: start('libp2p'), atMost: 1.2 }]
+    against: [{ job: start('libp2p'), atMost: 1.2 }, { job: start('libp2p-deduplicated') }]
   },
   {
     ...startup,
     name: 'peer-startup-memory',
     unit: 'MiB',
     value: ({ peakMiB }) => peakMiB,
-    against: [{ job: start('libp2p'), atMost: 1.25 }]
+    against: [{ job: start('libp2p'), atMost: 1.25 }, { job: start('libp2p-deduplicated') }]
   },
   {
     // The bare loop carries whole envelopes, so here both receivers read every attribute.

@@ -6,12 +6,11 @@ import type { Job, Measurement } from './types.ts'
 const run = promisify(execFile)
 const ROOT = new URL('../../../', import.meta.url)
 
-/** Plain JavaScript, because loading the TypeScript stripper would add to both figures. */
-const PROGRAMS: Readonly<Record<string, string>> = {
-  ours: `
+// The programs are plain JavaScript, because loading the TypeScript stripper would add to both figures.
+const MESH = `
     const { createNode } = await import('phoenix-mesh')
-    await createNode()`,
-  libp2p: `
+    await createNode()`
+const LIBP2P = `
     const names = ['libp2p', '@libp2p/tcp', '@chainsafe/libp2p-noise', '@libp2p/yamux', '@libp2p/identify', '@libp2p/gossipsub']
     const modules = await Promise.all(names.map((name) => import(name)))
     const { createLibp2p, tcp, noise, yamux, identify, gossipsub } = Object.assign({}, ...modules)
@@ -22,22 +21,29 @@ const PROGRAMS: Readonly<Record<string, string>> = {
       streamMuxers: [yamux()],
       services: { identify: identify(), pubsub: gossipsub() }
     })`
+
+/** The folder decides which installation of libp2p a program imports. */
+const CONTENDERS: Readonly<Record<string, { start: string; cwd: URL }>> = {
+  ours: { start: MESH, cwd: ROOT },
+  libp2p: { start: LIBP2P, cwd: new URL('../peers/', import.meta.url) },
+  'libp2p-deduplicated': { start: LIBP2P, cwd: ROOT }
 }
 
 let built: Promise<unknown> | undefined
 
 export async function measureStartup({ contender }: Job): Promise<Measurement> {
   await (built ??= run(process.execPath, ['scripts/prepare.js'], { cwd: ROOT }))
+  const { start, cwd } = CONTENDERS[contender]!
   const program = `
     const from = performance.now()
-    ${PROGRAMS[contender]}
+    ${start}
     const seconds = (performance.now() - from) / 1e3
     const { user, system } = process.cpuUsage()
     const peakMiB = process.memoryUsage.rss() / 2 ** 20
     console.log(JSON.stringify({ messages: 1, seconds, cpuSeconds: (user + system) / 1e6, peakMiB }))
     process.exit()`
   const { NODE_COMPILE_CACHE: _, ...env } = process.env
-  const options = { cwd: ROOT, env, timeout: 60_000 }
+  const options = { cwd, env, timeout: 60_000 }
   const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', program], options)
   return JSON.parse(stdout)
 }

@@ -7,7 +7,7 @@ export type TableRow = readonly [id: string, measured: string, baseline: string,
 const NATS = 'NATS over TLS'
 const GRPC = 'gRPC stream'
 const ZEROMQ = 'ZeroMQ CURVE'
-const LIBP2P = 'libp2p with gossipsub'
+const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
 
 const against = (name: string, measured: string, peers: Record<string, string>): TableRow[] =>
   Object.entries(peers).map(([contender, peer]) => [`${name}/${contender}`, measured, peer])
@@ -19,8 +19,8 @@ export const SIDE_BY_SIDE: Readonly<Record<string, readonly TableRow[]>> = {
     ['peer-lone-warm/grpc', 'One request at a time, after 6 s of warm-up', GRPC],
     ['peer-lone-cold/grpc', 'One request at a time, after 1 s of warm-up', GRPC],
     ['peer-bulk/zeromq', '64 KiB messages', ZEROMQ],
-    ['peer-startup-time/libp2p', 'Time to import and start a node', LIBP2P],
-    ['peer-startup-memory/libp2p', 'Memory of a started node', LIBP2P],
+    ...against('peer-startup-time', 'Time to import and start a node', LIBP2P),
+    ...against('peer-startup-memory', 'Memory of a started node', LIBP2P),
     ['peer-acknowledged/tls', 'Acknowledged messages, 256 in flight', 'Batched bare TLS'],
     ['peer-durable/nats-jetstream', 'Durable messages, 256 in flight', 'JetStream, no TLS or sync'],
     ...against('peer-requests', 'Requests, 256 in flight', { nats: NATS, grpc: GRPC }),
