@@ -10,6 +10,10 @@ export * from './messages.ts'
 // Former names, kept for compatibility.
 
 export {
+  /** @deprecated Use `writeText` of the envelope protocol. */
+  writeText as writeName
+} from '../envelope/varint.ts'
+export {
   /** @deprecated Use `DeliveryPath`. */
   DeliveryPath as Way,
   /** @deprecated Use `deliveryPathOf`. */

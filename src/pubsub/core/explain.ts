@@ -50,7 +50,8 @@ export function explainRoute(
     }
   }
   if (readers.length === 0) {
-    return { path: { chosen: 'local', reason: 'no other host is known to subscribe' }, runnersUp: [], readers }
+    // The examples of release 0.1.0 print this text.
+    return { path: { chosen: 'local', reason: 'no other host is known to want it' }, runnersUp: [], readers }
   }
   const hosts = new Set(readers.map(({ peer }) => peer)).size
   const above = `needs more than ${hostsOf(limits.directFanout)} on channel ${route.channel}, which has ${served}`

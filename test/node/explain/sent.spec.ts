@@ -47,7 +47,7 @@ describe('explaining a sent message', () => {
       const local = node!.explain(await sender.send('sender', { TEXT }, { delivery: 'at-most-once' }))
       assert.deepEqual(
         [local.transport.chosen, local.format.chosen, local.guarantee.chosen, local.guarantee.reason],
-        ['local', 'none', 'at-most-once', 'requested by the sender']
+        ['local', 'none', 'at-most-once', 'the message asks for it']
       )
       const waiting = node!.explain(await sender.send('nobody', 1, { durable: true }))
       assert.deepEqual([waiting.sent?.status, waiting.transport.chosen, waiting.member], ['stored', 'none', undefined])
