@@ -4,6 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { BATCH_BYTES, BATCH_FRAMES, COUNTED } from '../../protocols/framing/constants.ts'
 import { FrameWriter } from '../../protocols/framing/frame-writer.ts'
 import type { Credit, Hello } from '../../protocols/framing/messages.ts'
+import { paceCollector } from '../base/collector-pacing.ts'
 import type { Channel } from '../base/ports.ts'
 import type { Flushable } from './flush-scheduler.ts'
 import type { SenderLink, SenderOwner } from './sender-port.ts'
@@ -174,6 +175,8 @@ export class LinkSender implements Flushable {
   /** Finishes the current frame. Returns whether the link is still writable. */
   end(end: number, counted: boolean): boolean {
     const bytes = this.#writer.end(end)
+    // The application usually drops the data that it has sent.
+    paceCollector(bytes)
     if (counted) {
       this.#frames++
       this.#counted += bytes
