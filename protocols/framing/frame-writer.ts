@@ -69,6 +69,11 @@ export class FrameWriter {
     return batch
   }
 
+  /** Reuses the slab, which is still in the CPU cache. Call it only when nothing refers to a sealed batch. */
+  rewind(): void {
+    if (this.#start === this.#end) this.#start = this.#end = 0
+  }
+
   /** Returns whether the writer has finished with the slab of this batch. Releases an oversized slab if possible. */
   leave({ buffer }: Uint8Array): boolean {
     if (buffer !== this.buffer.buffer) return true

@@ -1,3 +1,5 @@
+import { releaseBuffer } from './release-buffer.ts'
+
 /** Smaller buffers come with enough heap garbage of their own. */
 const MIN_BYTES = 4_096
 /** Heap bytes per off-heap byte. It fills a young generation of 32 MiB before 64 MiB of buffers have accumulated. */
@@ -6,6 +8,12 @@ const SLOT_BYTES = 8
 /** Keeps the filler among the ordinary young objects, which end at 128 KiB. */
 const MAX_SLOTS = 8_192
 
+/** Sustained bulk traffic begins after this many bytes. */
+const SUSTAINED_BYTES = 2 ** 26
+/** Just below the largest block to which glibc adapts its thresholds. */
+const THRESHOLD_BYTES = 31 * 2 ** 20
+
+let untilSustained = SUSTAINED_BYTES
 /** The filler is stored, so that the compiler cannot remove its allocation. */
 const latest: { filler?: unknown[] } = {}
 
@@ -21,4 +29,14 @@ export function paceCollector(bytes: number): void {
   if (bytes < MIN_BYTES) return
   for (let slots = Math.ceil((bytes * HEAP_RATIO) / SLOT_BYTES); slots > 0; slots -= MAX_SLOTS)
     latest.filler = new Array(Math.min(slots, MAX_SLOTS))
+  if (untilSustained > 0 && (untilSustained -= bytes) <= 0) keepFreedMemory()
+}
+
+/**
+ * glibc returns the buffers of each collection to the system, and faulting them in again takes a quarter of a
+ * receiver's CPU time. Once it has freed a large block, it keeps up to twice that size for reuse (see
+ * M_MMAP_THRESHOLD in mallopt(3)). This block is never touched, so it uses no memory itself.
+ */
+function keepFreedMemory(): void {
+  releaseBuffer(Buffer.allocUnsafeSlow(THRESHOLD_BYTES))
 }

@@ -66,6 +66,8 @@ export interface Channel {
    * end in these bytes.
    */
   write(bytes: Uint8Array, evidence?: Uint8Array): boolean
+  /** Written bytes that the channel still refers to, if it can tell. At 0, the caller may reuse their memory. */
+  readonly buffered?: number | undefined
   /** Stops and restarts `onBytes`. */
   pause(): void
   resume(): void

@@ -2,6 +2,9 @@ import { attemptAll } from '../base/attempt-all.ts'
 import type { Clock } from '../base/ports.ts'
 import { releaseBuffer } from '../base/release-buffer.ts'
 
+/** Schedules a microtask without the AsyncResource that `queueMicrotask` creates for each one. */
+const SETTLED = Promise.resolve()
+
 export interface Flushable {
   flush(): void
 }
@@ -60,7 +63,7 @@ export class FlushScheduler {
       this.#clock.endOfTurn(this.#end)
     }
     if (!first && lastFlush === this.number) this.#due.push(link)
-    else queueMicrotask(() => link.flush())
+    else void SETTLED.then(() => link.flush())
   }
 
   /** Frees slabs at the end of the iteration, when no running code can still read them. */

@@ -10,6 +10,9 @@ import { releaseBuffer } from '../base/release-buffer.ts'
 import { ReceiveCredit } from './credit.ts'
 import type { Link, LinkHandler } from './types.ts'
 
+/** A link reports that its peer is alive at most this often, which is far more than failure detection needs. */
+const HEARD_INTERVAL_MS = 1
+
 export interface LinkReceiverOwner {
   readonly clock: Clock
   readonly limits: {
@@ -34,6 +37,7 @@ export class LinkReceiver {
   heardAt: number
   /** Monotonic arrival time of an incomplete frame, or -1. */
   unfinishedSince = -1
+  #reportedAt = Number.NEGATIVE_INFINITY
   readonly #owner: LinkReceiverOwner
   readonly #link: ReceiverLink
   readonly #handler: LinkHandler
@@ -56,7 +60,10 @@ export class LinkReceiver {
     const link = this.#link
     if (link.closed) return
     this.heardAt = this.#owner.clock.monotonic()
-    this.#owner.heard(link.peer)
+    if (this.heardAt - this.#reportedAt >= HEARD_INTERVAL_MS) {
+      this.#reportedAt = this.heardAt
+      this.#owner.heard(link.peer)
+    }
     try {
       this.#reader.push(chunk)
     } catch (error) {

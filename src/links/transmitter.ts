@@ -85,6 +85,7 @@ export class Transmitter {
       this.#pace?.sent(slice.length, this.#owner.controlUsedAt(this.#link.peer))
       if (!queue.holds(slice) && this.#writer.leave(slice)) this.#spent.push(new Uint8Array(slice.buffer))
     }
+    if (queue.next === undefined && channel.buffered === 0) this.#writer.rewind()
     this.#afterwards()
     this.#releaseSlabs()
   }

@@ -19,6 +19,7 @@ export class StreamChannel implements Channel {
   readonly direction: 'inbound' | 'outbound'
   onDrain: () => void = ignore
   readonly #stream: Stream
+  readonly #yamux: YamuxStream | undefined
   readonly #closeTimeout: number
   #onBytes: (chunk: Uint8Array) => void = ignore
   #onClose: ((error?: Error) => void) | undefined
@@ -45,7 +46,8 @@ export class StreamChannel implements Channel {
     roundTrip: () => number | undefined
   ) {
     this.#stream = stream
-    if (stream instanceof YamuxStream) stream.roundTrip = roundTrip
+    this.#yamux = stream instanceof YamuxStream ? stream : undefined
+    if (this.#yamux !== undefined) this.#yamux.roundTrip = roundTrip
     this.#closeTimeout = closeTimeout
     this.peer = peer
     this.transport = transport
@@ -79,6 +81,11 @@ export class StreamChannel implements Channel {
   set onClose(notify: (error?: Error) => void) {
     this.#onClose = notify
     if (this.#ended !== undefined) queueMicrotask(() => this.#notifyClose())
+  }
+
+  /** Yamux encrypts at once whatever it does not have to buffer. */
+  get buffered(): number | undefined {
+    return this.#yamux?.writeBufferLength
   }
 
   write(bytes: Uint8Array): boolean {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
-import { randomBytes } from 'node:crypto'
+import { createCipheriv, hkdfSync, randomBytes } from 'node:crypto'
 import { type NoiseComponents, noise } from '@chainsafe/libp2p-noise'
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import { AbstractMessageStream, byteStream, type SendResult } from '@libp2p/utils'
 import fc from 'fast-check'
 import { Uint8ArrayList } from 'uint8arraylist'
+import { LARGE_FORMAT, STANDARD_FORMAT } from '../../protocols/large-messages/constants.ts'
 import { cipher } from '../../src/network/cipher.ts'
 import { loadIdentity } from '../../src/network/identity.ts'
 import { CipherState } from '../../src/network/noise/cipher-state.ts'
@@ -47,61 +48,110 @@ describe('cipher', () => {
   }
 })
 
+const FORMATS = Object.entries({ standard: STANDARD_FORMAT, large: LARGE_FORMAT })
+
 describe('NoiseMessageReader', () => {
-  it('parses messages from any chunking and keeps no chunk', () => {
-    const message = fc.oneof(
-      fc.uint8Array({ maxLength: 300 }),
-      fc.integer({ min: 8_000, max: 65_535 }).map((size): Uint8Array => randomBytes(size))
-    )
-    const lengths = fc.array(fc.oneof(fc.nat(3), fc.nat(70_000)))
-    fc.assert(
-      fc.property(fc.array(message, { maxLength: 12 }), lengths, (messages, lengths) => {
-        const wire = Buffer.concat(messages.flatMap((m) => [Buffer.from([m.length >> 8, m.length & 0xff]), m]))
-        const read: Buffer[] = []
-        const reader = new NoiseMessageReader((m) => read.push(Buffer.from(m)))
-        for (const chunk of cut(wire, lengths)) {
-          reader.push(chunk)
-          chunk.fill(0)
-        }
-        assert.deepEqual(
-          read,
-          messages.map((m) => Buffer.from(m))
-        )
-      }),
-      { numRuns: 200 }
-    )
+  for (const [name, format] of FORMATS) {
+    const framed = (message: Uint8Array): Buffer => {
+      const prefix = Buffer.alloc(format.prefixBytes)
+      prefix.writeUIntBE(message.length, 0, prefix.length)
+      return Buffer.concat([prefix, message])
+    }
+
+    it(`parses ${name} messages from any chunking and keeps no chunk`, () => {
+      const message = fc.oneof(
+        fc.uint8Array({ maxLength: 300 }),
+        fc.integer({ min: 8_000, max: format.maxBytes }).map((size): Uint8Array => randomBytes(size))
+      )
+      const lengths = fc.array(fc.oneof(fc.nat(3), fc.nat(70_000)))
+      fc.assert(
+        fc.property(fc.array(message, { maxLength: 8 }), lengths, (messages, lengths) => {
+          const read: Buffer[] = []
+          const reader = new NoiseMessageReader(format, (m) => read.push(Buffer.from(m)))
+          for (const chunk of cut(Buffer.concat(messages.map(framed)), lengths)) {
+            reader.push(chunk)
+            chunk.fill(0)
+          }
+          assert.deepEqual(
+            read,
+            messages.map((m) => Buffer.from(m))
+          )
+        }),
+        { numRuns: 100 }
+      )
+    })
+
+    it(`keeps the incomplete ${name} messages of two connections apart`, () => {
+      const messages = [randomBytes(20_000), randomBytes(20_000)]
+      const read: Buffer[] = []
+      const readers = messages.map(() => new NoiseMessageReader(format, (m) => read.push(Buffer.from(m))))
+      for (const part of [0, 1, 0, 1])
+        for (const [i, reader] of readers.entries()) reader.push(cut(framed(messages[i]!), [9_000])[part]!)
+      assert.deepEqual(read, [...messages, ...messages])
+    })
+  }
+
+  it('rejects a length beyond the limit', () => {
+    const reader = new NoiseMessageReader(LARGE_FORMAT, () => {})
+    assert.throws(() => reader.push(Uint8Array.of(2, 0, 1)), { code: 'ERR_MALFORMED' })
   })
 })
 
 describe('CipherState', () => {
   const encrypt = (state: CipherState, plain: Uint8Array): Uint8Array => {
     const message = new Uint8Array(plain.length + 16)
-    state.encrypt(plain, message, 0)
+    state.encrypt(plain, message)
     return message
   }
 
+  const nonceOf = (n: number): Buffer => {
+    const counter = Buffer.alloc(12)
+    counter.writeUInt32LE(n, 4)
+    return counter
+  }
+
   it("numbers messages as the Noise specification does, beyond the counter's first byte", () => {
-    const [sending, receiving] = [new CipherState(key), new CipherState(key)]
+    const [sending, receiving] = [new CipherState(key, STANDARD_FORMAT), new CipherState(key, STANDARD_FORMAT)]
     for (let n = 0; n < 600; n++) {
       const plain = randomBytes(2 * n)
-      const counter = Buffer.alloc(12)
-      counter.writeUInt32LE(n, 4)
       const message = encrypt(sending, plain)
-      const expected = defaultCrypto.chaCha20Poly1305Encrypt(plain, counter, new Uint8Array(0), key).subarray()
+      const expected = defaultCrypto.chaCha20Poly1305Encrypt(plain, nonceOf(n), new Uint8Array(0), key).subarray()
       assert.deepEqual(Buffer.from(message), Buffer.from(expected))
       assert.deepEqual(Buffer.from(receiving.decrypt(message)), plain)
     }
   })
 
-  for (const size of [0, 100, 5_000]) {
-    it(`rejects an altered, truncated or replayed message of ${size} bytes`, () => {
-      const message = encrypt(new CipherState(key), randomBytes(size))
-      const altered = message.with(0, message[0]! ^ 1)
-      for (const bad of [altered, message.slice(0, -1), new Uint8Array(0)])
-        assert.throws(() => new CipherState(key).decrypt(bad), { code: 'ERR_MALFORMED' })
-      const receiving = new CipherState(key)
-      assert.equal(receiving.decrypt(message.slice()).length, size)
-      assert.throws(() => receiving.decrypt(message), { code: 'ERR_MALFORMED' })
+  it('encrypts large messages with AES, and changes that key after 65,536 messages', () => {
+    const state = new CipherState(key, LARGE_FORMAT)
+    const [small, large] = [randomBytes(1), randomBytes(512)]
+    const specified = (n: number, epoch: number): Buffer => {
+      const derived = hkdfSync('sha256', key, '', `/phoenix/large-messages/1.0.0/${epoch}`, 32)
+      const aes = createCipheriv('aes-256-gcm', Buffer.from(derived), nonceOf(n))
+      return Buffer.concat([aes.update(large), aes.final(), aes.getAuthTag()])
+    }
+    assert.deepEqual(Buffer.from(encrypt(state, large)), specified(0, 0))
+    for (let n = 1; n < 65_535; n++) encrypt(state, small)
+    assert.deepEqual(Buffer.from(encrypt(state, large)), specified(65_535, 0))
+    assert.deepEqual(Buffer.from(encrypt(state, large)), specified(65_536, 1))
+  })
+
+  it('does not let a small plaintext keep a large read buffer alive', () => {
+    const chunk = new Uint8Array(65_536)
+    chunk.set(encrypt(new CipherState(key, LARGE_FORMAT), randomBytes(100)))
+    assert.equal(new CipherState(key, LARGE_FORMAT).decrypt(chunk.subarray(0, 116)).buffer.byteLength, 100)
+  })
+
+  for (const [name, format] of FORMATS) {
+    it(`rejects an altered, truncated or replayed ${name} message`, () => {
+      for (const size of [0, 100, 512, 5_000]) {
+        const message = encrypt(new CipherState(key, format), randomBytes(size))
+        const altered = message.with(0, message[0]! ^ 1)
+        for (const bad of [altered, message.slice(0, -1), new Uint8Array(0)])
+          assert.throws(() => new CipherState(key, format).decrypt(bad), { code: 'ERR_MALFORMED' })
+        const receiving = new CipherState(key, format)
+        assert.equal(receiving.decrypt(message.slice()).length, size)
+        assert.throws(() => receiving.decrypt(message), { code: 'ERR_MALFORMED' })
+      }
     })
   }
 })
@@ -109,16 +159,19 @@ describe('CipherState', () => {
 describe('NoiseEncrypter', () => {
   async function components(): Promise<NoiseComponents> {
     const { peerId, privateKey } = await loadIdentity()
-    const upgrader = { getStreamMuxers: () => new Map() }
+    const muxer = { protocol: '/yamux/1.0.0' }
+    const upgrader = { getStreamMuxers: () => new Map([[muxer.protocol, muxer]]) }
     return { peerId, privateKey, upgrader, ...withNullLogger() } as unknown as NoiseComponents
   }
 
   /** Delivers all that was sent in one event-loop iteration as one chunk. */
   class Wire extends AbstractMessageStream {
     peer!: Wire
+    lastWrite = 0
     readonly #pending: Uint8Array[] = []
 
     sendData(data: Uint8ArrayList): SendResult {
+      this.lastWrite = data.byteLength
       this.#pending.push(data.slice())
       setImmediate(() => this.peer.onData(Buffer.concat(this.#pending.splice(0))))
       return { sentBytes: data.byteLength, canSendMore: true }
@@ -140,11 +193,12 @@ describe('NoiseEncrypter', () => {
 
   const ours = (given: NoiseComponents) => new NoiseEncrypter(given)
 
-  for (const [role, dialler, listener] of [
-    ['dials', ours, noise()],
-    ['answers', noise(), ours]
+  for (const [behaviour, dialler, listener, overhead] of [
+    ['dials the Noise package', ours, noise(), 2 * (2 + 16)],
+    ['answers the Noise package', noise(), ours, 2 * (2 + 16)],
+    ['negotiates large messages with itself', ours, ours, 3 + 16]
   ] as const) {
-    it(`${role} the Noise package, with data right behind the handshake`, async () => {
+    it(`${behaviour}, with data right behind the handshake`, async () => {
       const [a, b] = wires()
       const [near, far] = [await components(), await components()]
       const accepting = listener(far).secureInbound(b)
@@ -156,6 +210,7 @@ describe('NoiseEncrypter', () => {
       accepted.connection.send(await byteStream(accepted.connection).read({ bytes: data.length }))
       const echoed = await byteStream(dialled.connection).read({ bytes: data.length })
       assert.ok(data.equals(echoed.subarray()))
+      assert.deepEqual([a.lastWrite, b.lastWrite], [data.length + overhead, data.length + overhead])
     })
   }
 
@@ -164,7 +219,7 @@ describe('NoiseEncrypter', () => {
     const accepting = ours(await components()).secureInbound(b)
     await ours(await components()).secureOutbound(a)
     const { connection } = await accepting
-    b.onData(Buffer.concat([Buffer.from([0, 40]), randomBytes(40)]))
+    b.onData(Buffer.concat([Buffer.from([0, 0, 40]), randomBytes(40)]))
     assert.deepEqual([connection.status, b.status, connection.readBufferLength], ['aborted', 'aborted', 0])
   })
 

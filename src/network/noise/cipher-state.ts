@@ -1,69 +1,101 @@
-import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from 'node:crypto'
-import { asCrypto } from '@chainsafe/libp2p-noise/crypto'
+import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto'
+import { ChaCha20Poly1305, newInstance } from '@chainsafe/as-chacha20poly1305'
 import { MeshError } from '../../../protocols/errors.ts'
+import {
+  LARGE_MESSAGES,
+  MESSAGES_PER_AES_KEY,
+  type MessageFormat
+} from '../../../protocols/large-messages/constants.ts'
 import { releaseBuffer } from '../../base/release-buffer.ts'
 import { ALGORITHM, MIN_NATIVE_BYTES, OPTIONS, TAG_BYTES } from '../cipher.ts'
 
+const AES = 'aes-256-gcm'
 const NO_DATA = new Uint8Array(0)
+/** A small message is decrypted in place only if its plaintext then keeps no more than this alive. */
+const MAX_SHARED_BYTES = 1_024
 
-/** Noise's CipherState: ChaCha20-Poly1305 with one key and a message counter as the nonce, for one direction. */
+const webAssembly = new ChaCha20Poly1305(newInstance())
+
+/** Noise's CipherState for one direction: a key, and a message counter as the nonce. */
 export class CipherState {
   readonly #key: Uint8Array
-  readonly #keyObject: KeyObject
-  /** Four zero bytes and a 64-bit little-endian counter. */
+  readonly #aesFromBytes: number
+  /** Four zero bytes and the counter as 64 bits, little-endian. */
   readonly #nonce = new Uint8Array(new ArrayBuffer(12))
+  /** Exact up to 2⁵³, which a million messages a second would reach after 285 years. */
+  #counter = 0
+  #chaChaKey: KeyObject | undefined
+  #aesKey: KeyObject | undefined
 
-  constructor(key: Uint8Array) {
+  constructor(key: Uint8Array, format: MessageFormat) {
     this.#key = key
-    this.#keyObject = createSecretKey(key)
+    this.#aesFromBytes = format.aesFromBytes
   }
 
-  /** Writes the ciphertext and its tag to `target` at offset `at`. */
-  encrypt(plaintext: Uint8Array, target: Uint8Array, at: number): void {
-    if (plaintext.length < MIN_NATIVE_BYTES) {
-      target.set(asCrypto.chaCha20Poly1305Encrypt(plaintext, this.#nonce, NO_DATA, this.#key) as Uint8Array, at)
-    } else {
-      const cipher = createCipheriv(ALGORITHM, this.#keyObject, this.#nonce, OPTIONS)
-      const ciphertext = cipher.update(plaintext)
-      cipher.final()
-      target.set(ciphertext, at)
-      target.set(cipher.getAuthTag(), at + plaintext.length)
-      releaseBuffer(ciphertext)
-    }
+  /** Fills `message` with the ciphertext and its tag. */
+  encrypt(plaintext: Uint8Array, message: Uint8Array): void {
+    if (plaintext.length < MIN_NATIVE_BYTES) webAssembly.seal(this.#key, this.#nonce, plaintext, NO_DATA, message)
+    else this.#encryptNatively(plaintext, message)
     this.#advance()
   }
 
-  /** Returns the plaintext in memory of its own. Throws `ERR_MALFORMED` unless the message is authentic. */
+  /** May overwrite `message`. Throws `ERR_MALFORMED` unless it is authentic. */
   decrypt(message: Uint8Array): Uint8Array {
+    const size = message.length - TAG_BYTES
+    const plaintext = size < MIN_NATIVE_BYTES ? this.#decryptSmall(message, size) : this.#decryptNatively(message, size)
+    if (plaintext === null)
+      throw new MeshError('ERR_MALFORMED', `A Noise message of ${message.length} bytes failed authentication.`)
+    this.#advance()
+    return plaintext
+  }
+
+  #decryptSmall(message: Uint8Array, size: number): Uint8Array | null {
+    if (size < 0) return null
+    const target = message.buffer.byteLength <= MAX_SHARED_BYTES ? message.subarray(0, size) : undefined
+    return webAssembly.open(this.#key, this.#nonce, message, NO_DATA, target)
+  }
+
+  #encryptNatively(plaintext: Uint8Array, message: Uint8Array): void {
+    const cipher =
+      plaintext.length < this.#aesFromBytes
+        ? createCipheriv(ALGORITHM, this.#keyForChaCha(), this.#nonce, OPTIONS)
+        : createCipheriv(AES, this.#keyForAes(), this.#nonce, OPTIONS)
+    const ciphertext = cipher.update(plaintext)
+    cipher.final()
+    message.set(ciphertext)
+    message.set(cipher.getAuthTag(), plaintext.length)
+    releaseBuffer(ciphertext)
+  }
+
+  #decryptNatively(message: Uint8Array, size: number): Uint8Array | null {
+    const decipher =
+      size < this.#aesFromBytes
+        ? createDecipheriv(ALGORITHM, this.#keyForChaCha(), this.#nonce, OPTIONS)
+        : createDecipheriv(AES, this.#keyForAes(), this.#nonce, OPTIONS)
+    decipher.setAuthTag(message.subarray(size))
+    const plaintext = decipher.update(message.subarray(0, size))
     try {
-      const plaintext = this.#open(message)
-      this.#advance()
-      return plaintext
-    } catch (cause) {
-      throw new MeshError('ERR_MALFORMED', `A Noise message of ${message.length} bytes failed authentication.`, {
-        cause
-      })
+      decipher.final()
+    } catch {
+      return null
     }
+    return new Uint8Array(plaintext.buffer, plaintext.byteOffset, size)
   }
 
-  #open(message: Uint8Array): Uint8Array {
-    const end = message.length - TAG_BYTES
-    if (end < 0) throw new RangeError('The message is shorter than its tag.')
-    if (end < MIN_NATIVE_BYTES)
-      return asCrypto.chaCha20Poly1305Decrypt(message, this.#nonce, NO_DATA, this.#key) as Uint8Array
-    const decipher = createDecipheriv(ALGORITHM, this.#keyObject, this.#nonce, OPTIONS)
-    decipher.setAuthTag(message.subarray(end))
-    const plaintext = decipher.update(message.subarray(0, end))
-    decipher.final()
-    return new Uint8Array(plaintext.buffer, plaintext.byteOffset, end)
+  #keyForChaCha(): KeyObject {
+    return (this.#chaChaKey ??= createSecretKey(this.#key))
   }
 
-  /** A connection cannot exhaust 64 bits: a billion messages a second would take 584 years. */
+  #keyForAes(): KeyObject {
+    if (this.#aesKey !== undefined) return this.#aesKey
+    const info = `${LARGE_MESSAGES}/${Math.floor(this.#counter / MESSAGES_PER_AES_KEY)}`
+    return (this.#aesKey = createSecretKey(new Uint8Array(hkdfSync('sha256', this.#key, NO_DATA, info, 32))))
+  }
+
   #advance(): void {
+    if (++this.#counter % MESSAGES_PER_AES_KEY === 0) this.#aesKey = undefined
+    // Increments the nonce with carry.
     const nonce = this.#nonce
-    for (let i = 4; i < nonce.length; i++) {
-      nonce[i]!++
-      if (nonce[i] !== 0) return
-    }
+    for (let i = 4; ++nonce[i]! === 256; i++);
   }
 }

@@ -1,36 +1,47 @@
-import { releaseBuffer } from '../../base/release-buffer.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { LARGE_FORMAT, type MessageFormat } from '../../../protocols/large-messages/constants.ts'
 
-export const PREFIX_BYTES = 2
+/** A split message of at least this size is assembled in a reusable buffer. */
+const MIN_REUSED_BYTES = 16_384
+/** The reusable buffer, while no reader holds it. Reuse keeps it in the CPU cache. */
+let spare: ArrayBufferLike | undefined
 
 /**
- * Splits a byte stream into Noise messages, each prefixed by a 16-bit big-endian length. It keeps no reference to a
- * chunk, and holds at most one incomplete message.
+ * Splits a byte stream into length-prefixed Noise messages. It keeps no reference to a chunk, and holds at most one
+ * incomplete message.
  */
 export class NoiseMessageReader {
+  readonly #format: MessageFormat
   readonly #onMessage: (message: Uint8Array) => void
-  /** The first byte of a prefix that was split between chunks, or -1. */
-  #highByte = -1
+  /** The bytes of the length prefix that have arrived, and their value. */
+  #prefixBytes = 0
+  #size = 0
   #incomplete: Uint8Array | undefined
   #filled = 0
 
-  /** A message of 8 KiB or more is valid only until `onMessage` returns. */
-  constructor(onMessage: (message: Uint8Array) => void) {
+  /** A message of 16 KiB or more is valid only until `onMessage` returns. */
+  constructor(format: MessageFormat, onMessage: (message: Uint8Array) => void) {
+    this.#format = format
     this.#onMessage = onMessage
   }
 
+  /** Throws `ERR_MALFORMED` or the error of `onMessage`. The reader is unusable afterwards. */
   push(chunk: Uint8Array): void {
     const { length } = chunk
+    const { prefixBytes, maxBytes } = this.#format
     let at = this.#incomplete === undefined ? 0 : this.#fill(this.#incomplete, chunk, 0)
     while (at < length) {
-      if (this.#highByte < 0) this.#highByte = chunk[at++]!
-      if (at === length) return
-      const size = (this.#highByte << 8) | chunk[at++]!
-      this.#highByte = -1
+      const size = (this.#size << 8) | chunk[at++]!
+      this.#size = size
+      if (++this.#prefixBytes < prefixBytes) continue
+      this.#prefixBytes = this.#size = 0
+      if (size > maxBytes)
+        throw new MeshError('ERR_MALFORMED', `A Noise message has ${size} bytes, but the limit is ${maxBytes}.`)
       if (at + size <= length) {
-        this.#onMessage(chunk.subarray(at, at + size))
+        this.#onMessage(new Uint8Array(chunk.buffer, chunk.byteOffset + at, size))
         at += size
       } else {
-        this.#incomplete = Buffer.allocUnsafeSlow(size)
+        this.#incomplete = allocate(size)
         at = this.#fill(this.#incomplete, chunk, at)
       }
     }
@@ -38,14 +49,22 @@ export class NoiseMessageReader {
 
   /** Returns the offset in `chunk` after the copied bytes. */
   #fill(message: Uint8Array, chunk: Uint8Array, at: number): number {
-    const end = Math.min(chunk.length, at + message.length - this.#filled)
-    message.set(chunk.subarray(at, end), this.#filled)
-    this.#filled += end - at
-    if (this.#filled < message.length) return end
-    this.#incomplete = undefined
-    this.#filled = 0
-    this.#onMessage(message)
-    releaseBuffer(message)
-    return end
+    const count = Math.min(chunk.length - at, message.length - this.#filled)
+    message.set(new Uint8Array(chunk.buffer, chunk.byteOffset + at, count), this.#filled)
+    this.#filled += count
+    if (this.#filled === message.length) {
+      this.#incomplete = undefined
+      this.#filled = 0
+      this.#onMessage(message)
+      if (message.length >= MIN_REUSED_BYTES) spare = message.buffer
+    }
+    return at + count
   }
+}
+
+function allocate(size: number): Uint8Array {
+  if (size < MIN_REUSED_BYTES) return new Uint8Array(size)
+  const memory = spare ?? new ArrayBuffer(LARGE_FORMAT.maxBytes)
+  spare = undefined
+  return new Uint8Array(memory, 0, size)
 }

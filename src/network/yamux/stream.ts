@@ -5,7 +5,7 @@ import { type DirectSource, isFlowing, type OnChunk } from '../chunks.ts'
 import { INITIAL_WINDOW_BYTES, ReceiveWindow } from '../core/receive-window.ts'
 import { Flag, FrameType, HEADER_BYTES } from './frames.ts'
 
-/** Two full Noise messages. Larger writes are split, so that backpressure applies between their frames. */
+/** Two standard Noise messages, or a large one. Larger writes are split, so that backpressure applies between their frames. */
 const MAX_BODY_BYTES = 2 * 65_519 - HEADER_BYTES
 
 /** The muxer, as seen by a stream. */

@@ -1,0 +1,3 @@
+/** Exports of the large-messages extension of Noise. */
+
+export * from './constants.ts'
