@@ -1,13 +1,16 @@
-import { cachedString } from './string-cache.ts'
-
 /**
- * Fast MessagePack decoder for small, plain values. Anything else, including malformed input, falls back to
- * messagepack.ts, which gives the same results. Measured against msgpackr: 146 ns instead of 545 for a 128-byte put
- * command, and 57 ns instead of 150 for `{ get: 'key-17' }`.
+ * Single-pass MessagePack decoder for JSON-like values, bytes and typed arrays. Anything else, including malformed
+ * input, falls back to messagepack.ts, which gives the same results but first validates the input.
  */
 
-/** Beyond this depth, msgpackr is just as fast. */
-const MAX_LEVELS = 6
+import { copyFrom } from './copy.ts'
+import { cachedString } from './string-cache.ts'
+import { readTypedArray, TYPED_ARRAY_KEY } from './typed-arrays.ts'
+
+/** Deeper values are rare, and the fallback enforces the real limit. */
+const MAX_LEVELS = 32
+/** Strings up to this length go through the cache. */
+const SHORT_TEXT = 31
 
 /** Sentinel for input that needs the fallback. */
 const OTHER: unique symbol = Symbol('not plain')
@@ -19,22 +22,33 @@ const doubleView = new DataView(double.buffer)
 let source: Uint8Array
 let at: number
 let end: number
+let copiesBytes: boolean
 
-/** Decodes exactly one value, or calls `otherwise` if it is not plain. Byte arrays in the result are views. */
-export function readPlain(bytes: Uint8Array, otherwise: (bytes: Uint8Array) => unknown): unknown {
+/**
+ * Decodes the one value in `bytes` from offset `from`, or calls `otherwise` with those bytes if it is not plain. With
+ * `copy`, the result shares no memory with `bytes`. Otherwise its byte arrays are views.
+ */
+export function readPlain(
+  bytes: Uint8Array,
+  from: number,
+  copy: boolean,
+  otherwise: (bytes: Uint8Array) => unknown
+): unknown {
   source = bytes
-  at = 0
+  at = from
   end = bytes.length
+  copiesBytes = copy
   const value = read(0)
-  return value === OTHER || at !== end ? otherwise(bytes) : value
+  if (value !== OTHER && at === end) return value
+  return otherwise(copy ? copyFrom(bytes, from) : bytes.subarray(from))
 }
 
 function read(level: number): unknown {
   if (at >= end) return OTHER
   const token = source[at++]!
   if (token < 0x80) return token
-  if (token < 0x90) return level < MAX_LEVELS ? readMembers(token & 0x0f, level) : OTHER
-  if (token < 0xa0) return level < MAX_LEVELS ? readItems(token & 0x0f, level) : OTHER
+  if (token < 0x90) return readMembers(token & 0x0f, level)
+  if (token < 0xa0) return readItems(token & 0x0f, level)
   if (token < 0xc0) return readText(token & 0x1f)
   if (token >= 0xe0) return token - 0x100
   switch (token) {
@@ -45,9 +59,9 @@ function read(level: number): unknown {
     case 0xc3:
       return true
     case 0xc4:
-      return readBytes(readWhole(1))
     case 0xc5:
-      return readBytes(readWhole(2))
+    case 0xc6:
+      return readBytes(readWhole(1 << (token - 0xc4)))
     case 0xcc:
       return at + 1 > end ? OTHER : readWhole(1)
     case 0xcd:
@@ -64,6 +78,16 @@ function read(level: number): unknown {
       return at + 4 > end ? OTHER : readWhole(4) | 0
     case 0xd4:
       return at + 2 > end || readWhole(2) !== 0 ? OTHER : undefined
+    case 0xd9:
+    case 0xda:
+    case 0xdb:
+      return readText(readWhole(1 << (token - 0xd9)))
+    case 0xdc:
+    case 0xdd:
+      return readItems(readWhole(2 << (token - 0xdc)), level)
+    case 0xde:
+    case 0xdf:
+      return readMembers(readWhole(2 << (token - 0xde)), level)
     default:
       return OTHER
   }
@@ -85,19 +109,26 @@ function readDouble(): unknown {
 function readBytes(length: number): unknown {
   const from = at
   at += length
-  return at <= end ? new Uint8Array(source.buffer, source.byteOffset + from, length) : OTHER
+  if (!(at <= end)) return OTHER
+  const view = new Uint8Array(source.buffer, source.byteOffset + from, length)
+  return copiesBytes ? copyFrom(view, 0) : view
 }
 
 function readText(length: number): string | typeof OTHER {
   const from = at
   at += length
-  if (at > end) return OTHER
-  return cachedString(source, from, at) ?? OTHER
+  if (!(at <= end)) return OTHER
+  const cached = length <= SHORT_TEXT ? cachedString(source, from, at) : undefined
+  if (cached !== undefined) return cached
+  const text: string = Buffer.prototype.utf8Slice.call(source, from, at)
+  // Invalid UTF-8 decodes to the replacement character. The fallback tells it from a genuine one.
+  return text.includes('\ufffd') ? OTHER : text
 }
 
 function readItems(count: number, level: number): unknown {
-  const items: unknown[] = []
-  for (let i = 0; i < count; i++) {
+  if (level >= MAX_LEVELS || !(count <= end - at)) return OTHER
+  const items: unknown[] = count >= 0x10 && source[at] === 0xcb ? readDoubles(count) : []
+  for (let i = items.length; i < count; i++) {
     const item = read(level + 1)
     if (item === OTHER) return OTHER
     items.push(item)
@@ -105,19 +136,39 @@ function readItems(count: number, level: number): unknown {
   return items
 }
 
+/** Reads the leading doubles of a list, such as an embedding, without boxing them. */
+function readDoubles(count: number): number[] {
+  const view = new DataView(source.buffer, source.byteOffset, end)
+  const from = at
+  const most = Math.min(count, Math.floor((end - from) / 9))
+  let length = 0
+  while (length < most && view.getUint8(from + 9 * length) === 0xcb) length++
+  const doubles = new Array<number>(length)
+  for (let i = 0; i < length; i++) doubles[i] = view.getFloat64(from + 9 * i + 1)
+  at += 9 * length
+  return doubles
+}
+
 function readMembers(count: number, level: number): unknown {
+  if (level >= MAX_LEVELS || !(count <= end - at)) return OTHER
   const members: Record<string, unknown> = {}
   for (let i = 0; i < count; i++) {
     const token = at < end ? source[at++]! : 0
-    if (token < 0xa0 || token >= 0xc0) return OTHER
-    const first = source[at]
-    // The key may be a tag or `__proto__`.
-    if (first === 0x24 || first === 0x5f) return OTHER
-    const key = readText(token & 0x1f)
-    if (key === OTHER) return OTHER
+    const key = token >= 0xa0 && token < 0xc0 ? readText(token & 0x1f) : token === 0xd9 ? readText(readWhole(1)) : OTHER
+    if (key === OTHER || key === '__proto__') return OTHER
+    if (count === 1 && key.charCodeAt(0) === 0x24) return key === TYPED_ARRAY_KEY ? readTagged(level) : OTHER
     const value = read(level + 1)
     if (value === OTHER) return OTHER
     members[key] = value
   }
   return members
+}
+
+/** A typed array copies its bytes in any case. */
+function readTagged(level: number): unknown {
+  const before = copiesBytes
+  copiesBytes = false
+  const body = read(level + 1)
+  copiesBytes = before
+  return readTypedArray(body) ?? OTHER
 }

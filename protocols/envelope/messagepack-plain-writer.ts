@@ -1,42 +1,71 @@
 /**
- * Fast MessagePack encoder for small, plain values, which covers most commands, queries and replies. Long or non-ASCII
- * strings, deep nesting and other types fall back to messagepack.ts, which writes the same bytes. Measured against
- * msgpackr: 195 ns instead of 449 for a 128-byte put command, and 56 ns instead of 126 for `{ get: 'key-17' }`.
+ * Single-pass MessagePack encoder for JSON-like values, bytes and typed arrays. Other types, values that need a tagged
+ * form and deep nesting fall back to messagepack.ts, which writes the same bytes but first surveys the value.
  */
 
-/** Beyond these limits, msgpackr is just as fast. */
-const MAX_LEVELS = 6
-const MAX_ITEMS = 15
-const MAX_TEXT = 31
+import { isBytes } from './kinds.ts'
+import { isTypedArray, TYPED_ARRAY_KEY, tagTypedArray } from './typed-arrays.ts'
 
-/** Sentinel for a value that needs the fallback. */
-export const NOT_PLAIN = -1
+/** Deeper values are rare, and the fallback enforces the real limit. */
+const MAX_LEVELS = 32
+/** Up to this length, a loop is faster than a call into native code. */
+const SHORT_TEXT = 31
+/** The longest header of a string, list or map. */
+const MAX_HEADER = 5
+
+/** Size of the slab that small values share, copied from Node's buffer pool. */
+const SLAB_BYTES = 8_192
+/** A larger slab holds one value, so that it is freed with that value. */
+const MAX_SHARED_BYTES = 256 * 1_024
+const NO_SLAB = new Uint8Array(0)
 
 /** Scratch space for a big-endian double. */
 const double = new Uint8Array(8)
 const doubleView = new DataView(double.buffer)
 
-let target: Uint8Array
-let position: number
-let limit: number
+/** The current slab. The value being written starts at `origin`, and moves to a new slab if it outgrows this one. */
+let target: Uint8Array = NO_SLAB
+let origin = 0
+let position = 0
 /** Guards the module state against a getter that calls the encoder re-entrantly. */
 let busy = false
 
-/** Encodes into `bytes[at, end)`. Returns the end offset, or `NOT_PLAIN` if the value is not plain or does not fit. */
-export function writePlain(value: unknown, bytes: Uint8Array, at: number, end: number): number {
-  if (busy) return NOT_PLAIN
+/** Returns bytes that the caller owns, or undefined if the value is not plain. */
+export function writePlain(value: unknown): Uint8Array | undefined {
+  if (busy) return undefined
   busy = true
-  target = bytes
-  position = at
-  limit = end
   try {
-    return write(value, 0) ? position : NOT_PLAIN
+    if (!write(value, 0)) return undefined
+    const bytes = new Uint8Array(target.buffer, origin, position - origin)
+    origin = position
+    return bytes
   } catch {
     // A getter or proxy threw. The fallback encoder reports it.
-    return NOT_PLAIN
+    return undefined
   } finally {
+    if (target.length > MAX_SHARED_BYTES) {
+      target = NO_SLAB
+      origin = 0
+    }
+    position = origin
     busy = false
   }
+}
+
+function reserve(bytes: number): void {
+  if (position + bytes > target.length) grow(bytes)
+}
+
+function grow(bytes: number): void {
+  const written = position - origin
+  const needed = written + bytes
+  // A small slab has room for several values of this size. A large one doubles what is written, to amortise the copy.
+  const size = 4 * needed <= MAX_SHARED_BYTES ? 4 * needed : needed + written + SLAB_BYTES
+  const slab = new Uint8Array(Math.max(SLAB_BYTES, size))
+  if (written > 0) slab.set(target.subarray(origin, position))
+  target = slab
+  origin = 0
+  position = written
 }
 
 function write(value: unknown, level: number): boolean {
@@ -44,6 +73,7 @@ function write(value: unknown, level: number): boolean {
     case 'string':
       return writeText(value)
     case 'number':
+      reserve(9)
       return writeNumber(value)
     case 'boolean':
       return writeByte(value ? 0xc3 : 0xc2)
@@ -60,98 +90,97 @@ function write(value: unknown, level: number): boolean {
 function writeInside(value: object, level: number): boolean {
   const prototype = Object.getPrototypeOf(value)
   if (prototype === Object.prototype) return writeMembers(value as Record<string, unknown>, level)
-  if (prototype === Uint8Array.prototype) return writeBytes(value as Uint8Array)
-  return prototype === Array.prototype && Array.isArray(value) && writeItems(value, level)
+  if (prototype === Array.prototype) return Array.isArray(value) && writeItems(value, level)
+  if (isBytes(value)) return writeBytes(value)
+  if (!isTypedArray(value)) return false
+  return writeByte(0x81) && writeText(TYPED_ARRAY_KEY) && writeItems(tagTypedArray(value)[TYPED_ARRAY_KEY], level + 1)
 }
 
-function writeByte(byte: number): boolean {
-  if (position >= limit) return false
+function writeByte(byte: number): true {
+  reserve(1)
   target[position++] = byte
   return true
 }
 
+/** Requires 9 reserved bytes. Returns false for -0, which needs a tagged form. */
 function writeNumber(value: number): boolean {
-  if (value >>> 0 === value) return (value !== 0 || 1 / value > 0) && writeWhole(value)
-  return (value | 0) === value ? writeNegative(value) : writeDouble(value)
-}
-
-/** From -2³¹ to -1. */
-function writeNegative(value: number): boolean {
-  if (value >= -0x20) return writeByte(value & 0xff)
-  if (position + 5 > limit) return false
-  if (value >= -0x80) {
-    target[position++] = 0xd0
-  } else if (value >= -0x8000) {
-    target[position++] = 0xd1
-    target[position++] = value >> 8
+  if (value >>> 0 === value) {
+    if (value === 0 && 1 / value < 0) return false
+    if (value < 0x80) target[position++] = value
+    else position = writeSized(position, 0xcc, value, value < 0x100 ? 1 : value < 0x10000 ? 2 : 4)
+  } else if ((value | 0) === value) {
+    if (value >= -0x20) target[position++] = value
+    else position = writeSized(position, 0xd0, value, value >= -0x80 ? 1 : value >= -0x8000 ? 2 : 4)
   } else {
-    target[position++] = 0xd2
-    target[position++] = value >> 24
-    target[position++] = value >> 16
-    target[position++] = value >> 8
+    target[position++] = 0xcb
+    doubleView.setFloat64(0, value)
+    for (let i = 0; i < 8; i++) target[position++] = double[i]!
   }
-  target[position++] = value
   return true
 }
 
-function writeDouble(value: number): boolean {
-  if (position + 9 > limit) return false
-  target[position++] = 0xcb
-  doubleView.setFloat64(0, value)
-  for (let i = 0; i < 8; i++) target[position++] = double[i]!
-  return true
+/**
+ * Writes a token and an integer of 1, 2 or 4 bytes at `at`, and returns the end offset. `token` is that of the 1-byte
+ * form, and the wider forms follow it.
+ */
+function writeSized(at: number, token: number, value: number, size: number): number {
+  target[at] = token + (size >> 1)
+  for (let i = 0; i < size; i++) target[at + size - i] = value >> (8 * i)
+  return at + 1 + size
 }
 
-/** From 0 to 2³² - 1. */
-function writeWhole(value: number): boolean {
-  if (value < 0x80) return writeByte(value)
-  if (position + 5 > limit) return false
-  if (value < 0x100) {
-    target[position++] = 0xcc
-  } else if (value < 0x10000) {
-    target[position++] = 0xcd
-    target[position++] = value >>> 8
-  } else {
-    target[position++] = 0xce
-    target[position++] = value >>> 24
-    target[position++] = value >>> 16
-    target[position++] = value >>> 8
-  }
-  target[position++] = value
-  return true
-}
+const lengthSize = (length: number): number => (length < 0x100 ? 1 : length < 0x10000 ? 2 : 4)
 
 function writeText(text: string): boolean {
   const { length } = text
-  if (length > MAX_TEXT || position + 1 + length > limit) return false
-  target[position++] = 0xa0 | length
+  if (length > SHORT_TEXT) return writeUtf8(text)
+  reserve(1 + length)
+  const bytes = target
+  let at = position
+  bytes[at++] = 0xa0 | length
   let all = 0
   for (let i = 0; i < length; i++) {
     const unit = text.charCodeAt(i)
     all |= unit
-    target[position++] = unit
+    bytes[at++] = unit
   }
-  return all < 0x80
+  if (all >= 0x80) return writeUtf8(text)
+  position = at
+  return true
 }
 
-function writeBytes(bytes: Uint8Array): boolean {
+const textHeaderSize = (length: number): number => (length < 0x20 ? 1 : 1 + lengthSize(length))
+
+function writeUtf8(text: string): boolean {
+  if (!text.isWellFormed()) return false
+  // A UTF-16 unit takes at most three bytes. For a long text, counting is cheaper than that much memory.
+  const most = text.length < SLAB_BYTES ? 3 * text.length : Buffer.byteLength(text)
+  reserve(MAX_HEADER + most)
+  const guess = position + textHeaderSize(text.length)
+  const length = Buffer.prototype.utf8Write.call(target, text, guess, most)
+  const start = position + textHeaderSize(length)
+  if (start > guess) target.copyWithin(start, guess, guess + length)
+  if (length < 0x20) target[position] = 0xa0 | length
+  else writeSized(position, 0xd9, length, lengthSize(length))
+  position = start + length
+  return true
+}
+
+function writeBytes(bytes: Uint8Array): true {
   const { length } = bytes
-  if (length >= 0x10000 || position + 3 + length > limit) return false
-  if (length < 0x100) {
-    target[position++] = 0xc4
-  } else {
-    target[position++] = 0xc5
-    target[position++] = length >>> 8
-  }
-  target[position++] = length
+  reserve(MAX_HEADER + length)
+  position = writeSized(position, 0xc4, length, lengthSize(length))
   target.set(bytes, position)
   position += length
   return true
 }
 
 function writeItems(items: readonly unknown[], level: number): boolean {
-  if (items.length > MAX_ITEMS || !writeByte(0x90 | items.length)) return false
-  for (let i = 0; i < items.length; i++) {
+  const { length } = items
+  reserve(MAX_HEADER)
+  if (length < 0x10) target[position++] = 0x90 | length
+  else position = writeSized(position, 0xdb, length, length < 0x10000 ? 2 : 4)
+  for (let i = length >= 0x10 && typeof items[0] === 'number' ? writeNumbers(items) : 0; i < length; i++) {
     const item = items[i]
     // Sparse arrays are not supported.
     if (item === undefined && !(i in items)) return false
@@ -160,16 +189,58 @@ function writeItems(items: readonly unknown[], level: number): boolean {
   return true
 }
 
+/** Doubles written between two checks for room. */
+const RUN = 512
+
+/** Writes the leading numbers of a list, such as an embedding, without boxing them. Returns how many it wrote. */
+function writeNumbers(items: readonly unknown[]): number {
+  const { length } = items
+  let i = 0
+  while (i < length) {
+    const end = Math.min(length, i + RUN)
+    reserve(9 * (end - i))
+    const view = new DataView(target.buffer)
+    let at = position
+    for (; i < end; i++) {
+      const item = items[i]
+      if (typeof item !== 'number' || Object.is(item, -0)) break
+      if (item >>> 0 === item || (item | 0) === item) {
+        position = at
+        writeNumber(item)
+        at = position
+      } else {
+        view.setUint8(at, 0xcb)
+        view.setFloat64(at + 1, item)
+        at += 9
+      }
+    }
+    position = at
+    if (i < end) break
+  }
+  return i
+}
+
 function writeMembers(value: Record<string, unknown>, level: number): boolean {
-  const start = position
+  const offset = position - origin
   let count = 0
-  if (!writeByte(0x80)) return false
+  let mayBeTag = false
+  writeByte(0x80)
   for (const key in value) {
-    const first = key.charCodeAt(0)
-    // The key may be a tag or `__proto__`.
-    if (first === 0x24 || first === 0x5f || ++count > MAX_ITEMS || !Object.hasOwn(value, key)) return false
+    if (key === '__proto__' || !Object.hasOwn(value, key)) return false
+    if (count++ === 0) mayBeTag = key.charCodeAt(0) === 0x24
     if (!writeText(key) || !write(value[key], level + 1)) return false
   }
-  target[start] = 0x80 | count
-  return true
+  if (count < 0x10) target[origin + offset] = 0x80 | count
+  else widenMapHeader(offset, count)
+  // An object whose only key starts with `$` may have to be escaped.
+  return !(mayBeTag && count === 1)
+}
+
+function widenMapHeader(offset: number, count: number): void {
+  const size = count < 0x10000 ? 2 : 4
+  reserve(size)
+  const start = origin + offset
+  target.copyWithin(start + 1 + size, start + 1, position)
+  writeSized(start, 0xdd, count, size)
+  position += size
 }

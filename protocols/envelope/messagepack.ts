@@ -1,8 +1,8 @@
-import { Packr, RESET_BUFFER_MODE, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr'
+import { Packr, Unpackr } from 'msgpackr'
 import { MeshError } from '../errors.ts'
 import { Kind, survey } from './kinds.ts'
 import { readPlain } from './messagepack-plain-reader.ts'
-import { NOT_PLAIN, writePlain } from './messagepack-plain-writer.ts'
+import { writePlain } from './messagepack-plain-writer.ts'
 import { scan, withWholeMilliseconds } from './messagepack-scan.ts'
 import { plainForm } from './plain-form.ts'
 import { lift, lower } from './tags.ts'
@@ -27,58 +27,28 @@ function prepare(value: unknown, root: string | undefined, useToJson = true): un
 
 /** Encodes a value into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE` with a path that starts at `root`. */
 export function pack(value: unknown, root?: string, useToJson = true): Uint8Array {
-  const shared = slab
-  const from = used
-  const end = writePlain(value, shared, from, shared.length)
-  if (end !== NOT_PLAIN) {
-    // A re-entrant call from a getter may have replaced the slab.
-    if (shared === slab) used = end
-    return new Uint8Array(shared.buffer, from, end - from)
-  }
-  // The fast path may have failed for lack of space. Make space for the next call.
-  if (slab.length - used < SLAB_BYTES / 2) newSlab()
+  const plain = writePlain(value)
+  if (plain !== undefined) return plain
   const bytes = packr.pack(prepare(value, root, useToJson))
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** Size of the slab that small values share, copied from Node's buffer pool. */
-const SLAB_BYTES = 8_192
-
-let slab = new Uint8Array(SLAB_BYTES)
-let used = 0
-
-function newSlab(): void {
-  slab = new Uint8Array(SLAB_BYTES)
-  used = 0
-}
-
-/**
- * Encodes into `target` at offset `at`. Returns the end offset, or -1 if the value does not fit. msgpackr never writes
- * to `target` directly, because it aligns its output, needs 2 KiB of slack and retains the buffer.
- */
+/** Encodes into `target` at offset `at`. Returns the end offset, or -1 if the value does not fit. */
 export function packInto(value: unknown, target: Uint8Array, at: number): number {
-  const plain = writePlain(value, target, at, target.length)
-  if (plain !== NOT_PLAIN) return plain
-  const scratch = packr.pack(prepare(value, undefined), REUSE_BUFFER_MODE | RESET_BUFFER_MODE) as unknown as Scratch
-  const { start, end } = scratch
-  const after = at + end - start
-  if (after > target.length) return -1
-  if (end - start > SMALL) target.set(scratch.subarray(start, end), at)
-  else for (let from = start, to = at; from < end; ) target[to++] = scratch[from++]!
-  return after
+  const bytes = pack(value)
+  if (at + bytes.length > target.length) return -1
+  target.set(bytes, at)
+  return at + bytes.length
 }
-
-interface Scratch extends Uint8Array {
-  start: number
-  end: number
-}
-
-/** Below this many bytes a loop copies faster than `set`. Measured. */
-const SMALL = 96
 
 /** Decodes exactly one value. Byte arrays in the result are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function unpack(bytes: Uint8Array): unknown {
-  return readPlain(bytes, unpackAny)
+  return readPlain(bytes, 0, false, unpackAny)
+}
+
+/** Like `unpack` for the bytes from offset `from`, but the result shares no memory with them. */
+export function unpackCopy(bytes: Uint8Array, from = 0): unknown {
+  return readPlain(bytes, from, true, unpackAny)
 }
 
 function unpackAny(bytes: Uint8Array): unknown {

@@ -1,9 +1,11 @@
 /** Interprets the data code of a header, which names the payload's format and compression. */
 
 import { inflate } from './compression.ts'
+import { copyFrom } from './copy.ts'
 import { type DataFormat, decodeData } from './data.ts'
 import type { Compression } from './message.ts'
-import { CompressionCode } from './outgoing.ts'
+import { unpackCopy } from './messagepack.ts'
+import { CompressionCode, DataCode } from './outgoing.ts'
 
 /** Indexed by `DataCode`. */
 const FORMATS: readonly DataFormat[] = ['none', 'bytes', 'messagepack', 'json', 'protobuf', 'erlang-term']
@@ -35,4 +37,9 @@ export function formatOf(code: number): DataFormat {
 export function readData(bytes: Uint8Array, code: number): unknown {
   if (code > FORMAT) return decodeData(inflate(bytes, compressionOf(code)), FORMATS[code & FORMAT]!)
   return decodeData(bytes, FORMATS[code]!)
+}
+
+/** Like `readData` for the bytes from offset `from`, but the result shares no memory with them. */
+export function readDataCopy(bytes: Uint8Array, from: number, code: number): unknown {
+  return code === DataCode.messagepack ? unpackCopy(bytes, from) : readData(copyFrom(bytes, from), code)
 }

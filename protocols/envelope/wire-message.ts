@@ -3,7 +3,6 @@
 import { Protection } from '../secure-channel/constants.ts'
 import type { AttributeSet } from './attributes.ts'
 import { inflatedLength } from './compression.ts'
-import { copyFrom } from './copy.ts'
 import { formatId, formatTrace } from './id.ts'
 import { isoTime } from './iso-time.ts'
 import type {
@@ -18,7 +17,7 @@ import type {
 import { nextSpan, rootTrace, traceOf } from './message-trace.ts'
 import type { Extra, Outgoing } from './outgoing.ts'
 import { PLAIN_FORM } from './plain-form.ts'
-import { isCompressed, readData } from './read-data.ts'
+import { isCompressed, readData, readDataCopy } from './read-data.ts'
 import { isSampled, TraceFlag } from './trace.ts'
 
 /** The fields of a request that its reply refers to. */
@@ -130,8 +129,9 @@ export class WireMessage implements Message {
       const body = this.#body
       // Copy small payloads, so that they do not retain a chunk shared with hundreds of other messages.
       const shared = body.buffer.byteLength > 2 * body.length + 1024
-      const bytes = shared ? copyFrom(body, this.#dataAt) : body.subarray(this.#dataAt)
-      this.#data = readData(bytes, this.#code)
+      this.#data = shared
+        ? readDataCopy(body, this.#dataAt, this.#code)
+        : readData(body.subarray(this.#dataAt), this.#code)
     }
     return this.#data
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { pack, packInto, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, packInto, unpack, unpackCopy } from '../../../protocols/envelope/messagepack.ts'
 import { data } from './arbitraries.ts'
 
 /** Forces any enclosing value onto the general codec. */
@@ -35,6 +35,10 @@ const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
     fc.integer({ min: -33_000, max: -32_700 }),
     fc.double(),
     fc.string({ maxLength: 40 }),
+    fc.string({ unit: 'binary', maxLength: 130, size: 'max' }),
+    fc.constantFrom<unknown>('\ufeffa', '\ufffd', '\ud800', { $typedArray: ['Float32Array', 1] }, { $set: 1, a: 1 }),
+    fc.array(fc.oneof({ arbitrary: fc.double(), weight: 20 }, fc.integer()), { minLength: 16, maxLength: 40 }),
+    fc.float32Array({ maxLength: 70 }),
     fc.uint8Array({ maxLength: 300 }),
     fc.array(tie('value'), { maxLength: 17 }),
     fc.dictionary(key, tie('value'), { maxKeys: 17, noNullPrototype: true })
@@ -76,6 +80,7 @@ describe('envelope: plain MessagePack', () => {
           if (typeof bytes === 'string') return
           const packed = (bytes as { value: Uint8Array }).value
           assert.deepEqual(unpack(packed), readOtherwise(packed))
+          assert.deepEqual(unpackCopy(Buffer.concat([Uint8Array.of(0), packed]), 1), unpack(packed))
           const room = new Uint8Array(packed.length + 2)
           assert.equal(packInto(value, room, 2), room.length)
           assert.deepEqual(room.subarray(2), packed)
@@ -102,6 +107,29 @@ describe('envelope: plain MessagePack', () => {
       }),
       { numRuns: 5_000 }
     )
+  })
+
+  it('matches the general codec at each size of header, across slabs', () => {
+    for (const length of [15, 16, 31, 32, 255, 256, 2_731, 8_192, 21_846, 65_535, 65_536]) {
+      const numbers = Array.from({ length }, (_, i) => (i % 700 === 699 ? i : i + 0.5))
+      const members = Object.fromEntries(numbers.map((number, i) => [`k${i}`, number]))
+      for (const part of ['a'.repeat(length), '€'.repeat(length), new Uint8Array(length).fill(7), numbers, members]) {
+        const value = { before: 'x', part, after: true }
+        const bytes = pack(value)
+        assert.equal(Buffer.compare(bytes, otherwise(value)), 0, `${typeof part} of ${length}`)
+        assert.deepEqual(unpack(bytes), value)
+      }
+    }
+  })
+
+  it('copies byte arrays on request, on both paths', () => {
+    for (const other of [1, OTHER]) {
+      const value = { bytes: Uint8Array.of(1), vector: Float32Array.of(2), later: Uint8Array.of(3), other }
+      const bytes = pack(value)
+      const copy = unpackCopy(bytes)
+      bytes.fill(0)
+      assert.deepEqual(copy, value)
+    }
   })
 
   it('is reentrant when a getter encodes another value', () => {
