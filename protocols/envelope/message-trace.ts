@@ -28,13 +28,16 @@ const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){2}-(?!0000-0{12}$)[0-9a-f]{4}-[0-9a-f
 function digitsOf(id: string, ours: boolean): string {
   if (ours || UUID.test(id))
     return id.slice(0, 8) + id.slice(9, 13) + id.slice(14, 18) + id.slice(19, 23) + id.slice(24)
-  return [0x811c9dc5, 0x9e3779b9, 0x243f6a88, 0xb7e15162].map((basis) => fnv1a(id, basis)).join('')
+  return fnv1a(id, 0x811c9dc5) + fnv1a(id, 0x9e3779b9) + fnv1a(id, 0x243f6a88) + fnv1a(id, 0xb7e15162)
 }
+
+/** `toString(16)` is slow for numbers beyond 31 bits. */
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
 /** Non-cryptographic hash of eight hex digits. It is always odd, so never all zero. */
 function fnv1a(text: string, basis: number): string {
   let hash = basis
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
   hash ^= hash >>> 15
-  return ((hash | 1) >>> 0).toString(16).padStart(8, '0')
+  return HEX[hash >>> 24]! + HEX[(hash >>> 16) & 0xff]! + HEX[(hash >>> 8) & 0xff]! + HEX[(hash & 0xff) | 1]!
 }

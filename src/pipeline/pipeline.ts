@@ -73,9 +73,10 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
 
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const trace = parentOf(options.trace)
-    const outcome = await withBoundedSignal(clock, `send to pipeline '${id}'`, options, (signal) =>
-      submit(driver, item, overflow, signal, trace)
-    )
+    const run = (signal?: AbortSignal) => submit(driver, item, overflow, signal, trace)
+    // Creating a signal costs as much as a call to a stage.
+    const isBounded = options.signal !== undefined || options.timeout !== undefined
+    const outcome = await (isBounded ? withBoundedSignal(clock, `send to pipeline '${id}'`, options, run) : run())
     if (outcome.status === 'done') return outcome.result
     throw lossError(id, outcome.reason, outcome.loss, [outcome.sequence])
   }

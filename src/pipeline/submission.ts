@@ -37,7 +37,7 @@ export async function submit(
   driver: PipelineDriver,
   item: unknown,
   overflow: 'buffer' | 'reject',
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
   trace: TraceContext | undefined
 ): Promise<Outcome> {
   const { id, admission, highWatermark } = driver
@@ -73,6 +73,7 @@ export async function submit(
     }
   }
   const sequence = await admission.pass(() => driver.enter(own, owner), signal)
+  if (signal === undefined) return await promise
   const withdraw = () => {
     driver.withdraw(sequence)
     reject(signal.reason)
