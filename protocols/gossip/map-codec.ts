@@ -25,7 +25,9 @@ class Writers {
   readonly #places = new Map<string, number>()
 
   dots(dots: readonly Dot[]): number[] {
-    return dots.flatMap(({ writer, number }) => [this.place(writer), number])
+    const flat: number[] = []
+    for (const { writer, number } of dots) flat.push(this.place(writer), number)
+    return flat
   }
 
   place(writer: string): number {

@@ -1,4 +1,4 @@
-import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
+import { pack, unpackCopy } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../protocols/gossip/constants.ts'
 import type { Cell } from '../../protocols/gossip/messages.ts'
@@ -64,7 +64,7 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
 
   watch({ signal }: { signal?: AbortSignal } = {}): AsyncIterableIterator<GossipMapChange<V>> {
     const view = (key: string, cell: Cell | undefined): GossipMapChange<V> => {
-      return { key, value: valueIn(cell), origin: cell?.writer.split('/')[0] }
+      return { key, value: valueIn(cell), origin: cell && originOf(cell) }
     }
     return this.#map.watch(view, signal)
   }
@@ -79,6 +79,10 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
 }
 
 function valueIn<V>(cell: Cell | undefined): V | undefined {
-  // Copy first, because decoded byte arrays are views into the input.
-  return cell && (unpack(cell.value.slice()) as V)
+  return cell && (unpackCopy(cell.value) as V)
+}
+
+function originOf({ writer }: Cell): string {
+  const end = writer.indexOf('/')
+  return end < 0 ? writer : writer.slice(0, end)
 }

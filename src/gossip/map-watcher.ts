@@ -11,6 +11,8 @@ export class MapWatcher<T> extends QueuedIterator<T> {
   readonly #view: View<T>
   readonly #left: (watch: MapWatcher<T>) => void
   readonly #waiting = new Map<string, Cell | undefined>()
+  /** Kept between reads, because a new iterator would skip all deleted entries again. It never passes the last entry. */
+  #cursor = this.#waiting.entries()
 
   constructor(view: View<T>, left: (watch: MapWatcher<T>) => void) {
     super()
@@ -24,14 +26,17 @@ export class MapWatcher<T> extends QueuedIterator<T> {
   }
 
   protected take(): T | undefined {
-    const [change] = this.#waiting
-    if (change === undefined) return undefined
-    this.#waiting.delete(change[0])
-    return this.#view(...change)
+    if (this.#waiting.size === 0) return undefined
+    const [key, cell] = this.#cursor.next().value!
+    this.#waiting.delete(key)
+    if (this.#waiting.size === 0) this.discard()
+    return this.#view(key, cell)
   }
 
   protected discard(): void {
     this.#waiting.clear()
+    // An iterator holds the map's old tables until it advances.
+    this.#cursor = this.#waiting.entries()
   }
 
   protected detach(): void {

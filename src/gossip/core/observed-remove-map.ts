@@ -150,9 +150,10 @@ export class ObservedRemoveMap {
   take({ seen, buckets, whole }: Pick<MapCensus, 'seen' | 'buckets' | 'whole'>): void {
     const theirs = new Map(seen.map(([writer, ranges]) => [writer, new RangeSet([...ranges])]))
     for (const { bucket, dots } of buckets) {
-      const named = new Set(dots.map(({ writer, number }) => `${writer} ${number}`))
+      const named = new Map<string, Set<number>>()
+      for (const { writer, number } of dots) named.set(writer, (named.get(writer) ?? new Set<number>()).add(number))
       for (const cell of this.#cellsIn(bucket)) {
-        if (named.has(`${cell.writer} ${cell.number}`) || !theirs.get(cell.writer)?.has(cell.number)) continue
+        if (named.get(cell.writer)?.has(cell.number) || !theirs.get(cell.writer)?.has(cell.number)) continue
         const before = this.get(cell.key)
         this.#drop(cell.key, cell)
         this.#changed(cell.key, this.get(cell.key), before)
@@ -169,8 +170,13 @@ export class ObservedRemoveMap {
 
   /** Returns a copy, so the caller may remove cells while iterating. */
   #cellsIn(bucket: number): Cell[] {
-    const winners = this.#buckets.get(bucket)?.winners.values() ?? []
-    return Array.from(winners, (winner) => [winner, ...(this.#siblings.get(winner.key) ?? [])]).flat()
+    const cells: Cell[] = []
+    for (const winner of this.#buckets.get(bucket)?.winners.values() ?? []) {
+      cells.push(winner)
+      const siblings = this.#siblings.get(winner.key)
+      if (siblings !== undefined) cells.push(...siblings)
+    }
+    return cells
   }
 
   /** Returns undefined if the writer table is full. */
