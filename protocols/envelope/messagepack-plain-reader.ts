@@ -11,6 +11,8 @@ import { readTypedArray, TYPED_ARRAY_KEY } from './typed-arrays.ts'
 const MAX_LEVELS = 32
 /** Strings up to this length go through the cache. */
 const SHORT_TEXT = 31
+/** Limits the memory that a list's header can claim before its items are read. */
+const MAX_PREALLOCATED = 4_096
 
 /** Sentinel for input that needs the fallback. */
 const OTHER: unique symbol = Symbol('not plain')
@@ -127,7 +129,7 @@ function readText(length: number): string | typeof OTHER {
 
 function readItems(count: number, level: number): unknown {
   if (level >= MAX_LEVELS || !(count <= end - at)) return OTHER
-  const items: unknown[] = count >= 0x10 && source[at] === 0xcb ? readDoubles(count) : []
+  const items: unknown[] = count >= 0x10 && isNumber(source[at]!) ? readNumbers(count) : []
   for (let i = items.length; i < count; i++) {
     const item = read(level + 1)
     if (item === OTHER) return OTHER
@@ -136,17 +138,33 @@ function readItems(count: number, level: number): unknown {
   return items
 }
 
-/** Reads the leading doubles of a list, such as an embedding, without boxing them. */
-function readDoubles(count: number): number[] {
+/** Whether a token starts a double or an integer of up to 32 bits. */
+function isNumber(token: number): boolean {
+  return token < 0x80 || token >= 0xe0 || (token >= 0xcb && token <= 0xd2 && token !== 0xcf)
+}
+
+/** Reads the leading numbers of a list, such as an embedding, without boxing them. */
+function readNumbers(count: number): number[] {
   const view = new DataView(source.buffer, source.byteOffset, end)
-  const from = at
-  const most = Math.min(count, Math.floor((end - from) / 9))
-  let length = 0
-  while (length < most && view.getUint8(from + 9 * length) === 0xcb) length++
-  const doubles = new Array<number>(length)
-  for (let i = 0; i < length; i++) doubles[i] = view.getFloat64(from + 9 * i + 1)
-  at += 9 * length
-  return doubles
+  const numbers = new Array<number>(Math.min(count, MAX_PREALLOCATED))
+  // No number is longer than 9 bytes. The caller reads those near the end of the input.
+  const last = end - 9
+  let next = at
+  let i = 0
+  for (; i < count && next <= last; i++) {
+    const token = view.getUint8(next)
+    if (token === 0xcb) {
+      numbers[i] = view.getFloat64(next + 1)
+      next += 9
+    } else if (isNumber(token)) {
+      at = next
+      numbers[i] = read(0) as number
+      next = at
+    } else break
+  }
+  at = next
+  numbers.length = i
+  return numbers
 }
 
 function readMembers(count: number, level: number): unknown {

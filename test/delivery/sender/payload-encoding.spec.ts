@@ -33,7 +33,7 @@ describe('payload encoding', () => {
     }
     assert.equal(plain!.explain({ data: records }, 'agent-1').compression.chosen, 'zstd')
     assert.match(plain!.explain({ data: records }, 'agent-3').compression.reason, /no compression algorithm in common/)
-    assert.match(plain!.explain({ data: 1 }, 'agent-1').compression.reason, /longer than it saves/)
+    assert.match(plain!.explain({ data: 1 }, 'agent-1').compression.reason, /more time than it saves/)
   })
 
   it('compresses large publications in a form that every node reads', async () => {
