@@ -47,6 +47,9 @@ class Comparison {
 
   #single(before: TypeRef, after: TypeRef, direction: Direction): string | undefined {
     if (before === 'void' && direction === 'output') return undefined
+    if (before === 'unknown' && after === 'any') return undefined
+    // The snapshot has no defaults of type parameters. test/types checks that such a result still defaults to `any`.
+    if (before === 'any' && after === 'generic') return undefined
     if (typeof before === 'string') return before === after ? undefined : ` is no longer ${before}`
     const old = this.#before[before]!
     const now = typeof after === 'number' ? this.#after[after] : undefined
@@ -61,7 +64,11 @@ class Comparison {
     // Users obtain objects with methods, such as an agent, from the library, even where they pass them back in.
     const own = direction === 'input' && this.#hasMethods(before) ? 'either' : direction
     for (const [name, old] of Object.entries(before.properties)) {
-      if (!Object.hasOwn(after.properties, name)) return `.${name} was removed`
+      if (!Object.hasOwn(after.properties, name)) {
+        // A parameter may require less of such an object than it did.
+        if (own !== direction && !old.optional) continue
+        return `.${name} was removed`
+      }
       const problem = this.compare(old.type, after.properties[name]!.type, own)
       if (problem !== undefined) return `.${name}${problem}`
     }
