@@ -2,6 +2,8 @@
 export interface OrderedMessage {
   /** True for a publication. Subscription readers resume later than handlers start. */
   readonly published: boolean
+  /** The number of publications that it stands for. Default 1. */
+  readonly length?: number
   /** Delivers the message. `waited` gives the sequence numbers that it waited for by producer, if it was held. */
   hand(waited: Readonly<Record<string, number>> | undefined): void
   /** Called instead if its successors were already delivered. */

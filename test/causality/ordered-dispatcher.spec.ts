@@ -30,6 +30,19 @@ describe('OrderedDispatcher', () => {
     assert.deepEqual(told.slice(3), ['second', 'more'])
   })
 
+  it('releases a backlog of publications in steps, all within the turn', () => {
+    const ends: (() => void)[] = []
+    const out = new OrderedDispatcher({ endOfTurn: (end) => void ends.push(end) })
+    const steps = [0]
+    const run = { published: true, length: 100, hand: () => void steps.push(steps.pop()! + 100), late() {}, wait() {} }
+    for (let i = 0; i < 50; i++) out.hand(run, undefined, false)
+    for (const end of ends.splice(0)) {
+      steps.push(0)
+      end()
+    }
+    assert.deepEqual(steps, [600, 600, 600, 600, 600, 600, 600, 600, 200, 0])
+  })
+
   it('does not let a late duplicate overtake the original', () => {
     const { out, told, item, turn } = setUp()
     out.hand(item('news', true), undefined, true)
