@@ -28,6 +28,13 @@ const domain = new TextEncoder().encode(SIGNATURE_DOMAIN)
 
 const NO_STAMP = new Uint8Array(0)
 
+/** Takes the place of a stamp in a message that shares the previous message's stamp. No real stamp is this short. */
+export const SAME_STAMP: Uint8Array = Uint8Array.of(0x7f)
+
+export function isSameStamp(stamp: Uint8Array): boolean {
+  return stamp.length === 1 && stamp[0] === SAME_STAMP[0]
+}
+
 /** A batch being built. Consecutive messages of one topic write the topic once. */
 export class BatchWriter {
   #writer = new ByteWriter(512)

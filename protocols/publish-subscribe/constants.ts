@@ -40,6 +40,8 @@ export const MAX_HISTORY_RUNS = 32
 export const MAX_BATCH_BYTES = 65_536
 /** Bounds the reader's work per batch. */
 export const MAX_BATCH_MESSAGES = 1_024
+/** The hello feature of nodes that read runs: consecutive publications that share one causal stamp. */
+export const RUNS_FEATURE = 'publication-runs'
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */

@@ -169,6 +169,11 @@ export class CausalDriver implements LinkHandler {
     if (this.#senderBlocked) this.#resumeSenders()
   }
 
+  /** While this is unchanged, a publication has the same causal predecessors as the previous one, and that one. */
+  get version(): number {
+    return this.#order.sending.version
+  }
+
   /** Like `stamp`, for a publication. */
   stampPublication(): OutgoingStamp {
     return this.#order.sending.stampMany()

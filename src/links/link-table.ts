@@ -7,6 +7,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
+import { RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
 import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
@@ -87,7 +88,7 @@ export class LinkTable implements Links, LinkOwner {
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
-      features: [JOBS_FEATURE, TYPED_ARRAYS_FEATURE]
+      features: [JOBS_FEATURE, TYPED_ARRAYS_FEATURE, RUNS_FEATURE]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
     this.#rounds.start()

@@ -3,6 +3,7 @@
 import type { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
 import type { HeaderEncoder } from '../../protocols/envelope/header-encoder.ts'
 import type { Lane } from '../../protocols/framing/constants.ts'
+import type { Hello } from '../../protocols/framing/messages.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
 
 export type { Lane }
@@ -17,6 +18,8 @@ export interface Link {
   readonly lane: Lane
   readonly direction: 'inbound' | 'outbound'
   readonly closed: boolean
+  /** The peer's hello, once it is known. */
+  readonly reader?: Hello | undefined
   /** While false, nothing has been transmitted. */
   readonly attached: boolean
   /** True while there is credit and queue capacity for another counted frame. */

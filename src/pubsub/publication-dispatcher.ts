@@ -2,8 +2,10 @@
 
 import { decodeStamp } from '../../protocols/causality/block-decoder.ts'
 import { DeliveryPath, deliveryPathOf, isTwofold } from '../../protocols/causality/constants.ts'
+import type { IncomingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { readBatch } from '../../protocols/publish-subscribe/codec.ts'
+import { isSameStamp, readBatch, type Visit } from '../../protocols/publish-subscribe/codec.ts'
+import type { PublicationSource } from '../causality/core/order.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { OrderedMessage } from '../causality/ordered-message.ts'
 import type { PubSubStats } from './stats.ts'
@@ -15,37 +17,46 @@ export interface Audience {
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number
 }
 
-const EMPTY_AUDIENCE: Audience = { matching: () => [], deliver: () => 0 }
-
-/** A causally ordered publication. */
-class OrderedPublication implements OrderedMessage {
+/** Consecutive publications under one causal stamp. They are held and delivered together. */
+class OrderedRun implements OrderedMessage {
   readonly published = true
+  readonly source: PublicationSource
+  readonly stamp: IncomingStamp
+  /** The total size of the messages. */
+  bytes = 0
   readonly #audience: Audience
   readonly #stats: PubSubStats
-  readonly #publisher: string
-  readonly #topic: string
-  #bytes: Uint8Array
+  #messages: Uint8Array[] = []
   #view = true
   readonly #relieved: () => void
 
   constructor(
+    source: PublicationSource,
+    stamp: IncomingStamp,
     audience: Audience,
     stats: PubSubStats,
-    publisher: string,
-    topic: string,
-    bytes: Uint8Array,
     relieved: () => void
   ) {
-    this.#relieved = relieved
+    this.source = source
+    this.stamp = stamp
     this.#audience = audience
     this.#stats = stats
-    this.#publisher = publisher
-    this.#topic = topic
-    this.#bytes = bytes
+    this.#relieved = relieved
+  }
+
+  get length(): number {
+    return this.#messages.length
+  }
+
+  add(bytes: Uint8Array): void {
+    this.#messages.push(bytes)
+    this.bytes += bytes.length
   }
 
   hand(): void {
-    this.#stats.delivered += this.#audience.deliver(this.#publisher, this.#topic, this.#bytes, this.#view)
+    const { producer, topic } = this.source
+    for (const bytes of this.#messages)
+      this.#stats.delivered += this.#audience.deliver(producer, topic, bytes, this.#view)
     if (!this.#view) this.#relieved()
   }
 
@@ -55,7 +66,7 @@ class OrderedPublication implements OrderedMessage {
   }
 
   wait(): void {
-    this.#bytes = this.#bytes.slice()
+    if (this.#view) this.#messages = this.#messages.map((bytes) => bytes.slice())
     this.#view = false
   }
 }
@@ -84,9 +95,16 @@ export class PublicationDispatcher {
   /** Returns the number of subscriptions reached. May throw `ERR_MALFORMED` after delivering part of the batch. */
   batch(way: DeliveryPath, publisher: string, batch: Uint8Array, audience: Audience): number {
     let reached = 0
-    readBatch(batch, (topic, bytes, stamp) => {
+    let run: OrderedRun | undefined
+    const endRun = (): void => {
+      const ended = run
+      run = undefined
+      if (ended !== undefined) this.#order!.arrivePublication(ended.stamp, ended.source, ended, ended.bytes)
+    }
+    const visit: Visit = (topic, bytes, stamp) => {
+      const continues = isSameStamp(stamp)
+      if (!continues) endRun()
       const { length } = audience.matching(topic)
-      // A refused message still advances the causal order, because others may depend on it.
       const heard = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes)
       if (stamp.length === 0 || this.#order === undefined) {
         const delivered = heard ? audience.deliver(publisher, topic, bytes, true) : 0
@@ -94,28 +112,32 @@ export class PublicationDispatcher {
         reached += delivered
         return
       }
-      if (heard) reached += length
       // Messages for this node never wait for a broadcast topic that it does not subscribe to.
       if (length === 0 && way === DeliveryPath.wide) return
-      const publication = new OrderedPublication(
-        heard ? audience : EMPTY_AUDIENCE,
-        this.#stats,
-        publisher,
-        topic,
-        bytes,
-        this.#relieved
-      )
-      const decoded = decodeStamp(stamp)
-      const { kind } = decoded
-      if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.assured && isTwofold(kind))) {
-        throw new MeshError(
-          'ERR_MALFORMED',
-          `A publication with destination kind ${kind} arrived on delivery path ${way}.`
-        )
-      }
-      const source = { kind, way, topic, producer: publisher }
-      this.#order.arrivePublication(decoded.stamp, source, publication, bytes.length)
-    })
+      if (!continues) run = this.#beginRun(way, publisher, topic, stamp, audience)
+      else if (run?.source.topic !== topic || way !== DeliveryPath.link)
+        throw new MeshError('ERR_MALFORMED', 'A publication shares the stamp of a message that has none for it.')
+      // A refused message still advances the causal order, because others may depend on it.
+      if (!heard) return
+      reached += length
+      run.add(bytes)
+    }
+    try {
+      readBatch(batch, visit)
+    } finally {
+      endRun()
+    }
     return reached
+  }
+
+  #beginRun(way: DeliveryPath, producer: string, topic: string, block: Uint8Array, audience: Audience): OrderedRun {
+    const { kind, stamp } = decodeStamp(block)
+    if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.assured && isTwofold(kind))) {
+      throw new MeshError(
+        'ERR_MALFORMED',
+        `A publication with destination kind ${kind} arrived on delivery path ${way}.`
+      )
+    }
+    return new OrderedRun({ kind, way, topic, producer }, stamp, audience, this.#stats, this.#relieved)
   }
 }

@@ -66,6 +66,14 @@ export class PublisherLinks {
     return ready
   }
 
+  /** Whether all of the peers have announced the hello feature. */
+  support(peers: readonly string[], feature: string): boolean {
+    return peers.every((name) => {
+      const features = this.#peers.get(name)?.link.reader?.features
+      return Array.isArray(features) && features.includes(feature)
+    })
+  }
+
   #wait(peer: Peer): void {
     if (peer.waiting) return
     peer.waiting = true

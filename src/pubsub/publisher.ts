@@ -22,7 +22,7 @@ import type { LogManager } from './log/log-manager.ts'
 import { PublishBuffer } from './publish-buffer.ts'
 import type { PublisherLinks } from './publisher-links.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
-import type { ReliablePublisher } from './reliable-publisher.ts'
+import type { ReliablePublisher, ReliableRoute } from './reliable-publisher.ts'
 import type { ReliableSubscription } from './reliable-subscription.ts'
 import type { PubSubStats } from './stats.ts'
 import type { LocalSubscription } from './subscription.ts'
@@ -228,39 +228,52 @@ export class Publisher {
     return reliableLocal.size === 0 || !reliableLocal.matching(topic).some((subscription) => subscription.pressing)
   }
 
-  #dispatch({ topic, bytes, ordered }: Publication, tokens: Tokens | undefined): Handed {
-    const { routes, stats, local, broadcastPublisher, self, reliable, reliableLocal } = this.#c
+  #dispatch(publication: Publication, tokens: Tokens | undefined): Handed {
+    const { routes, stats, local, self, reliable, reliableLocal, order } = this.#c
+    const { topic, bytes, ordered } = publication
     const route = routes.of(topic)
     stats.published++
     const sequence = this.#c.logs.log.append(topic, bytes)
-    const once = route.interested.length > 0 || route.wide
-    const kept = reliable.active ? reliable.route(topic) : undefined
-    const keeps = kept !== undefined && kept.peers.length > 0
-    const kind = ordered && (once || keeps) ? publicationKind(once ? route.wide : undefined, keeps) : undefined
-    // All copies share one causal stamp, because a peer with both kinds of subscription may get either first.
-    const outgoing = kind === undefined ? undefined : this.#c.order!.stampPublication()
-    const stamp = outgoing === undefined ? undefined : encodeStamp(kind!, outgoing)
-    let remote = route.subscribers
-    let path = pathOf(route)
-    if (once) {
-      routes.used(topic)
-      if (route.wide) broadcastPublisher.add(route, topic, bytes, stamp, tokens?.once)
-      else this.#direct.add(route.linked, topic, bytes, stamp, tokens?.once)
+    const reliableRoute = reliable.active ? reliable.route(topic) : undefined
+    const kept = reliableRoute !== undefined && reliableRoute.peers.length > 0 ? reliableRoute : undefined
+    const mayShareStamp = ordered && !route.wide && kept === undefined && tokens === undefined
+    if (!mayShareStamp || !this.#direct.extendRun(route.linked, topic, bytes, order!.version)) {
+      this.#send(publication, route, kept, sequence, tokens)
+      if (mayShareStamp && route.interested.length > 0) this.#direct.beginRun(topic, order!.version)
     }
-    if (keeps) {
-      remote += kept.subscribers
-      if (path === 'local' && kept.subscribers > 0) path = 'direct'
-      reliable.add(kept, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.reliable)
-    }
-    if (kind !== undefined) {
-      this.#c.order!.published(kind, topic, once ? route.linked.peers : NO_PEERS, keeps ? kept.peers : NO_PEERS)
-    }
-    if (once || keeps) this.#schedule()
+    const remote = route.subscribers + (kept?.subscribers ?? 0)
+    const path = pathOf(route, remote)
     let reached = local.deliver(self, topic, bytes, false)
     if (reliableLocal.size > 0) reached += reliableLocal.deliver(self, topic, bytes, false)
     stats.delivered += reached
     const groups = this.#c.queues.push(topic, bytes)
     return { path: groups > 0 ? this.#pathWithQueues(path, topic) : path, local: reached, remote, groups, sequence }
+  }
+
+  /** Stamps a publication and adds it to the batches of its at-most-once and at-least-once receivers. */
+  #send(
+    { topic, bytes, ordered }: Publication,
+    route: Route,
+    kept: ReliableRoute | undefined,
+    sequence: number,
+    tokens: Tokens | undefined
+  ): void {
+    const { routes, broadcastPublisher, reliable, order } = this.#c
+    const once = route.interested.length > 0 || route.wide
+    const keeps = kept !== undefined
+    if (!once && !keeps) return
+    const kind = ordered ? publicationKind(once ? route.wide : undefined, keeps) : undefined
+    // All copies share one causal stamp, because a peer with both kinds of subscription may get either first.
+    const outgoing = kind === undefined ? undefined : order!.stampPublication()
+    const stamp = outgoing === undefined ? undefined : encodeStamp(kind!, outgoing)
+    if (once) {
+      routes.used(topic)
+      if (route.wide) broadcastPublisher.add(route, topic, bytes, stamp, tokens?.once)
+      else this.#direct.add(route.linked, topic, bytes, stamp, tokens?.once)
+    }
+    if (keeps) reliable.add(kept, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.reliable)
+    if (kind !== undefined) order!.published(kind, topic, once ? route.linked.peers : NO_PEERS, kept?.peers ?? NO_PEERS)
+    this.#schedule()
   }
 
   #pathWithQueues(path: Handed['path'], topic: string): Handed['path'] {
@@ -314,7 +327,7 @@ export class Publisher {
 
 const NO_PEERS: readonly string[] = []
 
-function pathOf(route: Route): PublishResult['path'] {
+function pathOf(route: Route, remote: number): PublishResult['path'] {
   if (route.wide) return 'gossip'
-  return route.interested.length > 0 ? 'direct' : 'local'
+  return route.interested.length > 0 || remote > 0 ? 'direct' : 'local'
 }

@@ -100,6 +100,14 @@ export const causalOrder: readonly Mutant[] = [
     replace: 'publicationKind(once ? route.wide : undefined, keeps && !once)'
   },
   {
+    name: 'a run of publications continues after another message',
+    guarantee,
+    scenario,
+    file: 'src/pubsub/direct-publisher.ts',
+    find: 'run?.version !== version ||',
+    replace: 'run === undefined ||'
+  },
+  {
     name: 'a retransmission omits the dependencies of the first attempt',
     guarantee,
     scenario,

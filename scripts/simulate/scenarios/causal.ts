@@ -22,6 +22,8 @@ const ANSWERED_AMONG_FAULTS = 0.15
 /** Steps allowed for all links to open, and the probability that a later step separates two nodes. */
 const WARM = 20
 const STALLED = 0.15
+/** The share of runs with only at-most-once subscribers, in which consecutive publications share a causal stamp. */
+const BURSTY = 0.3
 /** Messages that a node sends per step during faults, so that some are queued. */
 const BURST = 3
 /** Time for in-flight messages to arrive after the faults, in ms. It exceeds any retry delay. */
@@ -93,11 +95,13 @@ class CausalWorkload {
   /** Whether a message is ordered at the send call. Under faults, it is ordered when the send resolves. */
   readonly #atOnce: boolean
   readonly #answered: number
+  readonly #bursty: boolean
 
   constructor(sim: SimulationRun, mesh: Mesh, calm: boolean) {
     this.#sim = sim
     this.#mesh = mesh
     this.#atOnce = calm
+    this.#bursty = sim.chance.happens(BURSTY)
     this.#answered = calm ? ANSWERED : ANSWERED_AMONG_FAULTS
     this.chronicle = new CausalChecker(sim, mesh, calm)
   }
@@ -111,7 +115,7 @@ class CausalWorkload {
       if (this.#sim.chance.happens(this.#answered)) this.speak(i)
     }
     const agent = await node.agent(`node-${i}`, { receive: ({ data }: { data: number }) => hear(data, 'handler') })
-    const delivery = this.#sim.chance.pick(['at-most-once', 'at-least-once'] as const)
+    const delivery = this.#bursty ? 'at-most-once' : this.#sim.chance.pick(['at-most-once', 'at-least-once'] as const)
     const subscription = agent.subscribe('news.>', { delivery, overflow: 'reject' })
     void (async () => {
       for await (const { data } of subscription) hear(data as number, 'subscription')
@@ -122,16 +126,24 @@ class CausalWorkload {
 
   speak(i: number): void {
     const { chance } = this.#sim
+    const topic = `news.${chance.pick(['a', 'b'])}`
+    const messages = this.#bursty && chance.happens(0.3) ? 4 : 1
+    for (let sent = 0; sent < messages; sent++) this.#sendOne(i, topic, messages > 1 ? 0.3 : 0.6)
+  }
+
+  /** Sends to one node with probability `direct`, and otherwise publishes. */
+  #sendOne(i: number, topic: string, direct: number): void {
+    const { chance } = this.#sim
     const node = this.#mesh.nodes[i]!
     const agent = this.#agents.get(node)
     if (agent === undefined || this.chronicle.said >= MAX) return
     const others = this.#mesh.nodes.map((_, other) => other).filter((other) => other !== i)
-    const to = chance.happens(0.6) ? chance.pick(others) : undefined
+    const to = chance.happens(direct) ? chance.pick(others) : undefined
     const id = this.chronicle.say(node, to)
     if (this.#atOnce) this.chronicle.placed(id)
     const sending: Promise<unknown> =
       to === undefined
-        ? agent.publish(`news.${chance.pick(['a', 'b'])}`, id, { ordering: 'causal' })
+        ? agent.publish(topic, id, { ordering: 'causal' })
         : agent.send(`node-${to}`, id, anyOptions(chance))
     const placed = sending.then(() => this.chronicle.placed(id))
     this.#sim.watch(this.#mesh, `${id} from node-${i} to ${to === undefined ? 'all' : `node-${to}`}`, placed)

@@ -64,6 +64,12 @@ export class CausalSender {
     return this.#last
   }
 
+  /** Changes whenever a message is sent or the history gains a dependency. */
+  get version(): number {
+    this.past.settle()
+    return this.#last + this.past.log.count
+  }
+
   /** True if the history is too large for one stamp. Sending must wait for confirmations. */
   get full(): boolean {
     return this.past.entries.length > MAX_ENTRIES
