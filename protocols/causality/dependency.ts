@@ -47,11 +47,6 @@ export function readDependency(cursor: Cursor): ReceivedDependency {
   return new ReceivedDependency(kind as DestinationKind, destination, producer, cursor.varint(), cursor.varint())
 }
 
-/** @deprecated Names are written like any other length-prefixed text. */
-export function writeName(out: Buffer, start: number, name: string): number {
-  return writeText(out, start, name)
-}
-
 export function readName(cursor: Cursor): string {
   const length = cursor.varint()
   if (length === 0 || length > MAX_NAME_BYTES)
