@@ -104,7 +104,10 @@ describe('runs of publications', () => {
       if (i % 5_000 === 4_000) await writer.send('reader', i, { delivery: 'at-most-once', ordering: 'causal' })
       else await writer.publish('numbers', i)
     }
-    await until('all messages', () => heard.length + subscription.stats().dropped === 20_000)
-    assert.deepEqual(heard, [...Array(20_000).keys()])
+    await until('the last message', () => heard.at(-1) === 19_999)
+    assert.equal(
+      heard.findIndex((number, i) => number !== i),
+      -1
+    )
   })
 })
