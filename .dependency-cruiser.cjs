@@ -10,7 +10,7 @@ const LAYERS = Object.values({
   routingAndSecurity: ['selection', 'causality', 'messaging', 'routing', 'security', 'datagram'],
   patterns: ['consensus', 'rate-limits', 'delivery', 'pubsub', 'gossip', 'contracts', 'agent', 'pipeline'],
   gateways: ['monitoring', 'gateways'],
-  node: ['node', 'cli', 'testing']
+  node: ['node', 'dashboard', 'cli', 'testing']
 }).flat()
 
 /** Paths under src/ that may use sockets, files, cryptography or libp2p directly. */
@@ -25,6 +25,7 @@ const IO_ALLOWED = [
   'consensus/replica/',
   'delivery/sender/digest',
   'gateways/',
+  'dashboard/assets',
   'cli/(checks/|settings/|identity|payload)'
 ]
 

@@ -12,4 +12,5 @@ if (!isProductionInstall || existsSync('node_modules/typescript')) {
   rmSync('dist', { recursive: true, force: true })
   execSync('tsc -p tsconfig.build.json --noCheck --emitDeclarationOnly', { stdio: 'inherit' })
   execSync('node scripts/bundle-package.js', { stdio: 'inherit' })
+  execSync('node scripts/bundle-dashboard.js', { stdio: 'inherit' })
 }

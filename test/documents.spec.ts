@@ -30,7 +30,9 @@ const ROOT = join(import.meta.dirname, '..')
 const PROTOCOLS = readdirSync(join(ROOT, 'protocols'), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name)
-const PAGES = readdirSync(join(ROOT, 'docs')).map((name) => `docs/${name}`)
+const PAGES = readdirSync(join(ROOT, 'docs'))
+  .filter((name) => name.endsWith('.md'))
+  .map((name) => `docs/${name}`)
 const DOCUMENTS = [
   'README.md',
   'ARCHITECTURE.md',

@@ -1,7 +1,7 @@
 /**
  * Demo: five local processes form a mesh and process three public data sets. One is killed halfway and restarted.
  *
- *   npm start              keep the mesh running until Ctrl-C
+ *   npm start              keep the mesh running, with a dashboard, until Ctrl-C
  *   npm start -- --once    exit when done, with code 1 if a result does not match the source data
  */
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -78,7 +78,10 @@ async function run(): Promise<number> {
   console.log(summary(outcome, mesh, differences))
   if (differences.length > 0) return 1
   if (!options.once) {
-    console.log(exampleCommands(mesh))
+    const { serveDashboard } = await import('./dashboard.ts')
+    await using dashboard = await serveDashboard(gateway.starts[0]!.addresses)
+    gateway.tell({ kind: 'idle' })
+    console.log(exampleCommands(mesh, dashboard.url))
     await interrupted
     console.log('\nStopping…')
   }

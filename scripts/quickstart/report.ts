@@ -118,8 +118,8 @@ export function summary(outcome: Outcome, mesh: readonly SupervisedHost[], diffe
   ].join('\n')
 }
 
-/** Example commands for the running mesh. */
-export function exampleCommands(mesh: readonly SupervisedHost[]): string {
+/** The dashboard's link and example commands for the running mesh. */
+export function exampleCommands(mesh: readonly SupervisedHost[], dashboard: string): string {
   const join = `--bootstrap ${mesh[0]!.starts[0]!.addresses[0]}`
   const lines = [
     `npm run phoenix -- peers ${join}`,
@@ -129,7 +129,9 @@ export function exampleCommands(mesh: readonly SupervisedHost[]): string {
   ]
   return [
     '',
-    'The mesh stays up. From another terminal:',
+    'The mesh stays up, under a light load. Watch it in a browser:',
+    `  ${dashboard}`,
+    'Or from another terminal:',
     ...lines.map((line) => `  ${line}`),
     'Press Ctrl-C to stop it.'
   ].join('\n')

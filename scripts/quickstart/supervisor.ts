@@ -11,7 +11,7 @@ export type FromHost =
   | { kind: 'outcome'; outcome: Outcome }
   | { kind: 'failed'; error: string }
 
-export type ToHost = { kind: 'work' } | { kind: 'stop' }
+export type ToHost = { kind: 'work' } | { kind: 'idle' } | { kind: 'stop' }
 
 /** A host that has not stopped after this time is killed. */
 const STOP_TIMEOUT_MS = 5_000

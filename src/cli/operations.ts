@@ -14,6 +14,7 @@ import { systemClock } from '../system/clock.ts'
 import type { Operations } from '../system/control/types.ts'
 import { authorityOperations } from './authority-operations.ts'
 import { consensusOperations } from './consensus-operations.ts'
+import { dashboardOperations } from './dashboard-operations.ts'
 import { gossipOperations } from './gossip-operations.ts'
 import { keysOperations } from './keys-operations.ts'
 import { mcpOperations } from './mcp-operations.ts'
@@ -77,6 +78,7 @@ export function operationsOf(node: Node): Operations {
     ...authorityOperations(node),
     ...keysOperations(node),
     ...traceOperations(node),
+    ...dashboardOperations(node, sender),
     ...mcpOperations(node, sender),
     info: () => infoOf(node),
     counters: () => node.counters(),

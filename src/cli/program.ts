@@ -9,6 +9,7 @@ import { certificates } from './commands/certificates.ts'
 import { completion } from './commands/completion.ts'
 import { consensus } from './commands/consensus.ts'
 import { counters } from './commands/counters.ts'
+import { dashboard } from './commands/dashboard.ts'
 import { data } from './commands/data.ts'
 import { deadLetters } from './commands/dead-letters.ts'
 import { describe } from './commands/describe.ts'
@@ -50,6 +51,7 @@ const COMMANDS: readonly Register[] = [
   counters,
   top,
   trace,
+  dashboard,
   doctor,
   data,
   keys,

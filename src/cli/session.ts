@@ -9,8 +9,9 @@ import { dataOf } from './settings/data-folder.ts'
 
 /** A command's connection to a node: either a running node, or a temporary one that joins for this command. */
 export interface Session extends AsyncDisposable {
-  call(name: string, params: unknown): Promise<unknown>
-  stream(name: string, params: unknown): AsyncIterable<unknown>
+  /** `signal` defaults to the command's. */
+  call(name: string, params: unknown, signal?: AbortSignal): Promise<unknown>
+  stream(name: string, params: unknown, signal?: AbortSignal): AsyncIterable<unknown>
 }
 
 export interface SessionFlags {
@@ -55,8 +56,8 @@ async function connect(cli: Cli, data: string): Promise<Session | undefined> {
   const client = await connectControl(data)
   if (client === undefined) return undefined
   return {
-    call: (name, params) => client.call(name, params, cli.signal),
-    stream: (name, params) => client.stream(name, params, cli.signal),
+    call: (name, params, signal = cli.signal) => client.call(name, params, signal),
+    stream: (name, params, signal = cli.signal) => client.stream(name, params, signal),
     [Symbol.asyncDispose]: () => client.close()
   }
 }
@@ -88,12 +89,13 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT_MS): P
   return localSession(node, cli.signal)
 }
 
-function localSession(node: Node, signal: AbortSignal): Session {
+export function localSession(node: Node, commandSignal: AbortSignal): Session {
   const operations = operationsOf(node)
   return {
     // A JSON round trip makes the result identical to one from the control socket.
-    call: async (name, params) => parseText(JSON.stringify((await operations[name]!(params, signal)) ?? null)),
-    stream: (name, params) => operations[name]!(params, signal) as AsyncIterable<unknown>,
+    call: async (name, params, signal = commandSignal) =>
+      parseText(JSON.stringify((await operations[name]!(params, signal)) ?? null)),
+    stream: (name, params, signal = commandSignal) => operations[name]!(params, signal) as AsyncIterable<unknown>,
     [Symbol.asyncDispose]: () => node.stop()
   }
 }

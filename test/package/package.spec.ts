@@ -5,6 +5,7 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
+import { until } from '../kit/until.ts'
 
 const run = promisify(execFile)
 const root = join(import.meta.dirname, '..', '..')
@@ -98,6 +99,7 @@ async function commitCopy(repository: string): Promise<void> {
     'protocols',
     'scripts/prepare.js',
     'scripts/bundle-package.js',
+    'scripts/bundle-dashboard.js',
     'tsconfig.json',
     'tsconfig.build.json',
     'package-lock.json',
@@ -106,8 +108,8 @@ async function commitCopy(repository: string): Promise<void> {
     await cp(join(root, name), join(repository, name), { recursive: true })
   }
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-  const { typescript, rolldown, '@types/node': types } = manifest.devDependencies
-  manifest.devDependencies = { typescript, rolldown, '@types/node': types }
+  const used = ['typescript', '@types/node', 'rolldown', 'esbuild', 'preact', 'uplot', 'd3-hierarchy']
+  manifest.devDependencies = Object.fromEntries(used.map((name) => [name, manifest.devDependencies[name]]))
   await writeFile(join(repository, 'package.json'), JSON.stringify(manifest))
   const git = (...args: string[]) => run('git', args, { cwd: repository })
   await git('init')
@@ -125,6 +127,28 @@ describe('the packed package in an empty project', function () {
   }
   const oldestNode = () => join(project, 'oldest', 'node_modules', '.bin', 'node')
   const node = (script: string) => inProject(process.execPath, script)
+
+  async function checkDashboard(phoenix: string): Promise<void> {
+    const server = spawn(oldestNode(), [phoenix, 'dashboard'], {
+      cwd: project,
+      env,
+      stdio: ['ignore', 'pipe', 'ignore']
+    })
+    const ended = once(server, 'exit')
+    try {
+      const url = new URL(String((await Promise.race([once(server.stdout, 'data'), ended]))[0]))
+      const get = async (path: string, init?: RequestInit) => (await fetch(new URL(path, url), init)).text()
+      assert.match(await get(url.href), /src="app\.js"/)
+      assert.match(await get('app.js'), /Needs attention/)
+      assert.match(await get('licenses.txt'), /^preact \d/m)
+      const headers = { authorization: `Bearer ${url.searchParams.get('token')}`, 'content-type': 'application/json' }
+      const snapshot = () => get('api/snapshot', { method: 'POST', headers, body: '{"viewer":"test"}' })
+      await until('the agent in a snapshot', async () => (await snapshot()).includes('"greeter"'))
+    } finally {
+      server.kill()
+    }
+    assert.deepEqual(await ended, [0, null])
+  }
 
   before(async () => {
     project = await mkdtemp(join(tmpdir(), 'phoenix-mesh-package-'))
@@ -153,7 +177,7 @@ describe('the packed package in an empty project', function () {
     assert.equal(await node('five-lines.js'), 'hello world')
   })
 
-  it('provides the CLI: one command starts a node and another calls its agent', async () => {
+  it('provides the CLI: one command starts a node, one calls its agent and one serves the dashboard', async () => {
     const phoenix = join(project, 'node_modules', '.bin', 'phoenix')
     await inProject(phoenix, 'init')
     const host = spawn(oldestNode(), [phoenix, 'start', '--json'], {
@@ -166,6 +190,7 @@ describe('the packed package in an empty project', function () {
       await Promise.race([once(host.stdout, 'data'), ended])
       const asked = ['request', 'greeter', '{"name":"Ada"}', '--type', 'greet']
       assert.equal(await inProject(oldestNode(), phoenix, ...asked), 'hello Ada')
+      await checkDashboard(phoenix)
     } finally {
       host.kill()
     }

@@ -4,9 +4,10 @@ import { once } from 'node:events'
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { until } from '../kit/until.ts'
 
 describe('npm start', () => {
-  it('stays up, prints example commands and cleans up after Ctrl-C', async function () {
+  it('stays up, serves the dashboard, prints example commands and cleans up after Ctrl-C', async function () {
     this.timeout(240_000)
     const folder = await mkdtemp(join(tmpdir(), 'phoenix-test-'))
     const child = spawn(process.execPath, ['scripts/quickstart/main.ts'], {
@@ -16,11 +17,14 @@ describe('npm start', () => {
     })
     const exit = once(child, 'exit')
     let output = ''
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      // a terminal sends the signal to every process of the group
-      if (!output.includes('Press Ctrl-C') && (output += text).includes('Press Ctrl-C'))
-        process.kill(-child.pid!, 'SIGINT')
-    })
+    child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text))
+    try {
+      await until('the invitation', () => output.includes('Press Ctrl-C') || child.exitCode !== null, 220_000)
+      assert.match(await (await fetch(/http:\S+/.exec(output)![0])).text(), /<title>phoenix-mesh/)
+    } finally {
+      // A terminal sends the signal to every process of the group.
+      process.kill(-child.pid!, 'SIGINT')
+    }
     const [code] = await exit
     assert.match(output, /npm run phoenix -- agents --bootstrap \/ip4\/127\.0\.0\.1\/tcp\/\d+\/p2p\/\w+\n/)
     assert.equal(code, 0)

@@ -5,12 +5,13 @@ import type { Outcome } from '../outcome.ts'
 import type { FromHost, ToHost } from '../supervisor.ts'
 import { watchAlerts } from './alerts.ts'
 import { ingest } from './ingest.ts'
-import { interview } from './interview.ts'
+import { interview, lookUpAirports } from './interview.ts'
 import { withRetries } from './with-retries.ts'
 
 export async function desk(node: Node, _host: string, tell: (message: FromHost) => void): Promise<void> {
   const agent = await node.agent('desk')
   process.on('message', async ({ kind }: ToHost) => {
+    if (kind === 'idle') lookUpAirports(agent)
     if (kind !== 'work') return
     try {
       tell({ kind: 'outcome', outcome: await work(node, agent, tell) })

@@ -7,6 +7,7 @@ import { withRetries } from './with-retries.ts'
 
 /** Delay between two rounds of requests. */
 const PAUSE_MS = 10
+const IDLE_PAUSE_MS = 250
 const CODES = ['SEA', 'PDX', 'BOS', 'EWR', 'LAX', 'ORD', 'HNL', 'ATL']
 
 export interface Interview {
@@ -53,4 +54,14 @@ export function interview(agent: Agent): Interview {
       }
     }
   }
+}
+
+/** Gives the dashboard requests and publications to show after the workload. It also shows their failures. */
+export function lookUpAirports(agent: Agent): void {
+  let asked = 0
+  const lookUp = async (code: string) => {
+    const { data } = await agent.request('atlas', code, { type: 'airport', idempotent: true })
+    await agent.publish(`airports.${code}`, data)
+  }
+  setInterval(() => lookUp(CODES[asked++ % CODES.length]!).catch(() => {}), IDLE_PAUSE_MS).unref()
 }

@@ -1,0 +1,100 @@
+/** A travel service that gives every view of the dashboard something to show. Each export is a role for a node. */
+
+import { z } from 'zod'
+import { defineAgent, type Node } from '../../src/index.ts'
+
+type Sleep = (ms: number) => Promise<unknown>
+
+const realSleep: Sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
+const around = (ms: number) => ms * (0.5 + Math.random())
+
+const plannerContract = defineAgent({
+  name: 'planner',
+  description: 'Plans a trip from the available flights and hotels',
+  tags: ['travel'],
+  requests: {
+    plan: {
+      description: 'Finds the cheapest flight and hotel',
+      input: z.object({ to: z.enum(['LIS', 'OSL', 'SEA']), nights: z.int().min(1), budget: z.number().optional() }),
+      output: z.object({ flight: z.number(), hotel: z.number() })
+    }
+  }
+})
+
+export async function planner(node: Node, sleep = realSleep): Promise<void> {
+  const agent = await node.agent(plannerContract, {
+    handle: {
+      plan: async ({ data }) => {
+        await sleep(around(12))
+        const search = async (name: string) => (await agent.request(name, data, { type: 'search' })).data
+        const [flight, hotel] = await Promise.all([search('flights'), search('hotels')])
+        await agent.send('payments', { amount: flight + hotel }, { type: 'reserve' })
+        await agent.publish(`trips.${data.to.toLowerCase()}.planned`, { ...data, flight, hotel })
+        return { flight, hotel }
+      }
+    }
+  })
+}
+
+async function priceList(node: Node, name: string, ms: number, sleep: Sleep): Promise<void> {
+  await node.agent(name, { handle: { search: () => sleep(around(ms)).then(() => Math.round(around(300))) } })
+}
+
+export const flights = (node: Node, sleep = realSleep) => priceList(node, 'flights', 90, sleep)
+export const hotels = (node: Node, sleep = realSleep) => priceList(node, 'hotels', 45, sleep)
+
+/** Fails every seventh attempt at a reservation, and every refund. */
+export async function payments(node: Node, sleep = realSleep): Promise<void> {
+  let calls = 0
+  const reserve = async () => {
+    await sleep(around(25))
+    if (++calls % 7 === 0) throw new Error('The card network timed out')
+  }
+  const refund = () => Promise.reject(new Error('The card has expired'))
+  await node.agent('payments', { receive: { reserve, refund } })
+}
+
+/** Cannot keep up with its jobs or its subscription. */
+export async function summarizer(node: Node, sleep = realSleep): Promise<void> {
+  const agent = await node.agent('summarizer', {
+    receive: { summarize: async () => void (await sleep(around(2_000))) },
+    handle: { parse: () => sleep(around(5)), embed: () => sleep(around(150)), store: () => sleep(around(10)) }
+  })
+  const read = async () => {
+    for await (const _ of agent.subscribe('trips.>')) await sleep(1_000)
+  }
+  read().catch(() => {})
+}
+
+export async function audit(node: Node): Promise<void> {
+  const subscription = (await node.agent('audit')).subscribe('trips.*.planned')
+  const read = async () => {
+    for await (const _ of subscription);
+  }
+  read().catch(() => {})
+}
+
+export async function voter(node: Node, voters: string[], sleep = realSleep): Promise<void> {
+  const group = await node.consensus('bookings', { voters })
+  void repeat(500, sleep, () => group.propose(node.name, Math.random()))
+}
+
+/** Generates the load. */
+export async function frontend(node: Node, sleep = realSleep): Promise<void> {
+  const agent = await node.agent('frontend')
+  const stages = ['parse', 'embed', 'store'].map((name) => ({ name, agent: 'summarizer' }))
+  const reviews = await node.pipeline('reviews', { stages })
+  const trip = () => ({ to: ['LIS', 'OSL', 'SEA'][Math.floor(3 * Math.random())], nights: Math.ceil(around(4)) })
+  void repeat(110, sleep, () => agent.request('planner', trip(), { type: 'plan' }))
+  void repeat(1_200, sleep, () => agent.send('summarizer', {}, { type: 'summarize' }))
+  void repeat(130, sleep, () => reviews.send('Quiet rooms'))
+  void repeat(12_000, sleep, () => agent.send('payments', {}, { type: 'refund', maxRetries: 2 }))
+}
+
+/** Failures are part of the sample, and the dashboard shows them. */
+async function repeat(ms: number, sleep: Sleep, action: () => Promise<unknown>): Promise<void> {
+  for (;;) {
+    action().catch(() => {})
+    await sleep(around(ms))
+  }
+}

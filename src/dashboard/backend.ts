@@ -1,0 +1,62 @@
+import { MeshError } from '../../protocols/errors.ts'
+
+/** A connection to the control operations of a node. See `src/cli/dashboard-operations.ts`. */
+export interface Connection extends AsyncDisposable {
+  call(name: string, params: unknown, signal: AbortSignal): Promise<unknown>
+  stream(name: string, params: unknown, signal: AbortSignal): AsyncIterable<unknown>
+}
+
+/** Reconnecting client of a node. A call fails if the node stops, and the next call connects again. */
+export class Backend implements Connection {
+  readonly #connect: () => Promise<Connection>
+  #connection: Promise<Connection> | undefined
+
+  constructor(connect: () => Promise<Connection>) {
+    this.#connect = connect
+  }
+
+  /** Rejects if there is no node to connect to. */
+  open(): Promise<Connection> {
+    this.#connection ??= this.#connect().catch((error: unknown) => {
+      this.#connection = undefined
+      throw error
+    })
+    return this.#connection
+  }
+
+  async call(name: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    const connection = this.open()
+    try {
+      return await (await connection).call(name, params, signal)
+    } catch (error) {
+      throw this.#failed(connection, error)
+    }
+  }
+
+  async *stream(name: string, params: unknown, signal: AbortSignal): AsyncGenerator<unknown> {
+    const connection = this.open()
+    try {
+      yield* (await connection).stream(name, params, signal)
+    } catch (error) {
+      throw this.#failed(connection, error)
+    }
+  }
+
+  /** Forgets a closed connection, and returns the error to report. */
+  #failed(connection: Promise<Connection>, error: unknown): unknown {
+    if (!(error instanceof MeshError)) return error
+    if (error.code === 'ERR_UNSUPPORTED' && error.message.includes('has no operation')) {
+      const message = 'The node runs a release without the dashboard. Upgrade and restart it, or use --bootstrap.'
+      return new MeshError('ERR_UNSUPPORTED', message, { cause: error })
+    }
+    if (error.code === 'ERR_LINK_CLOSED' && error.message.includes('control socket')) {
+      if (this.#connection === connection) this.#connection = undefined
+    }
+    return error
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const connection = await this.#connection?.catch(() => undefined)
+    await connection?.[Symbol.asyncDispose]()
+  }
+}

@@ -1,0 +1,60 @@
+import { MeshError } from '../../protocols/errors.ts'
+import type { Clock } from '../base/ports.ts'
+import type { MeshSnapshot } from '../monitoring/types.ts'
+import type { Connection } from './backend.ts'
+import { History } from './core/history.ts'
+import { Viewers } from './core/viewers.ts'
+
+/** Rates need two reports, so the first snapshots would chart a false zero. */
+const WARM_UP_SNAPSHOTS = 2
+
+/**
+ * Shares one stream of snapshots between all open pages. The first page starts it, and it ends when no page holds a
+ * lease, so a dashboard without viewers costs the mesh nothing.
+ */
+export class SnapshotFeed {
+  readonly history = new History()
+  readonly #viewers = new Viewers()
+  readonly #backend: Connection
+  readonly #clock: Clock
+  readonly #signal: AbortSignal
+  /** Undefined while there is no stream. */
+  #latest: Promise<MeshSnapshot> | undefined
+
+  constructor(backend: Connection, clock: Clock, signal: AbortSignal) {
+    this.#backend = backend
+    this.#clock = clock
+    this.#signal = signal
+  }
+
+  snapshot(viewer: string, hidden: boolean): Promise<MeshSnapshot> {
+    this.#viewers.renew(viewer, hidden, this.#clock.monotonic())
+    this.#latest ??= new Promise((resolve, reject) => void this.#follow(resolve, reject))
+    return this.#latest
+  }
+
+  leave(viewer: string): void {
+    this.#viewers.leave(viewer, this.#clock.monotonic())
+  }
+
+  async #follow(resolve: (first: MeshSnapshot) => void, reject: (error: unknown) => void): Promise<void> {
+    const ended = new AbortController()
+    try {
+      const snapshots = this.#backend.stream('dashboardWatch', {}, AbortSignal.any([this.#signal, ended.signal]))
+      let received = 0
+      for await (const snapshot of snapshots as AsyncIterable<MeshSnapshot>) {
+        resolve(snapshot)
+        this.#latest = Promise.resolve(snapshot)
+        if (++received > WARM_UP_SNAPSHOTS) this.history.add(snapshot.at, snapshot.agents)
+        if (!this.#viewers.anyAt(this.#clock.monotonic())) break
+      }
+      reject(new MeshError('ERR_STOPPED', 'The node has stopped.'))
+    } catch (error) {
+      // After the first snapshot this has no effect. The next poll starts a new stream, which reports the cause.
+      reject(error)
+    } finally {
+      ended.abort()
+      this.#latest = undefined
+    }
+  }
+}

@@ -1,0 +1,133 @@
+/** Finds what needs an operator's attention. */
+
+import type { AgentView, GroupView, NodeView } from '../../../monitoring/types.ts'
+import type { Query, ViewName } from '../route.ts'
+import { age, count, plural, sum } from './format.ts'
+import { healthOf, type Mesh, statusOf } from './mesh.ts'
+
+export interface Problem {
+  tone: 'bad' | 'warn'
+  subject: string
+  /** The rest of a sentence that starts with the subject. */
+  text: string
+  /** The view with the details. */
+  view: ViewName
+  query: Query
+}
+
+interface AgentProblem extends Problem {
+  /** A word or two for the list of agents. */
+  label: string
+}
+
+/** A smaller lag of a subscriber, queue group or Raft follower is normal under load. */
+export const LAG_THRESHOLD = 100
+const RECENT_ERROR_MS = 60_000
+/** More nodes than this in one state are listed as one problem. */
+const MAX_NODES_PER_STATE = 3
+
+/** Errors come before warnings. */
+export function problemsOf(mesh: Mesh): Problem[] {
+  const problems = [
+    ...nodeProblems(mesh),
+    ...mesh.snapshot.groups.flatMap((group) => groupProblems(group, mesh)),
+    ...deliveryProblems(mesh),
+    ...mesh.agents.flatMap((agent) => agentProblems(agent, mesh)),
+    ...flowProblems(mesh)
+  ]
+  return problems.sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
+}
+
+function* nodeProblems(mesh: Mesh): Generator<Problem> {
+  for (const [{ tone, label, meaning }, nodes] of Map.groupBy(mesh.nodes, statusOf)) {
+    if (tone !== 'bad' && tone !== 'warn') continue
+    const one = ({ name, peer, state, since }: NodeView): Problem => {
+      const text = state === 'failed' ? `failed ${age(mesh.snapshot.at - since)} ago` : meaning
+      return { tone, subject: name, text, view: 'topology', query: { node: peer } }
+    }
+    if (nodes.length <= MAX_NODES_PER_STATE) yield* nodes.map(one)
+    else {
+      const text = `are in the state "${label}"`
+      yield { tone, subject: plural(nodes.length, 'node'), text, view: 'topology', query: { filter: label } }
+    }
+  }
+}
+
+function groupProblems({ name, leader, members }: GroupView, mesh: Mesh): Problem[] {
+  const about = { subject: name, view: 'groups', query: {} } as const
+  if (leader === undefined) return [{ ...about, tone: 'bad', text: 'has no Raft leader' }]
+  return members.flatMap(({ peer, voter, error, lag = 0 }): Problem[] => {
+    const member = mesh.nameOf(peer)
+    if (error !== undefined) return [{ ...about, tone: 'bad', text: `has a failed replica on ${member}: ${error}` }]
+    if (voter && mesh.node(peer)?.state === 'failed')
+      return [{ ...about, tone: 'warn', text: `has lost its voter ${member}` }]
+    return lag < LAG_THRESHOLD ? [] : [{ ...about, tone: 'warn', text: `is ${count(lag)} entries behind on ${member}` }]
+  })
+}
+
+function* deliveryProblems(mesh: Mesh): Generator<Problem> {
+  if (mesh.deadLetters > 0) {
+    const text = `${mesh.deadLetters === 1 ? 'awaits' : 'await'} replay or deletion`
+    yield { tone: 'bad', subject: plural(mesh.deadLetters, 'dead letter'), text, view: 'dead-letters', query: {} }
+  }
+  // Unacknowledged messages are normal while handlers hold them, or while the sender keeps completing others.
+  const held = sum(mesh.agents, ({ running, queued }) => running + queued)
+  for (const node of mesh.nodes) {
+    const health = healthOf(node)
+    if (health === undefined || health.outbox <= held + health.rates.sent) continue
+    const text = `has ${plural(health.outbox, 'message')} waiting in its outbox`
+    yield { tone: 'warn', subject: node.name, text, view: 'topology', query: { node: node.peer } }
+  }
+}
+
+export function agentProblems(agent: AgentView, mesh: Mesh): AgentProblem[] {
+  const { name, errors, circuits, queued, running } = agent
+  const about = { subject: name, view: 'agents', query: { name } } as const
+  const recent = errors.filter(({ at }) => mesh.snapshot.at - at < RECENT_ERROR_MS)
+  const problems: AgentProblem[] = []
+  if (agent.instances === 0) problems.push({ ...about, tone: 'bad', label: 'Down', text: 'has no running instance' })
+  if (circuits.length > 0)
+    problems.push({
+      ...about,
+      tone: 'bad',
+      label: 'Circuit open',
+      text: `has ${plural(circuits.length, 'open circuit')}`
+    })
+  if (hasBacklog(agent)) {
+    problems.push({
+      ...about,
+      tone: 'warn',
+      label: 'Backlog',
+      text: `has ${plural(queued, 'job')} queued behind ${count(running)} running`
+    })
+  }
+  if (recent.length > 0) {
+    problems.push({
+      ...about,
+      tone: 'warn',
+      label: 'Errors',
+      text: `had errors in the last minute (${recent[0]!.code ?? recent[0]!.kind})`
+    })
+  }
+  return problems
+}
+
+/** Whether a queued job may wait more than a second. The rate alone would hide a slow handler beside a fast one. */
+function hasBacklog({ queued, running, rate, latency }: AgentView): boolean {
+  return queued > rate || queued * (latency?.p99 ?? 0) > 1_000 * Math.max(1, running)
+}
+
+function* flowProblems({ topics, snapshot: { queues, pipelines } }: Mesh): Generator<Problem> {
+  for (const { pattern, lag } of topics) {
+    const text = `has a subscriber ${count(lag)} publications behind`
+    if (lag >= LAG_THRESHOLD) yield { tone: 'warn', subject: pattern, text, view: 'topics', query: {} }
+  }
+  for (const { name, backlog } of queues) {
+    const text = `has ${count(backlog)} publications waiting for a member`
+    if (backlog >= LAG_THRESHOLD) yield { tone: 'warn', subject: name, text, view: 'topics', query: {} }
+  }
+  for (const { id, inFlight, highWatermark } of pipelines) {
+    const text = 'is full, so its source has to wait'
+    if (inFlight >= highWatermark) yield { tone: 'warn', subject: id, text, view: 'pipelines', query: {} }
+  }
+}

@@ -1,0 +1,124 @@
+/** The list of recent traces. */
+
+import { useState } from 'preact/hooks'
+import type { TraceSummary } from '../../../monitoring/types.ts'
+import { Card, Empty, Header, Loaded, Meter } from '../components/basics.tsx'
+import { NodeLinks } from '../components/links.tsx'
+import { Table } from '../components/table.tsx'
+import { useCall, useHold } from '../hooks.ts'
+import { clock, duration, matches } from '../model/format.ts'
+import type { Mesh } from '../model/mesh.ts'
+import { href, type Query, updateQuery } from '../route.ts'
+import { Outcome, TracePage } from './trace.tsx'
+import type { ViewProps } from './view.ts'
+
+const POLL_MS = 2_000
+/** A trace ID, alone or within a `traceparent` header. */
+const TRACE_ID = /\b[0-9a-f]{32}\b/
+
+export function Traces({ mesh, query }: ViewProps) {
+  if (query.trace !== undefined) return <TracePage mesh={mesh} id={query.trace} selected={query.span} />
+  return <TraceList mesh={mesh} query={query} />
+}
+
+function TraceList({ mesh, query: { destination, failed, filter } }: { mesh: Mesh; query: Query }) {
+  const traces = useCall('traces', { destination, failed: failed ? true : undefined }, POLL_MS)
+  const [paused, setPaused] = useState<TraceSummary[]>()
+  const { held, handlers } = useHold(traces.value?.length ? traces.value : undefined)
+  const search = (text: string) => {
+    const [id] = TRACE_ID.exec(text.toLowerCase()) ?? []
+    if (id === undefined) updateQuery({ filter: text })
+    else location.hash = href('traces', { trace: id })
+  }
+  return (
+    <>
+      <Header
+        title={destination === undefined ? 'Traces' : `Traces of ${destination}`}
+        subtitle="A sample of recent messages, and those that failed."
+        {...(destination !== undefined && { back: { href: href('traces'), label: 'All traces' } })}
+      >
+        {held && !paused && <span class="muted">Paused while you point at the list</span>}
+        <label class="check">
+          <input
+            type="checkbox"
+            checked={!!failed}
+            onChange={() => {
+              setPaused(undefined)
+              updateQuery({ failed: failed ? undefined : 'true' })
+            }}
+          />
+          Failed only
+        </label>
+        <button type="button" onClick={() => setPaused(paused ? undefined : traces.value)}>
+          {paused ? 'Resume' : 'Pause'}
+        </button>
+        <input
+          type="search"
+          aria-label="Filter, or paste a trace ID"
+          placeholder="Filter, or paste a trace ID"
+          value={filter ?? ''}
+          onInput={({ currentTarget }) => search(currentTarget.value)}
+        />
+      </Header>
+      <div {...handlers}>
+        <Card>
+          <Loaded from={traces}>
+            {(latest) => (
+              <TraceTable
+                mesh={mesh}
+                traces={(paused ?? held ?? latest).filter((each) =>
+                  matches(filter, each.destination, each.type, each.error, each.traceId)
+                )}
+              />
+            )}
+          </Loaded>
+        </Card>
+      </div>
+    </>
+  )
+}
+
+function TraceTable({ mesh, traces }: { mesh: Mesh; traces: TraceSummary[] }) {
+  // A running trace is reported only when one of its spans starts or ends.
+  const durationOf = ({ start, duration, running }: TraceSummary) =>
+    running ? Math.max(duration, mesh.snapshot.at - start) : duration
+  const longest = Math.max(...traces.map(durationOf))
+  return (
+    <Table
+      rows={traces}
+      keyOf={({ traceId }) => traceId}
+      empty={
+        <Empty title="No matching traces yet">
+          Nodes record traces while the dashboard is open. A request from an <a href={href('agents')}>agent's page</a>{' '}
+          is always traced.
+        </Empty>
+      }
+      columns={[
+        { title: 'Started', sortBy: ({ start }) => start, cell: ({ start }) => clock(start) },
+        {
+          title: 'Operation',
+          sortBy: ({ destination }) => destination,
+          cell: ({ traceId, operation, destination }) => (
+            <a href={href('traces', { trace: traceId })}>
+              {operation} <strong>{destination}</strong>
+            </a>
+          )
+        },
+        { title: 'Type', cell: ({ type }) => <code>{type}</code> },
+        { title: 'Status', sortBy: ({ error }) => error ?? '~', cell: (trace) => <Outcome of={trace} /> },
+        { title: 'Nodes', cell: ({ peers }) => <NodeLinks mesh={mesh} peers={peers} /> },
+        { title: 'Spans', number: ({ spanCount }) => spanCount },
+        {
+          title: 'Duration',
+          number: durationOf,
+          format: (value = 0) => (
+            <>
+              {duration(value)}
+              <Meter share={value / longest} />
+            </>
+          )
+        }
+      ]}
+    />
+  )
+}
