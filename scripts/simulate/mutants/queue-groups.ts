@@ -60,6 +60,7 @@ export const queueGroups: readonly Mutant[] = [
     name: 'a returned queue job is forgotten',
     guarantee,
     scenario,
+    soon: true,
     file,
     find: "if (outcome !== 'done') returned",
     replace: "if (outcome === 'failed') returned"
