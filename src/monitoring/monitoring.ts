@@ -72,6 +72,12 @@ export class Monitoring implements LinkHandler {
     return { collector, release }
   }
 
+  /** The node keeps reporting while it drains. It stops observing, so that its links can become idle. */
+  drain(): void {
+    this.reporter.phase = 'draining'
+    this.#collector?.stop()
+  }
+
   stop(): void {
     this.#stopped = true
     this.#collector?.stop()

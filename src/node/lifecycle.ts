@@ -88,7 +88,7 @@ export class Lifecycle {
   async drained(): Promise<void> {
     const services = this.#services
     services.caller.beginDrain()
-    services.monitoring.reporter.phase = 'draining'
+    services.monitoring.drain()
     this.#readiness.stopping()
     services.pubsub.flush()
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.

@@ -58,6 +58,32 @@ describe('node.observe()', () => {
     assert.deepEqual(statesOf(observer), ['up', 'up'])
   })
 
+  it('does not delay a graceful stop while a member is unreachable', async () => {
+    const limits = { failureTimeout: 60_000 }
+    await using mesh = await createMesh({ nodes: [{ limits }, { limits }], timeout: 1_000 })
+    await mesh.advance(1_000)
+    mesh.partition([0], [1])
+    await mesh.nodes[0]!.observe()
+    // The second attempt to open the link is under way.
+    await mesh.advance(1_200)
+    const began = mesh.now
+    await mesh.nodes[0]!.stop()
+    assert.equal(mesh.now, began)
+  })
+
+  it('keeps receiving from every node of a sparse overlay', async () => {
+    await using mesh = await createMesh({ nodes: Array.from({ length: 16 }, () => ({ limits: { fullMesh: 4 } })) })
+    await using observer = await mesh.nodes[0]!.observe()
+    const states = new Set<NodeState>()
+    observer.onChange(() => {
+      for (const state of statesOf(observer)) states.add(state)
+    })
+    await mesh.advance(45_000)
+    assert.deepEqual([...states], ['up'])
+    const { length } = observer.snapshot().links
+    assert.ok(length >= 15 && length < 120, `${length} links`)
+  })
+
   it('counts running and queued jobs, also those that wait at their sender, and times slow handlers', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     for (const node of mesh.nodes.slice(1)) await node.agent('worker', { receive: () => mesh.sleep(120_000) })

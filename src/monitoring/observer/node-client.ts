@@ -94,17 +94,18 @@ export class NodeClient {
   /** Ends the lease, and fails the open calls with `error`. */
   stop(error: MeshError): void {
     for (const call of this.#calls.values()) call.reject(error)
-    if (this.#link?.closed === false && this.#link.writable) this.#link.send(Kind.unwatch, EMPTY, true)
+    if (this.#link !== undefined) leave(this.#link)
   }
 
   #send(kind: number, body: Uint8Array): Link {
     const link = this.#components.links.to(this.#peer, MONITORING, 'normal')
     // The link table replaces a link when it finds a better connection.
-    if (link !== this.#link && this.#link?.closed === false) {
-      if (this.#link.writable) this.#link.send(Kind.unwatch, EMPTY, true)
+    const former = this.#link
+    this.#link = link
+    if (former !== undefined && former !== link) {
+      leave(former)
       if (kind !== Kind.watch) this.#due = Number.NEGATIVE_INFINITY
     }
-    this.#link = link
     link.send(kind, body, true)
     return link
   }
@@ -118,4 +119,11 @@ export class NodeClient {
     } else if (error === undefined) call.resolve({ items: call.items, value })
     else call.reject(meshErrorOf(error.code, error.message))
   }
+}
+
+/** Frames that cannot leave would delay the node's drain, so such a link is reset instead. */
+function leave(link: Link): void {
+  if (link.closed) return
+  if (link.attached && link.writable) link.send(Kind.unwatch, EMPTY, true)
+  else link.abort(new MeshError('ERR_LINK_CLOSED', 'The observer no longer needs the link.'))
 }

@@ -103,7 +103,7 @@ export class NodeReports implements ReportSource {
       name,
       region: config.region,
       zone: config.zone,
-      version: (createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }).version,
+      version: (version ??= readVersion()),
       status: phase === 'ready' && shedder.level > 0 ? 'overloaded' : phase,
       uptime: Math.round(clock.monotonic() - this.#startedAt),
       interval: Math.min(MAX_INTERVAL_MS, Math.round(interval)),
@@ -147,6 +147,17 @@ export class NodeReports implements ReportSource {
         queued: sum(own, (link) => link.queued)
       }
     })
+  }
+}
+
+let version: string | undefined
+
+/** An application that bundles this package has no package.json to read, and being watched must not crash it. */
+function readVersion(): string {
+  try {
+    return (createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }).version
+  } catch {
+    return 'unknown'
   }
 }
 
