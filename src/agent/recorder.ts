@@ -46,15 +46,14 @@ export class HandlerRecorder {
   }
 
   #recorded<C extends Context>(handler: Handler<C>, role: Operation['role']): Handler<C> {
-    return (message, context) => {
-      const span =
-        isTraced(message) && this.#tracer.samples(message.trace)
-          ? this.#start(message, context, role)
-          : hasAmbientContext()
-            ? unrecorded(message)
-            : undefined
+    // A separate function, because its closure would make every unsampled call allocate a context.
+    const recorded: Handler<C> = (message, context) => {
+      const sampled = isTraced(message) && this.#tracer.samples(message.trace)
+      const span = sampled ? this.#start(message, context, role) : hasAmbientContext() ? unrecorded(message) : undefined
       return span === undefined ? handler(message, context) : runInSpan(span, () => handler(message, context))
     }
+    return (message, context) =>
+      isTraced(message) || hasAmbientContext() ? recorded(message, context) : handler(message, context)
   }
 
   #start(message: Message, { attempt, signal }: Context, role: Operation['role']): Span {

@@ -7,14 +7,26 @@ import { withSpan } from '../../telemetry/with-span.ts'
 
 type Node = Omit<AgentNode, 'closeAgent'>
 
-/** Wraps an `AgentNode` so that sampled sends, requests, streams and publications get tracing spans. */
+/**
+ * Wraps an `AgentNode` so that sampled sends, requests, streams and publications get tracing spans. The sampled paths
+ * are separate functions, because a closure in the wrapper would allocate a context for every message.
+ */
 export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: string) => string): Node {
   return {
     ...node,
-    post: recordedSend(node.post, tracer),
-    sendReliably: recordedSend(node.sendReliably, tracer),
+    // Each path has a function of its own, so that the compiler inlines the call of an unsampled message.
+    post: (template, data, overrides) =>
+      tracer.samples(overrides?.parent)
+        ? recordedSend(tracer, node.post, template, data, overrides)
+        : node.post(template, data, overrides),
+    sendReliably: (template, data, overrides) =>
+      tracer.samples(overrides?.parent)
+        ? recordedSend(tracer, node.sendReliably, template, data, overrides)
+        : node.sendReliably(template, data, overrides),
     schedule: (template, data, overrides, when) =>
-      recordedSend((...send) => node.schedule(...send, when), tracer)(template, data, overrides),
+      tracer.samples(overrides?.parent)
+        ? recordedSend(tracer, (...send) => node.schedule(...send, when), template, data, overrides)
+        : node.schedule(template, data, overrides, when),
     request: tracedRequest(node.request, tracer, transportTo),
     stream: (template, data, options) => {
       const parent = options.overrides?.parent
@@ -26,29 +38,37 @@ export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: stri
     publish: (source, topic, data, options) => {
       const parent = node.parent(options.trace)
       if (!tracer.samples(parent)) return node.publish(source, topic, data, options, parent)
-      const attributes = { 'cloudevents.event_type': options.type, 'cloudevents.event_source': source }
-      const operation = { role: 'producer', name: 'publish', type: 'send', destination: topic, attributes } as const
-      const publish = (trace: typeof parent) => node.publish(source, topic, data, options, trace)
-      return withSpan(tracer.start(operation, parent), publish, publishedFacts)
+      return recordedPublish(tracer, node, source, topic, data, options, parent)
     }
   }
 }
 
-function recordedSend(send: Node['post'], tracer: Tracer): Node['post'] {
-  return (template, data, overrides) => {
-    const parent = overrides?.parent
-    if (!tracer.samples(parent)) return send(template, data, overrides)
-    const { name: destination, attributes } = template
-    const span = tracer.start(
-      { role: 'producer', name: 'send', type: 'send', destination, attributes: described(attributes) },
-      parent
-    )
-    return withSpan(
-      span,
-      (trace) => send(template, data, { ...NO_SEND_OVERRIDES, ...overrides, parent: trace }),
-      sentFacts
-    )
-  }
+function recordedSend(
+  tracer: Tracer,
+  send: Node['post'],
+  ...[template, data, overrides]: Parameters<Node['post']>
+): Promise<Receipt> {
+  const { name: destination, attributes } = template
+  const span = tracer.start(
+    { role: 'producer', name: 'send', type: 'send', destination, attributes: described(attributes) },
+    overrides?.parent
+  )
+  return withSpan(
+    span,
+    (trace) => send(template, data, { ...NO_SEND_OVERRIDES, ...overrides, parent: trace }),
+    sentFacts
+  )
+}
+
+function recordedPublish(
+  tracer: Tracer,
+  node: Node,
+  ...[source, topic, data, options, parent]: Parameters<Node['publish']>
+): Promise<PublishResult> {
+  const attributes = { 'cloudevents.event_type': options.type, 'cloudevents.event_source': source }
+  const operation = { role: 'producer', name: 'publish', type: 'send', destination: topic, attributes } as const
+  const publish = (trace: typeof parent) => node.publish(source, topic, data, options, trace)
+  return withSpan(tracer.start(operation, parent), publish, publishedFacts)
 }
 
 function sentFacts({ id, status, attempts, transport, peer }: Receipt): Attributes {

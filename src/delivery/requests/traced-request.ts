@@ -19,11 +19,10 @@ export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage,
   tracer: Tracer,
   transportTo: TransportTo
 ): Request<O, M> {
-  return (template, data, options) => {
-    const parent = options.overrides?.parent
-    if (!tracer.samples(parent)) return request(template, data, options)
-    return withSpan(
-      tracer.start(asking(template, 'request'), parent),
+  // A separate function, because its closures would make every unsampled call allocate a context.
+  const recorded: Request<O, M> = (template, data, options) =>
+    withSpan(
+      tracer.start(asking(template, 'request'), options.overrides?.parent),
       (trace) =>
         request(template, data, { ...options, overrides: { ...NOTHING, ...options.overrides, parent: trace } }),
       ({ source }) => {
@@ -31,7 +30,8 @@ export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage,
         return { 'phoenix.peer': peer, 'phoenix.transport': transportTo(peer) }
       }
     )
-  }
+  return (template, data, options) =>
+    tracer.samples(options.overrides?.parent) ? recorded(template, data, options) : request(template, data, options)
 }
 
 /** Records the failure of an unsampled request, unless its caller aborted it or its handler's node has recorded it. */
