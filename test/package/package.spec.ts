@@ -52,6 +52,29 @@ await second.stop()
 await first.stop()
 `
 
+/** Both bridges and a contract, with the clients that the package installs. */
+const bridges = `
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
+import { createNode, defineAgent } from 'phoenix-mesh'
+import * as v from 'valibot'
+const expose = { expose: ['*'] }
+const transports = { http2: { listen: '127.0.0.1:0' } }
+const inner = await createNode({ transports, mcp: expose, a2a: expose })
+const contract = defineAgent({ name: 'greeter', requests: { greet: { input: v.object({ name: v.string() }) } } })
+await inner.agent(contract, { handle: { greet: ({ data }) => 'hello ' + data.name } })
+const [url] = inner.endpoints
+const servers = { tools: { url: url + '/mcp' } }
+const outer = await createNode({ transports, mcp: { ...expose, servers }, a2a: { agents: { partner: url + '/a2a/greeter' } } })
+const client = new Client({ name: 'test', version: '1' })
+await client.connect(new StreamableHTTPClientTransport(new URL('/mcp', outer.endpoints[0])))
+for (const name of ['tools_greeter_greet', 'partner_greet']) {
+  console.log((await client.callTool({ name, arguments: { name } })).content[0].text)
+}
+await client.close()
+await outer.stop()
+await inner.stop()
+`
+
 const simulation = `
 import { createMesh } from 'phoenix-mesh/testing'
 const mesh = await createMesh({ nodes: 2 })
@@ -160,6 +183,7 @@ describe('the packed package in an empty project', function () {
     const more = {
       'import.js': "import 'phoenix-mesh'",
       'features.js': features,
+      'bridges.js': bridges,
       'simulation.js': simulation,
       'subpaths.js': subpaths,
       'bundled.js': bundled,
@@ -208,6 +232,10 @@ describe('the packed package in an empty project', function () {
   it('shares its classes between entry points, and maps stack traces to the source', async () => {
     const printed = await inProject(process.execPath, '--enable-source-maps', 'bundled.js')
     assert.match(printed, /^true,true +at .*protocols\/.*\.ts:\d+/)
+  })
+
+  it('runs the MCP and A2A bridges in both directions, on the oldest Node.js', async () => {
+    assert.equal(await inProject(oldestNode(), 'bridges.js'), 'hello tools_greeter_greet\nhello partner_greet')
   })
 
   it('tells an older Node.js which version it needs', async () => {
