@@ -204,14 +204,17 @@ describe('the packed package in an empty project', function () {
   it('provides the CLI: one command starts a node, one calls its agent and one serves the dashboard', async () => {
     const phoenix = join(project, 'node_modules', '.bin', 'phoenix')
     await inProject(phoenix, 'init')
-    const host = spawn(oldestNode(), [phoenix, 'start', '--json'], {
+    const host = spawn(oldestNode(), [phoenix, 'start', '--json', '--http', '127.0.0.1:0'], {
       cwd: project,
       env,
       stdio: ['ignore', 'pipe', 'ignore']
     })
     const ended = once(host, 'exit')
     try {
-      await Promise.race([once(host.stdout, 'data'), ended])
+      const [announcement] = await Promise.race([once(host.stdout, 'data'), ended])
+      const url = `${JSON.parse(announcement).endpoints[0]}/agents/greeter/requests?type=greet`
+      const headers = { 'content-type': 'application/json' }
+      assert.equal(await (await fetch(url, { method: 'POST', headers, body: '{"name":"x"}' })).json(), 'hello x')
       const asked = ['request', 'greeter', '{"name":"Ada"}', '--type', 'greet']
       assert.equal(await inProject(oldestNode(), phoenix, ...asked), 'hello Ada')
       await checkDashboard(phoenix)
