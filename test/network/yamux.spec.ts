@@ -122,6 +122,17 @@ describe('Yamux', () => {
     assert.match(String(peer.error), /does not read/)
   })
 
+  it('keeps a connection that is always busy but drains', () => {
+    const stream = peer.open(1)
+    peer.reads = false
+    for (let round = 0; round < 2; round++) {
+      assert.equal(stream.send(new Uint8Array(1)), false)
+      for (let i = 0; i < 9_000; i++) peer.frame(FrameType.ping, Flag.syn, 0, i)
+      peer.safeDispatchEvent('drain')
+    }
+    assert.equal(peer.status, 'open')
+  })
+
   for (const [violation, header] of Object.entries<Header>({
     'data beyond the window': [FrameType.data, Flag.none, 1, INITIAL_WINDOW_BYTES + 1],
     'a stream that is opened twice': [FrameType.windowUpdate, Flag.syn, 1, 0],

@@ -65,6 +65,9 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     this.#limits = limits
     this.#nextId = connection.direction === 'outbound' ? 1 : 2
     this.#keepAlive = setInterval(() => this.#ping(), PING_INTERVAL_MS).unref()
+    connection.addEventListener('drain', () => {
+      this.#queuedControlFrames = 0
+    })
     readDirectly(connection, (chunk) => this.#receive(chunk))
     this.#ping()
   }
@@ -115,8 +118,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   }
 
   sendControl(type: number, flags: number, stream: number, length: number): void {
-    this.#queuedControlFrames = this.saturated ? this.#queuedControlFrames + 1 : 0
-    if (this.#queuedControlFrames > MAX_QUEUED_CONTROL_FRAMES) {
+    if (this.saturated && ++this.#queuedControlFrames > MAX_QUEUED_CONTROL_FRAMES) {
       this.maConn.abort(new MeshError('ERR_LIMIT', 'The peer does not read the replies to its Yamux frames.'))
       return
     }
@@ -124,7 +126,8 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     try {
       this.#write(NO_BODY)
     } catch {
-      // The connection is closing, and its close event ends all streams.
+      // The connection is closing, and its close event ends all streams. That event may have preceded this session.
+      clearInterval(this.#keepAlive)
     }
   }
 
