@@ -12,7 +12,7 @@ const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, dedupli
 const against = (name: string, measured: string, peers: Record<string, string>): TableRow[] =>
   Object.entries(peers).map(([contender, peer]) => [`${name}/${contender}`, measured, peer])
 
-/** The tables of side-by-side cases. A case lists its two fastest peers at most, to keep the run short. */
+/** The tables of side-by-side cases. Most list only their fastest peer, to keep the run short. */
 export const SIDE_BY_SIDE: Readonly<Record<string, readonly TableRow[]>> = {
   peers: [
     ['peer-publish/nats', 'Awaited `publish()` to one subscriber', NATS],
@@ -27,12 +27,12 @@ export const SIDE_BY_SIDE: Readonly<Record<string, readonly TableRow[]>> = {
     ['peer-one-way/nats', 'One-way messages', NATS]
   ],
   agents: [
-    ...against('agent-chat', '4 KB of chat JSON, 64 in flight', { zeromq: ZEROMQ, nats: NATS }),
-    ...against('agent-embedding', '1,536 floats in a `Float32Array`, 64 in flight', { zeromq: ZEROMQ, nats: NATS }),
+    ['agent-chat/zeromq', '4 KB of chat JSON, 64 in flight', ZEROMQ],
+    ['agent-embedding/zeromq', '1,536 floats in a `Float32Array`, 64 in flight', ZEROMQ],
     ['agent-number-array/zeromq', '1,536 floats in a plain array, 64 in flight', ZEROMQ],
     ...against('agent-tokens', '1,000 concurrent token streams', { nats: NATS, grpc: GRPC }),
-    ...against('agent-fan-out', 'Publications to 8 subscribers', { zeromq: ZEROMQ, nats: NATS }),
-    ...against('agent-pipeline', 'A pipeline of three stages, 256 in flight', { zeromq: ZEROMQ, nats: NATS }),
+    ['agent-fan-out/nats', 'Publications to 8 subscribers', NATS],
+    ['agent-pipeline/zeromq', 'A pipeline of three stages, 256 in flight', ZEROMQ],
     ['agent-map-6k/nats-kv', 'A burst of 6,000 keys into a shared map', 'NATS key-value store'],
     ['agent-map-60k/nats-kv', 'A burst of 60,000 keys into a shared map', 'NATS key-value store']
   ]
@@ -133,7 +133,6 @@ export const FORMATS: Readonly<Record<string, string>> = {
 
 /** `--quick` runs each case once at its full size, with these exceptions. */
 export const QUICK: Readonly<Record<string, Partial<Pace>>> = {
-  'one-way': { runs: 3 },
   'flooded-by-connections': { divisor: 2 },
   causal: { divisor: 2 },
   durable: { divisor: 2 },
