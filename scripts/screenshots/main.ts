@@ -30,7 +30,7 @@ const SETTLE_MS = 2_000
 async function capture({ url, breakNodes }: SampleMesh): Promise<void> {
   await using browser = await launchBrowser()
   const page = await browser.newPage({ viewport: { width: 1440, height: 940 } })
-  page.setDefaultTimeout(120_000)
+  page.setDefaultTimeout(600_000)
   page.on('pageerror', (error) => console.error(error))
   await page.goto(url)
   await sleep(700 * Number(options.seconds))

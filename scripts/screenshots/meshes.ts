@@ -15,7 +15,9 @@ export interface SampleMesh {
 }
 
 const SCRIPT = new URL('./sample-script.ts', import.meta.url)
-const ROLES = [sample.planner, sample.flights, sample.hotels, sample.payments, sample.summarizer, sample.audit]
+const WORKERS = [sample.planner, sample.flights, sample.hotels, sample.payments]
+const SUBSCRIBERS = [sample.summarizer, sample.audit]
+const MAX_SUBSCRIBER_INDEX = 36
 const REGIONS = ['ap-south', 'eu-west', 'us-east', 'us-west']
 
 const HOSTS = [
@@ -51,7 +53,11 @@ export async function simulatedMesh(stack: AsyncDisposableStack, size: number): 
   })
   const mesh = await createMesh({ nodes, latency: [1, 20] })
   const virtualSleep = (ms: number) => mesh.sleep(ms)
-  for (const [index, node] of mesh.nodes.entries()) await ROLES[index % ROLES.length]!(node, virtualSleep)
+  for (const [index, node] of mesh.nodes.entries()) {
+    // Only some nodes subscribe, because broadcasts are slow to simulate.
+    const roles = index < MAX_SUBSCRIBER_INDEX ? [...WORKERS, ...SUBSCRIBERS] : WORKERS
+    await roles[index % roles.length]!(node, virtualSleep)
+  }
   const voters = mesh.nodes.slice(1, 6)
   const ids = voters.map(({ peerId }) => String(peerId))
   await Promise.all(voters.map((node) => sample.voter(node, ids, virtualSleep)))

@@ -43,6 +43,10 @@ export function Chart({ title, samples, series, format }: ChartProps) {
   )
 }
 
+function timeRange(first = Date.now(), last = first): [number, number] {
+  return [Math.min(first, last - MIN_SPAN_MS), last]
+}
+
 function optionsOf(element: Element, series: ChartProps['series'], format: ChartProps['format']): UPlot.Options {
   const axis = { stroke: () => getComputedStyle(element).color, font: '11px system-ui', ticks: { show: false } }
   return {
@@ -52,7 +56,7 @@ function optionsOf(element: Element, series: ChartProps['series'], format: Chart
     padding: [8, 24, 0, 0],
     cursor: { y: false, drag: { x: false } },
     scales: {
-      x: { range: (_, first, last) => [Math.min(first, last - MIN_SPAN_MS), last] },
+      x: { range: ({ data: [times] }) => timeRange(times[0], times[times.length - 1]) },
       y: { range: (_, __, highest) => [0, Math.max(1, highest * 1.15)] }
     },
     axes: [

@@ -40,8 +40,11 @@ const CELL_ASPECT = 1.4
 
 export function layOut(nodes: NodeView[], width: number, height: number): { boxes: Box[]; placed: Placed[] } {
   const regions = groupBy(nodes, 'region').map(({ label, nodes }) => ({ label, children: groupBy(nodes, 'zone') }))
-  // The constant leaves room for the label of a zone with few nodes.
-  const tree = hierarchy<Group>({ label: '', children: regions }).sum(({ nodes }) => (nodes ? nodes.length + 0.5 : 0))
+  // The margin keeps a zone with few nodes from shrinking to less than its labels need.
+  const margin = Math.max(0.5, nodes.length / 16)
+  const tree = hierarchy<Group>({ label: '', children: regions }).sum(({ nodes }) =>
+    nodes ? nodes.length + margin : 0
+  )
   const root = treemap<Group>()
     .tile(treemapBinary)
     .size([width, height])

@@ -49,7 +49,9 @@ export function Agents({ mesh, query }: ViewProps) {
             },
             {
               title: 'Nodes',
-              cell: ({ hosts }) => <NodeLinks mesh={mesh} peers={hosts.map(({ peer }) => peer)} limit={2} />
+              cell: ({ hosts }) => (
+                <NodeLinks mesh={mesh} peers={hosts.map(({ peer }) => peer)} limit={hosts.length > 2 ? 1 : 2} />
+              )
             },
             { title: 'Instances', number: ({ instances }) => instances },
             ...loadColumns((agent: AgentView) => (isReported(agent) ? agent : undefined))
@@ -62,6 +64,12 @@ export function Agents({ mesh, query }: ViewProps) {
 
 function isReported({ hosts }: AgentView): boolean {
   return hosts.some(({ stats }) => stats !== undefined)
+}
+
+/** Lists the longest queues and the most failures first, so that they are on the first page of a large pool. */
+function byLoad({ stats: a }: AgentHostView, { stats: b }: AgentHostView): number {
+  const difference = (key: 'queued' | 'failed' | 'handled') => (b?.[key] ?? 0) - (a?.[key] ?? 0)
+  return difference('queued') || difference('failed') || difference('handled')
 }
 
 function AgentState({ agent, mesh }: { agent: AgentView; mesh: Mesh }) {
@@ -96,6 +104,9 @@ function AgentPage({ mesh, name }: { mesh: Mesh; name: string }) {
         {contract?.tags.map((tag) => (
           <Badge key={tag}>{tag}</Badge>
         ))}
+        <button type="button" onClick={() => document.querySelector('textarea')!.focus()}>
+          New request
+        </button>
         <a class="button" href={href('traces', { destination: name })}>
           Traces
         </a>
@@ -143,7 +154,7 @@ function Activity({ agent, mesh }: { agent: AgentView; mesh: Mesh }) {
       <ActivityCharts agent={agent.name} />
       <Card title="Instances">
         <Table
-          rows={agent.hosts}
+          rows={agent.hosts.toSorted(byLoad)}
           keyOf={({ peer }) => peer}
           pageSize={8}
           empty={<Empty title="No instance is running" />}

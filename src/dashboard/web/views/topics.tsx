@@ -1,9 +1,10 @@
 /** Subscriptions with their lag, queue groups, and the live tail. */
 
+import type { TopicView } from '../../../monitoring/types.ts'
 import { Card, Count, Empty, Filter, Header, Meter, Notice } from '../components/basics.tsx'
-import { AgentLink, NodeLink } from '../components/links.tsx'
+import { AgentLink, NodeLinks } from '../components/links.tsx'
 import { Table } from '../components/table.tsx'
-import { matches, plural, rate } from '../model/format.ts'
+import { matches, plural, rate, sum } from '../model/format.ts'
 import { LAG_THRESHOLD } from '../model/problems.ts'
 import { href } from '../route.ts'
 import { Tail } from './tail.tsx'
@@ -13,8 +14,10 @@ export function Topics({ mesh, query }: ViewProps) {
   const { queues, omitted } = mesh.snapshot
   const isLagging = ({ lag }: { lag: number }) => Number(lag >= LAG_THRESHOLD)
   const subscriptions = mesh.topics
-    .flatMap(({ pattern, subscribers }) => subscribers.map((each, index) => ({ ...each, pattern, index })))
-    .filter(({ pattern, agent, peer }) => matches(query.filter, pattern, agent, mesh.nameOf(peer)))
+    .flatMap(rowsOf)
+    .filter(({ pattern, agent, peers }) =>
+      matches(query.filter, pattern, agent, ...peers.map((peer) => mesh.nameOf(peer)))
+    )
     .sort((a, b) => isLagging(b) - isLagging(a))
   const highest = Math.max(LAG_THRESHOLD, ...mesh.topics.map(({ lag }) => lag), ...queues.map(({ backlog }) => backlog))
   const backlog = (value = 0) => (
@@ -34,7 +37,7 @@ export function Topics({ mesh, query }: ViewProps) {
       <Card title="Subscriptions">
         <Table
           rows={subscriptions}
-          keyOf={({ pattern, index }) => `${index} ${pattern}`}
+          keyOf={({ pattern, agent }) => `${pattern} ${agent}`}
           pageSize={10}
           empty={
             <Empty title={query.filter ? 'No subscription matches the filter' : 'No subscriptions'}>
@@ -44,14 +47,14 @@ export function Topics({ mesh, query }: ViewProps) {
           columns={[
             { title: 'Topic', sortBy: ({ pattern }) => pattern, cell: ({ pattern }) => <code>{pattern}</code> },
             { title: 'Subscriber', sortBy: ({ agent }) => agent, cell: ({ agent }) => <AgentLink name={agent} /> },
-            { title: 'Node', cell: ({ peer }) => <NodeLink mesh={mesh} peer={peer} /> },
+            { title: 'Nodes, slowest first', cell: ({ peers }) => <NodeLinks mesh={mesh} peers={peers} limit={2} /> },
             { title: 'Rate', number: (row) => row.rate, format: rate },
             {
               title: 'Dropped',
               number: ({ dropped }) => dropped,
               format: (value) => <Count value={value} tone="bad" />
             },
-            { title: 'Lag', number: ({ lag }) => lag, format: backlog },
+            { title: 'Highest lag', number: ({ lag }) => lag, format: backlog },
             {
               title: 'Actions',
               kind: 'number',
@@ -77,4 +80,20 @@ export function Topics({ mesh, query }: ViewProps) {
       <Tail key={query.tail} pattern={query.tail} />
     </>
   )
+}
+
+/** One row for all instances of an agent, so that a large pool does not hide the other subscribers. */
+function rowsOf({ pattern, subscribers }: TopicView) {
+  const byLag = subscribers.toSorted((a, b) => b.lag - a.lag)
+  return Array.from(
+    Map.groupBy(byLag, ({ agent }) => agent),
+    ([agent, instances]) => ({
+      pattern,
+      agent,
+      peers: [...new Set(instances.map(({ peer }) => peer))],
+      lag: instances[0]!.lag,
+      rate: sum(instances, (instance) => instance.rate),
+      dropped: sum(instances, ({ dropped }) => dropped)
+    })
+  ).sort((a, b) => a.agent.localeCompare(b.agent))
 }

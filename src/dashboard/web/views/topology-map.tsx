@@ -4,13 +4,14 @@ import { useMemo, useState } from 'preact/hooks'
 import type { LinkView, NodeView } from '../../../monitoring/types.ts'
 import { Empty } from '../components/basics.tsx'
 import { useWidth } from '../hooks.ts'
-import { byteRate, count, duration, shorten } from '../model/format.ts'
+import { byteRate, duration, shorten } from '../model/format.ts'
 import { arc, type Box, LINK_LABEL, labelPoints, layOut, type Placed, type Point } from '../model/layout.ts'
 import { type Mesh, statusOf, type Tone } from '../model/mesh.ts'
 import { href, updateQuery } from '../route.ts'
 
 /** More links than this would hide the nodes, so only the busiest are drawn. */
 const MAX_LINKS = 45
+const MAX_LINKS_AMONG_DOTS = 12
 const MAX_LABELLED_LINKS = 10
 const CHAR_WIDTH = 6.6
 /** The symbols repeat the colours, for readers who cannot tell those apart. */
@@ -28,15 +29,16 @@ interface MapProps {
 export function TopologyMap({ mesh, selected, matching, filter }: MapProps) {
   const [element, width] = useWidth()
   const [pointed, setPointed] = useState<string>()
-  const height = mesh.nodes.length <= 12 ? 440 : Math.max(560, 2 * mesh.nodes.length)
+  const height = mesh.nodes.length <= 12 ? 440 : Math.max(600, 2.5 * mesh.nodes.length)
   const { boxes, placed } = useMemo(() => layOut(mesh.nodes, width, height), [mesh, width, height])
   const positions = new Map(placed.map((place) => [place.node.peer, place]))
   const focus = positions.get(pointed ?? '') ?? positions.get(selected?.peer ?? '')
+  const isDetailed = placed.every(({ width, height }) => width >= 84 && height >= 76)
   const links = (focus ? mesh.linksOf(focus.node.peer) : mesh.links)
     .toSorted((a, b) => trafficOf(b) - trafficOf(a))
-    .slice(0, MAX_LINKS)
+    .slice(0, focus || isDetailed ? MAX_LINKS : MAX_LINKS_AMONG_DOTS)
+  const linked = new Set(focus ? links.flatMap(({ from, to }) => [from, to]) : [])
   const curves = links.map((link) => ({ link, ...arc(positions.get(link.from)!, positions.get(link.to)!) }))
-  const isDetailed = placed.every(({ width, height }) => width >= 84 && height >= 76)
   const radius = isDetailed ? 17 : Math.max(3, Math.min(10, ...placed.map((place) => place.height * 0.24)))
   const labels = isDetailed && curves.length <= MAX_LABELLED_LINKS ? labelPoints(curves, placed) : []
   const tabStop = selected ?? placed[0]?.node
@@ -65,6 +67,7 @@ export function TopologyMap({ mesh, selected, matching, filter }: MapProps) {
                 key={place.node.peer}
                 href={href('topology', { node: place.node === selected ? undefined : place.node.peer, filter })}
                 class={`node ${statusOf(place.node).tone} ${matching.includes(place.node) ? '' : 'dimmed'}`}
+                data-linked={linked.has(place.node.peer) || undefined}
                 aria-label={`${place.node.name}: ${statusOf(place.node).label}`}
                 aria-current={place.node === selected ? 'true' : undefined}
                 tabindex={place.node === tabStop ? 0 : -1}
@@ -90,8 +93,8 @@ export function TopologyMap({ mesh, selected, matching, filter }: MapProps) {
         <span class="status bad">Failed</span>
         <span class="status neutral">Not reporting</span>
         <span class="hint">
-          {!focus && mesh.links.length > MAX_LINKS
-            ? `The ${MAX_LINKS} busiest of ${count(mesh.links.length)} links.`
+          {!focus && mesh.links.length > links.length
+            ? `The ${links.length} busiest links.`
             : 'Thicker links carry more.'}{' '}
           Select a node for details.
         </span>
@@ -153,7 +156,7 @@ function Marker({
   const agents = mesh.agentsOn(node.peer).filter((name) => !name.startsWith('phoenix.'))
   const chars = Math.floor(width / CHAR_WIDTH)
   const lines = [...(tone === 'good' ? [] : [label]), ...wrap(agents, chars, 3)].slice(0, height >= 110 ? 3 : 1)
-  const hasName = isDetailed || (height >= 36 && chars >= Math.min(node.name.length, 12))
+  const hasName = isDetailed || tone === 'bad' || (height >= 36 && chars >= Math.min(node.name.length, 12))
   return (
     <g transform={`translate(${x},${y})`}>
       <title>{`${node.name}: ${label}\n${agents.join(', ')}`}</title>
@@ -164,7 +167,7 @@ function Marker({
       </text>
       {hasName && (
         <text class={isDetailed ? 'name' : 'name small'} y={radius + (isDetailed ? 18 : 12)}>
-          {shorten(node.name, chars)}
+          {shorten(node.name, Math.max(12, chars))}
         </text>
       )}
       {isDetailed &&

@@ -9,15 +9,16 @@ import { useCall, useHold } from '../hooks.ts'
 import { clock, duration, matches } from '../model/format.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href, type Query, updateQuery } from '../route.ts'
-import { Outcome, TracePage } from './trace.tsx'
+import { TracePage } from './trace.tsx'
 import type { ViewProps } from './view.ts'
+import { Outcome } from './waterfall.tsx'
 
 const POLL_MS = 2_000
 /** A trace ID, alone or within a `traceparent` header. */
 const TRACE_ID = /\b[0-9a-f]{32}\b/
 
 export function Traces({ mesh, query }: ViewProps) {
-  if (query.trace !== undefined) return <TracePage mesh={mesh} id={query.trace} selected={query.span} />
+  if (query.trace !== undefined) return <TracePage mesh={mesh} id={query.trace} query={query} />
   return <TraceList mesh={mesh} query={query} />
 }
 
@@ -79,9 +80,11 @@ function TraceList({ mesh, query: { destination, failed, filter } }: { mesh: Mes
 }
 
 function TraceTable({ mesh, traces }: { mesh: Mesh; traces: TraceSummary[] }) {
-  // A running trace is reported only when one of its spans starts or ends.
-  const durationOf = ({ start, duration, running }: TraceSummary) =>
-    running ? Math.max(duration, mesh.snapshot.at - start) : duration
+  // A running trace is reported only when one of its spans starts or ends. On a failed node none will end.
+  const durationOf = ({ start, duration, running, peers }: TraceSummary) =>
+    running && peers.every((peer) => mesh.node(peer)?.state === 'up')
+      ? Math.max(duration, mesh.snapshot.at - start)
+      : duration
   const longest = Math.max(...traces.map(durationOf))
   return (
     <Table

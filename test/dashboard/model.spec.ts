@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { exampleOf, signatureOf } from '../../src/dashboard/web/model/example.ts'
+import { layOut } from '../../src/dashboard/web/model/layout.ts'
+import { foldSpans, type Span, timelineOf } from '../../src/dashboard/web/model/timeline.ts'
+import type { NodeView } from '../../src/monitoring/types.ts'
+
+function span(spanId: string, more: Partial<Span> = {}): Span {
+  const usual = { traceId: 't', parentId: 'root', peer: 'p', node: 'n', operation: 'process', destination: 'news' }
+  return { ...usual, spanId, start: 100, duration: 1, depth: 1, ...more }
+}
+
+describe("the dashboard's page", () => {
+  it('places 200 nodes within their zones, without overlap', () => {
+    const nodes = Array.from({ length: 200 }, (_, index): NodeView => {
+      const place = index === 0 ? {} : { region: `r${index % 4}`, zone: `r${index % 4}-${index % 3}` }
+      return { peer: `${index}`, name: `${index}`, state: 'up', since: 0, ...place }
+    })
+    const { boxes, placed } = layOut(nodes, 800, 600)
+    assert.equal(placed.length, 200)
+    for (const { node, x, y } of placed) {
+      const zone = boxes.find(({ label }) => label === (node.zone ?? 'no zone'))!
+      assert.ok(x > zone.x && x < zone.x + zone.width && y > zone.y && y < zone.y + zone.height, node.name)
+      assert.equal(placed.filter((other) => Math.hypot(other.x - x, other.y - y) < 12).length, 1)
+    }
+  })
+
+  it('folds a fan-out, but keeps its slowest, failed and selected spans', () => {
+    const special: Record<number, Partial<Span>> = { 7: { duration: 50 }, 9: { error: 'ERR_HANDLER' } }
+    const spans = Array.from({ length: 20 }, (_, index) => span(`${index}`, special[index]))
+    const shown = foldSpans(spans, '15').map(({ spanId }) => Number(spanId))
+    assert.deepEqual(shown, [0, 1, 2, 3, 4, 7, 9, 15])
+  })
+
+  it('starts a timeline with the queue time, and ends it on a round figure', () => {
+    assert.deepEqual(timelineOf([span('a', { queued: 30, duration: 249 })]), { start: 70, length: 320 })
+  })
+
+  it('reads any schema that a node may send', () => {
+    const properties = { n: { type: 'integer', minimum: 2 }, to: { enum: ['a', 'b'] }, note: { type: 'string' } }
+    const schema = { type: 'object', properties, required: ['n', 'to'] }
+    assert.deepEqual(exampleOf(schema), { n: 2, to: 'a' })
+    assert.equal(signatureOf(schema), '{ n: integer, to: "a" | "b", note?: string }')
+    const malformed = { type: [7], properties: null, anyOf: 'x', enum: {}, required: 1 }
+    assert.deepEqual([exampleOf(malformed), signatureOf(malformed)], [null, 'unknown'])
+  })
+})
