@@ -1,7 +1,7 @@
 /** A travel service that gives every view of the dashboard something to show. Each export is a role for a node. */
 
 import { z } from 'zod'
-import { defineAgent, type Node } from '../../src/index.ts'
+import { type Agent, defineAgent, type Node } from '../../src/index.ts'
 
 type Sleep = (ms: number) => Promise<unknown>
 
@@ -22,7 +22,7 @@ const plannerContract = defineAgent({
 })
 
 export async function planner(node: Node, sleep = realSleep): Promise<void> {
-  const agent = await node.agent(plannerContract, {
+  const agent: Agent = await node.agent(plannerContract, {
     handle: {
       plan: async ({ data }) => {
         await sleep(around(12))
