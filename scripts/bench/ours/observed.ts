@@ -6,7 +6,7 @@ import { ours } from './pair.ts'
 
 /** Reads what a dashboard reads after each change. */
 export const observed = withThirdNode('open')
-/** Had an observer, which is closed before the run. */
+/** Observed during the warm-up only. */
 export const observedBefore = withThirdNode('closed')
 export const unobserved = withThirdNode('never')
 
@@ -19,9 +19,12 @@ function withThirdNode(observing: 'open' | 'closed' | 'never'): Contender {
       await node.ready({ timeout: 10_000 })
       const observer = observing === 'never' ? undefined : await node.observe()
       observer?.onChange(() => JSON.stringify([observer.snapshot(), observer.traces.list()]))
-      if (observing === 'closed') await observer?.close()
+      let phases = 0
       return {
         ...receiver,
+        async expect() {
+          if (observing === 'closed' && phases++ > 0) await observer?.close()
+        },
         async close() {
           const traced = observer?.traces.list({ destination: 'sink' }).length ?? 0
           await Promise.all([node.stop({ drain: false }), receiver.close()])
