@@ -7,6 +7,8 @@ import { Viewers } from './core/viewers.ts'
 
 /** Rates need two reports, so the first snapshots would chart a false zero. */
 const WARM_UP_SNAPSHOTS = 2
+/** A node that hangs keeps its connection open. Its last snapshot must not pass for the current state. */
+const STALE_MS = 10_000
 
 /**
  * Shares one stream of snapshots between all open pages. The first page starts it, and it ends when no page holds a
@@ -20,6 +22,7 @@ export class SnapshotFeed {
   readonly #signal: AbortSignal
   /** Undefined while there is no stream. */
   #latest: Promise<MeshSnapshot> | undefined
+  #receivedAt = 0
 
   constructor(backend: Connection, clock: Clock, signal: AbortSignal) {
     this.#backend = backend
@@ -28,8 +31,16 @@ export class SnapshotFeed {
   }
 
   snapshot(viewer: string, hidden: boolean): Promise<MeshSnapshot> {
-    this.#viewers.renew(viewer, hidden, this.#clock.monotonic())
-    this.#latest ??= new Promise((resolve, reject) => void this.#follow(resolve, reject))
+    const now = this.#clock.monotonic()
+    this.#viewers.renew(viewer, hidden, now)
+    if (this.#latest === undefined) {
+      this.#receivedAt = now
+      this.#latest = new Promise((resolve, reject) => void this.#follow(resolve, reject))
+    }
+    if (now - this.#receivedAt > STALE_MS) {
+      const message = `The dashboard's node has not answered for over ${STALE_MS} ms. It may be blocked or suspended.`
+      return Promise.reject(new MeshError('ERR_TIMEOUT', message))
+    }
     return this.#latest
   }
 
@@ -44,6 +55,7 @@ export class SnapshotFeed {
       let received = 0
       for await (const snapshot of snapshots as AsyncIterable<MeshSnapshot>) {
         resolve(snapshot)
+        this.#receivedAt = this.#clock.monotonic()
         this.#latest = Promise.resolve(snapshot)
         if (++received > WARM_UP_SNAPSHOTS) this.history.add(snapshot.at, snapshot.agents)
         if (!this.#viewers.anyAt(this.#clock.monotonic())) break

@@ -58,6 +58,15 @@ describe('SnapshotFeed', () => {
     }
   })
 
+  it('reports a node that hangs, until it answers again', async () => {
+    const { feed, state, advance } = createFeed()
+    await feed.snapshot('page', false)
+    state.now += 11_000
+    await assert.rejects(feed.snapshot('page', false), { code: 'ERR_TIMEOUT' })
+    await advance(1)
+    assert.equal((await feed.snapshot('page', false)).at, 12_000)
+  })
+
   it('keeps five minutes of history', async () => {
     const { feed, state, advance } = createFeed()
     for (let minute = 0; minute < 6; minute++) {

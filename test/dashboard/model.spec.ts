@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { exampleOf, signatureOf } from '../../src/dashboard/web/model/example.ts'
 import { layOut } from '../../src/dashboard/web/model/layout.ts'
+import { Mesh } from '../../src/dashboard/web/model/mesh.ts'
+import { problemsOf } from '../../src/dashboard/web/model/problems.ts'
 import { foldSpans, type Span, timelineOf } from '../../src/dashboard/web/model/timeline.ts'
 import type { NodeView } from '../../src/monitoring/types.ts'
 
@@ -22,6 +24,19 @@ describe("the dashboard's page", () => {
       assert.ok(x > zone.x && x < zone.x + zone.width && y > zone.y && y < zone.y + zone.height, node.name)
       assert.equal(placed.filter((other) => Math.hypot(other.x - x, other.y - y) < 12).length, 1)
     }
+  })
+
+  it('does not take a mesh without reports for a healthy one', () => {
+    const problems = (...states: NodeView['state'][]) => {
+      const nodes = states.map((state, index) => ({ peer: `${index}`, name: `n${index}`, state, since: 0 }))
+      const lists = { links: [], agents: [], topics: [], queues: [], pipelines: [], groups: [], events: [], logs: [] }
+      const omitted = { agents: 0, links: 0, topics: 0 }
+      const mesh = new Mesh({ at: 0, observer: '', partial: false, nodes, omitted, ...lists })
+      return problemsOf(mesh).map(({ subject, text }) => `${subject} ${text}`)
+    }
+    assert.deepEqual(problems('up', 'left', 'too-old'), [])
+    assert.deepEqual(problems('left', 'too-old'), ['No node is reporting'])
+    assert.deepEqual(problems('up', 'silent'), ['n1 has stopped reporting'])
   })
 
   it('folds a fan-out, but keeps its slowest, failed and selected spans', () => {

@@ -1,9 +1,9 @@
 /** The state of a view is in the URL fragment, such as `#/agents?name=worker`, so every view can be linked. */
 
 import { useEffect, useState } from 'preact/hooks'
+import type { Query, ViewName } from './model/views.ts'
 
-export type ViewName = 'topology' | 'agents' | 'topics' | 'pipelines' | 'groups' | 'dead-letters' | 'traces'
-export type Query = Readonly<Record<string, string | undefined>>
+export type { Query, ViewName }
 
 export interface Route {
   view: string

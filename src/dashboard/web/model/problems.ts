@@ -1,9 +1,9 @@
 /** Finds what needs an operator's attention. */
 
 import type { AgentView, GroupView, NodeView } from '../../../monitoring/types.ts'
-import type { Query, ViewName } from '../route.ts'
 import { age, count, plural, sum } from './format.ts'
 import { healthOf, type Mesh, statusOf } from './mesh.ts'
+import type { Query, ViewName } from './views.ts'
 
 export interface Problem {
   tone: 'bad' | 'warn'
@@ -39,6 +39,9 @@ export function problemsOf(mesh: Mesh): Problem[] {
 }
 
 function* nodeProblems(mesh: Mesh): Generator<Problem> {
+  if (!mesh.nodes.some(({ state }) => state === 'up' || state === 'connecting')) {
+    yield { tone: 'bad', subject: 'No node', text: 'is reporting', view: 'topology', query: {} }
+  }
   for (const [{ tone, label, meaning }, nodes] of Map.groupBy(mesh.nodes, statusOf)) {
     if (tone !== 'bad' && tone !== 'warn') continue
     const one = ({ name, peer, state, since }: NodeView): Problem => {

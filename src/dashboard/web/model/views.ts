@@ -1,0 +1,4 @@
+export type ViewName = 'topology' | 'agents' | 'topics' | 'pipelines' | 'groups' | 'dead-letters' | 'traces'
+
+/** The parameters of a view, such as its filter and its selection. */
+export type Query = Readonly<Record<string, string | undefined>>
