@@ -1,7 +1,7 @@
 import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
-import { chunksOf, readDirectly } from './chunks.ts'
+import { bufferedBytes, chunksOf, readDirectly } from './chunks.ts'
 import { YamuxStream } from './yamux/stream.ts'
 
 const ignore = (): void => {}
@@ -19,7 +19,6 @@ export class StreamChannel implements Channel {
   readonly direction: 'inbound' | 'outbound'
   onDrain: () => void = ignore
   readonly #stream: Stream
-  readonly #yamux: YamuxStream | undefined
   readonly #closeTimeout: number
   #onBytes: (chunk: Uint8Array) => void = ignore
   #onClose: ((error?: Error) => void) | undefined
@@ -46,8 +45,7 @@ export class StreamChannel implements Channel {
     roundTrip: () => number | undefined
   ) {
     this.#stream = stream
-    this.#yamux = stream instanceof YamuxStream ? stream : undefined
-    if (this.#yamux !== undefined) this.#yamux.roundTrip = roundTrip
+    if (stream instanceof YamuxStream) stream.roundTrip = roundTrip
     this.#closeTimeout = closeTimeout
     this.peer = peer
     this.transport = transport
@@ -83,9 +81,8 @@ export class StreamChannel implements Channel {
     if (this.#ended !== undefined) queueMicrotask(() => this.#notifyClose())
   }
 
-  /** Yamux encrypts at once whatever it does not have to buffer. */
   get buffered(): number | undefined {
-    return this.#yamux?.writeBufferLength
+    return bufferedBytes(this.#stream)
   }
 
   write(bytes: Uint8Array): boolean {

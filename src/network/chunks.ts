@@ -20,6 +20,11 @@ export function readDirectly(stream: MessageStream, onChunk: OnChunk): void {
   if ('onChunk' in stream) stream.onChunk = onChunk
 }
 
+/** Sent bytes that the stream still refers to, if it reports them. At 0, the sender may reuse their memory. */
+export function bufferedBytes(stream: MessageStream): number | undefined {
+  return (stream as { buffered?: number }).buffered
+}
+
 /** The contiguous parts of libp2p's data type, without copying. */
 export function chunksOf(data: Uint8Array | Iterable<Uint8Array>): Uint8Array[] {
   return data instanceof Uint8Array ? [data] : [...data]

@@ -100,7 +100,8 @@ describe('NoiseMessageReader', () => {
 describe('CipherState', () => {
   const encrypt = (state: CipherState, plain: Uint8Array): Uint8Array => {
     const message = new Uint8Array(plain.length + 16)
-    state.encrypt(plain, message)
+    message.set(plain)
+    state.encrypt(message)
     return message
   }
 
@@ -213,6 +214,22 @@ describe('NoiseEncrypter', () => {
       assert.deepEqual([a.lastWrite, b.lastWrite], [data.length + overhead, data.length + overhead])
     })
   }
+
+  it('does not reuse the memory of a write that its connection still holds', async () => {
+    const [a, b] = wires()
+    const accepting = ours(await components()).secureInbound(b)
+    const { connection } = await ours(await components()).secureOutbound(a)
+    const reader = byteStream((await accepting).connection)
+    const held: Uint8Array[] = []
+    Object.defineProperty(a, 'buffered', { get: () => held.length })
+    a.send = (data) => held.push(data.subarray()) > 0
+    for (let round = 0; round < 2; round++) {
+      const writes = [randomBytes(30_000), randomBytes(30_000), randomBytes(30_000)]
+      for (const bytes of writes) connection.send(bytes)
+      b.onData(Buffer.concat(held.splice(0)))
+      assert.ok(Buffer.concat(writes).equals((await reader.read({ bytes: 90_000 })).subarray()))
+    }
+  })
 
   it('resets the connection when a message fails authentication', async () => {
     const [a, b] = wires()

@@ -32,8 +32,9 @@ export class CipherState {
     this.#aesFromBytes = format.aesFromBytes
   }
 
-  /** Fills `message` with the ciphertext and its tag. */
-  encrypt(plaintext: Uint8Array, message: Uint8Array): void {
+  /** Encrypts in place. `message` holds the plaintext, followed by room for the tag. */
+  encrypt(message: Uint8Array): void {
+    const plaintext = message.subarray(0, message.length - TAG_BYTES)
     if (plaintext.length < MIN_NATIVE_BYTES) webAssembly.seal(this.#key, this.#nonce, plaintext, NO_DATA, message)
     else this.#encryptNatively(plaintext, message)
     this.#advance()

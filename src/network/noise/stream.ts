@@ -2,16 +2,20 @@ import type { MessageStream } from '@libp2p/interface'
 import type { SendResult } from '@libp2p/utils'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { LARGE_FORMAT, type MessageFormat } from '../../../protocols/large-messages/constants.ts'
+import { paceCollector } from '../../base/collector-pacing.ts'
 import { releaseBuffer } from '../../base/release-buffer.ts'
-import { type DirectSource, isFlowing, type OnChunk, readDirectly } from '../chunks.ts'
+import { bufferedBytes, type DirectSource, isFlowing, type OnChunk, readDirectly } from '../chunks.ts'
 import { TAG_BYTES } from '../cipher.ts'
 import { CipherState } from './cipher-state.ts'
 import { LayeredStream } from './layered-stream.ts'
 import { NoiseMessageReader } from './message-reader.ts'
 
 const NO_HEADER = new Uint8Array(0)
-/** Joins a header to its data. Connections share it, because encryption is synchronous. */
-const scratch = new Uint8Array(LARGE_FORMAT.maxBytes)
+/** Writes within this range use a reusable buffer, which stays in the CPU cache. It fits the largest Yamux frame. */
+const MIN_REUSED_BYTES = 16_384
+const REUSED_BYTES = LARGE_FORMAT.maxBytes + 64
+/** Reusable buffers that no connection refers to. There is one per level of nesting, so a relay adds a second. */
+const spares: ArrayBufferLike[] = []
 
 /** The transport phase of a Noise connection. A message that fails authentication resets the connection. */
 export class NoiseStream extends LayeredStream implements DirectSource {
@@ -39,28 +43,32 @@ export class NoiseStream extends LayeredStream implements DirectSource {
   write(header: Uint8Array, data: Uint8Array): boolean {
     const max = this.#maxPlaintext
     const total = header.length + data.length
-    const wire = Buffer.allocUnsafe(total + Math.ceil(total / max) * (this.#prefixBytes + TAG_BYTES))
-    const first = Math.min(data.length, max - header.length)
-    scratch.set(header)
-    scratch.set(first === data.length ? data : data.subarray(0, first), header.length)
-    let at = this.#encrypt(scratch.subarray(0, header.length + first), wire, 0)
-    for (let from = first; from < data.length; from += max)
-      at = this.#encrypt(data.subarray(from, from + max), wire, at)
-    if (this.connection.send(wire)) return true
-    this.writableNeedsDrain = true
-    return false
+    const size = total + Math.ceil(total / max) * (this.#prefixBytes + TAG_BYTES)
+    const reuses = size >= MIN_REUSED_BYTES && size <= REUSED_BYTES && bufferedBytes(this.connection) === 0
+    const wire = reuses ? Buffer.from(spares.pop() ?? new ArrayBuffer(REUSED_BYTES), 0, size) : Buffer.allocUnsafe(size)
+    let from = Math.min(data.length, max - header.length)
+    let at = this.#encrypt(header, from === data.length ? data : data.subarray(0, from), wire, 0)
+    for (; from < data.length; from += max) at = this.#encrypt(NO_HEADER, data.subarray(from, from + max), wire, at)
+    const canSendMore = this.connection.send(wire)
+    if (reuses && bufferedBytes(this.connection) === 0) spares.push(wire.buffer)
+    else paceCollector(size)
+    if (!canSendMore) this.writableNeedsDrain = true
+    return canSendMore
   }
 
   sendData(data: Uint8ArrayList): SendResult {
     return { sentBytes: data.byteLength, canSendMore: this.write(NO_HEADER, data.subarray()) }
   }
 
-  /** Returns the offset in `wire` after the message. */
-  #encrypt(plaintext: Uint8Array, wire: Uint8Array, at: number): number {
-    const size = plaintext.length + TAG_BYTES
+  /** Writes one message to `wire` at offset `at`, and returns the offset after it. */
+  #encrypt(header: Uint8Array, data: Uint8Array, wire: Uint8Array, at: number): number {
+    const size = header.length + data.length + TAG_BYTES
     const start = at + this.#prefixBytes
     for (let i = start - 1, rest = size; i >= at; i--, rest >>= 8) wire[i] = rest
-    this.#sending.encrypt(plaintext, new Uint8Array(wire.buffer, wire.byteOffset + start, size))
+    const message = new Uint8Array(wire.buffer, wire.byteOffset + start, size)
+    message.set(header)
+    message.set(data, header.length)
+    this.#sending.encrypt(message)
     return start + size
   }
 

@@ -2,7 +2,6 @@ import { Server, type Socket } from 'node:net'
 import type { Transport } from '@libp2p/interface'
 import { type TCPComponents, tcp } from '@libp2p/tcp'
 import type { AbstractMultiaddrConnection } from '@libp2p/utils'
-import { releaseBuffer } from '../../base/release-buffer.ts'
 import { type DirectSource, isFlowing } from '../chunks.ts'
 import { beforeUpgrades } from '../upgrades.ts'
 import { guardError } from './guard-error.ts'
@@ -49,9 +48,6 @@ function sharePorts(transport: Transport): void {
   }
 }
 
-/** Smaller writes are not worth a callback. */
-const RELEASE_BYTES = 16_384
-
 type SocketConnection = AbstractMultiaddrConnection & DirectSource & { readonly socket: Socket }
 
 /** Sends each message with one write, and leaves buffering to the socket. Passes reads to `onChunk` if it is set. */
@@ -62,9 +58,10 @@ function useSocket(connection: SocketConnection): void {
   connection.send = (data) => {
     // libp2p throws the usual error.
     if (connection.writeStatus !== 'writable') return send(data)
-    const bytes = data instanceof Uint8Array ? data : data.subarray()
-    return bytes.length < RELEASE_BYTES ? socket.write(bytes) : writeAndRelease(socket, bytes)
+    return socket.write(data instanceof Uint8Array ? data : data.subarray())
   }
+  // For `bufferedBytes`. The system usually takes a write at once.
+  Object.defineProperty(connection, 'buffered', { get: bytesInSocket })
   connection.onChunk = undefined
   connection.onData = (data) => {
     if (connection.onChunk !== undefined && isFlowing(connection)) connection.onChunk(data as Uint8Array)
@@ -74,13 +71,6 @@ function useSocket(connection: SocketConnection): void {
   }
 }
 
-/** Large writes are ciphertext, which nothing else references. */
-function writeAndRelease(socket: Socket, bytes: Uint8Array): boolean {
-  const canSendMore = socket.write(bytes, (error) => {
-    // After an error the system may still be reading the bytes.
-    if (error == null) releaseBuffer(bytes)
-  })
-  // Most writes finish at once. Memory that is freed now is still in the CPU cache for the next write.
-  if (socket.writableLength === 0 && !socket.destroyed) releaseBuffer(bytes)
-  return canSendMore
+function bytesInSocket(this: SocketConnection): number {
+  return this.socket.writableLength
 }

@@ -65,6 +65,11 @@ export class YamuxStream extends AbstractStream implements DirectSource {
     return { sentBytes, canSendMore: true }
   }
 
+  /** See `bufferedBytes`. Data that did not have to wait has been copied. */
+  get buffered(): number {
+    return this.writeBufferLength
+  }
+
   /** The largest body that may be sent now. */
   get #sendable(): number {
     return Math.min(this.#sendWindow, MAX_BODY_BYTES)
