@@ -94,6 +94,7 @@ function refuse(options: object, key: string, call: string): void {
 
 /** Requires booleans, so that protection never depends on truthiness. */
 export function checkProtection(options: ProtectionOptions): void {
+  if (options.sign === undefined && options.authenticate === undefined && options.encrypt === undefined) return
   for (const key of PROTECTION) {
     const value: unknown = options[key]
     if (value !== undefined && typeof value !== 'boolean') throw invalidOption(key, 'true or false')

@@ -23,7 +23,7 @@ const DELIVERIES = new Set(['at-most-once', 'at-least-once'])
 /** Throws `ERR_CONFIG` for the first unknown option. */
 function checkKeys(options: object, keys: ReadonlySet<string>, prefix = ''): void {
   if (Object(options) !== options) throw optionError('options', 'must be an object')
-  for (const key of Object.keys(options)) {
+  for (const key in options) {
     if (!keys.has(key) && Reflect.get(options, key) !== undefined) throw optionError(prefix + key, 'unknown option')
   }
 }

@@ -8,6 +8,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { validateTopic } from '../base/core/topic.ts'
 import { WorkingSetCache } from '../base/core/working-set-cache.ts'
+import type { Clock } from '../base/ports.ts'
 import { Draft, type MessageBuilder, PublishedMessage } from '../messaging/message-builder.ts'
 import { copyOptions, sameOptions } from '../messaging/options-cache.ts'
 import { type GroupFor, orderingOf } from '../messaging/ordering.ts'
@@ -91,7 +92,7 @@ export class PublicationFactory {
     data: unknown,
     options: MessageOptions & Pick<SendOptions, 'key' | 'delivery'>,
     parent: TraceContext | undefined,
-    now: number
+    clock: Pick<Clock, 'now'>
   ): PublishedMessage {
     const last = this.#last.get(topic)
     const isSame = last !== undefined && last.source === source && sameOptions(last.options, options)
@@ -100,7 +101,7 @@ export class PublicationFactory {
     if (key !== undefined && draft.attributes.guarantee?.ordering !== 'total') {
       throw invalidOption('key', "omitted unless ordering is 'total'")
     }
-    const deadline = ttl === undefined ? undefined : now + ttl
+    const deadline = ttl === undefined ? undefined : clock.now() + ttl
     const plain = deadline === undefined && key === undefined && extensions === undefined
     const extra = plain ? undefined : { deadline, key, extensions }
     this.#messageBuilder.stamp(draft, draft.attributes, { id, time, parent, extra })

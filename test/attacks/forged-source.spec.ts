@@ -54,7 +54,7 @@ describe('attack: a forged source', () => {
       const shop = await forger.node.agent('shop')
       const { messageBuilder, pubsub } = forger.services
       const publications = new PublicationFactory(messageBuilder, () => undefined)
-      const forged = publications.message(sourceOf(victim.peer, 'shop'), 'orders.new', 1, {}, undefined, Date.now())
+      const forged = publications.message(sourceOf(victim.peer, 'shop'), 'orders.new', 1, {}, undefined, Date)
       await pubsub.publish(forged, { waitFor: { subscribers: 1 } })
       await shop.publish('orders.new', 2, { waitFor: { subscribers: 1 } })
       await (await victim.node.agent('shop')).publish('orders.new', 3, { waitFor: { subscribers: 1 } })

@@ -43,6 +43,6 @@ export async function insiderAmong(nodes: readonly Node[], options: NodeOptions 
   )
   const publications = new PublicationFactory(services.messageBuilder, () => undefined)
   const message = (source: string, topic: string, data: unknown): PublishedMessage =>
-    publications.message(source, topic, data, {}, undefined, Date.now())
+    publications.message(source, topic, data, {}, undefined, Date)
   return { peer: identity.peer, services, network, events, message, [Symbol.asyncDispose]: () => lifecycle.close() }
 }

@@ -86,7 +86,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     request: (template, data, options) => caller.request(template, data, options),
     stream: (template, data, options) => caller.stream(template, data, options),
     publish: (source, topic, data, options, parent = parentOf(options.trace)) => {
-      const message = publications.message(source, topic, data, options, parent, clock.now())
+      const message = publications.message(source, topic, data, options, parent, clock)
       const protection = protectionOf(options) | policy.demands(message.type, topic)
       if (!authority.open) {
         const key = (protection & Protection.signed) === 0 ? undefined : keyOf(agentOf(source))
