@@ -7,6 +7,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Dashboard } from '../../src/dashboard/server.ts'
 import { argumentsOf } from '../arguments.ts'
 import { compare } from './comparison.ts'
 import { expectations } from './expectations.ts'
@@ -21,8 +22,12 @@ const folder = await mkdtemp(join(tmpdir(), 'phoenix-quickstart-'))
 const mesh = hosts.map((plan) => new SupervisedHost(plan, folder))
 const gateway = mesh[0]!
 const victim = mesh.find(({ plan }) => plan.name === VICTIM)!
+let isInterrupted = false
 const interrupted = new Promise<void>((resolve) => {
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, resolve)
+  // npm forwards the signal that the terminal has already sent, so it can arrive twice.
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => resolve())
+}).then(() => {
+  isInterrupted = true
 })
 
 async function startAll(): Promise<string[]> {
@@ -67,19 +72,27 @@ async function restart(bootstrap: string[]): Promise<void> {
   )
 }
 
+async function openDashboard(bootstrap: string[]): Promise<Dashboard> {
+  const { serveDashboard } = await import('./dashboard.ts')
+  const dashboard = await serveDashboard(bootstrap)
+  console.log(`\nWatch the mesh in a browser. ${VICTIM} will be killed halfway:\n  ${dashboard.url}\n`)
+  return dashboard
+}
+
 /** The conventional exit code after Ctrl-C. */
 const INTERRUPTED = 130
 
 /** Resolves with the exit code. */
 async function run(): Promise<number> {
-  const outcome = await Promise.race([startAll().then(work), interrupted])
+  const bootstrap = await Promise.race([startAll(), interrupted])
+  if (bootstrap === undefined) return INTERRUPTED
+  await using dashboard = options.once ? undefined : await openDashboard(bootstrap)
+  const outcome = await Promise.race([interrupted, work(bootstrap)])
   if (outcome === undefined) return INTERRUPTED
   const differences = compare(outcome, expectations(), mesh)
   console.log(summary(outcome, mesh, differences))
   if (differences.length > 0) return 1
-  if (!options.once) {
-    const { serveDashboard } = await import('./dashboard.ts')
-    await using dashboard = await serveDashboard(gateway.starts[0]!.addresses)
+  if (dashboard !== undefined) {
     gateway.tell({ kind: 'idle' })
     console.log(exampleCommands(mesh, dashboard.url))
     await interrupted
@@ -91,8 +104,9 @@ async function run(): Promise<number> {
 try {
   process.exitCode = await run()
 } catch (error) {
-  console.error(error)
-  process.exitCode = 1
+  // Ctrl-C also ends the dashboard's bundler, which then fails.
+  if (!isInterrupted) console.error(error)
+  process.exitCode = isInterrupted ? INTERRUPTED : 1
 } finally {
   await Promise.all(mesh.map((host) => host.stop()))
   await rm(folder, { recursive: true, force: true })

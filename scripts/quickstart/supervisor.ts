@@ -30,6 +30,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
   /** All hosts run the same program, so they share a compile cache. */
   readonly #cache: { NODE_COMPILE_CACHE: string }
   #process: ChildProcess | undefined
+  #stopped = false
 
   constructor(plan: HostPlan, parentDir: string) {
     super()
@@ -40,6 +41,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
 
   /** Resolves when the host is part of the mesh and its agents can be found. */
   async start(bootstrap: string[]): Promise<Up> {
+    if (this.#stopped) throw new Error(`${this.plan.name} was stopped and cannot start again`)
     const args = [this.plan.name, this.dataDir, ...bootstrap]
     const child = fork(new URL('./host.ts', import.meta.url), args, { env: { ...process.env, ...this.#cache } })
     this.#process = child
@@ -55,8 +57,9 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
     return up
   }
 
+  /** A message to a host that has exited is dropped. The `exit` event reports that failure. */
   tell(message: ToHost): void {
-    this.#process?.send(message)
+    this.#process?.send(message, () => {})
   }
 
   /** Sends SIGKILL and waits for the exit. */
@@ -67,11 +70,12 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
   }
 
   async stop(): Promise<void> {
+    this.#stopped = true
     const child = this.#process
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
     const exit = once(child, 'exit')
     const killTimer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
-    child.send({ kind: 'stop' } satisfies ToHost)
+    this.tell({ kind: 'stop' })
     await exit
     clearTimeout(killTimer)
   }

@@ -27,10 +27,23 @@ describe('npm start', () => {
     }
     const [code] = await exit
     assert.match(output, /npm run phoenix -- agents --bootstrap \/ip4\/127\.0\.0\.1\/tcp\/\d+\/p2p\/\w+\n/)
+    assert.match(output, /(http:\S+)\n.*portland was killed.*\1\n/s, 'the link comes before the kill, and again at the end')
     assert.equal(code, 0)
     assert.deepEqual(await readdir(folder), [])
     for (const [, pid] of output.matchAll(/process (\d+)\n/g))
       assert.throws(() => process.kill(Number(pid), 0), { code: 'ESRCH' })
     await rm(folder, { recursive: true })
+  })
+
+  it('stops quietly after Ctrl-C before the results', async function () {
+    this.timeout(120_000)
+    const child = spawn(process.execPath, ['scripts/quickstart/main.ts'], { detached: true })
+    const closed = once(child, 'close')
+    let errors = ''
+    child.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text))
+    await once(child.stdout, 'data')
+    process.kill(-child.pid!, 'SIGINT')
+    const [code] = await closed
+    assert.deepEqual({ code, errors }, { code: 130, errors: '' })
   })
 })
