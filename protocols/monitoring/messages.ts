@@ -155,7 +155,7 @@ export interface SpanReport {
   duration: number
   /** Set while the operation has not ended. */
   running?: boolean | undefined
-  /** For `process`, how long the message waited in the handler's queue before `start`. */
+  /** The wait before `start`: in the handler's queue for `process`, and in the stage's for a pipeline's `request`. */
   queued?: number | undefined
   /** For `process`, the number of this delivery. For a sender's span, the number of attempts so far. */
   attempts?: number | undefined

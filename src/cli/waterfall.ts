@@ -8,7 +8,7 @@ type Row = Trace['spans'][number]
 const WIDTH = 30
 const MAX_INDENT = 12
 
-/** One row for each span. In the timeline, `░` is time in the handler's queue and `█` is the operation. */
+/** One row for each span. In the timeline, `░` is time in a queue and `█` is the operation. */
 export function drawTrace(trace: Trace): string {
   const { traceId, spans, spanCount, peers, duration, unreachable } = trace
   const rows = spans.map((span) => [

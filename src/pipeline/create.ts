@@ -10,9 +10,9 @@ import type { ProtectionPolicy } from '../security/core/policy.ts'
 import { protectBy } from '../security/protection-gate.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { pipelineCalls } from './calls.ts'
+import { ItemTracer } from './item-tracer.ts'
 import { Pipelines } from './pipelines.ts'
 import type { PipelineEvent } from './port.ts'
-import { tracedItem } from './traced-item.ts'
 
 interface Components extends FeatureContext<PipelineEvent> {
   messageBuilder: MessageBuilder
@@ -29,6 +29,7 @@ export function createPipelines({ limits }: { limits: Limits }, components: Comp
   const { host, clock, rng, tracer, emit, messageBuilder, router, agents, caller, delivery, policy, sent } = components
   const { lineage } = messageBuilder
   const request: Caller['request'] = (...given) => caller.request(...given)
+  const items = new ItemTracer(tracer, clock)
   const port = pipelineCalls({
     self: host.peer,
     lineage,
@@ -36,13 +37,13 @@ export function createPipelines({ limits }: { limits: Limits }, components: Comp
     router,
     agents,
     protect: protectBy(policy),
-    caller: { request: tracedRequest(request, tracer, sent.transportTo) }
+    caller: { request: tracedRequest(request, tracer, sent.transportTo, (call, item) => items.startCall(call, item)) }
   })
   return new Pipelines({
     port,
     clock,
     rng,
-    record: (owner, pipeline) => tracedItem(owner, pipeline, tracer),
+    record: (owner, pipeline) => items.record(owner, pipeline),
     events: (event) => {
       emit(event)
       if (event.kind === 'pipeline-dead-letter') void delivery.letters.addItem(event)

@@ -289,6 +289,27 @@ describe('node.observe()', () => {
     await assert.rejects(observer.traces.get('nonsense'), { code: 'ERR_CONFIG' })
   })
 
+  it('shows the queue time of a pipeline item, also while it still waits', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const node = mesh.nodes[0]!
+    await using observer = await node.observe()
+    const embed = () => mesh.sleep(1_500)
+    await node.agent('worker', { handle: { parse: () => 0, embed } })
+    const stages = ['parse', 'embed'].map((name) => ({ name, agent: 'worker', concurrency: 1 }))
+    const pipeline = await mesh.run(node.pipeline('ingest', { stages }))
+    const id = 'a'.repeat(32)
+    const trace = { traceparent: `00-${id}-${'1'.repeat(16)}-01` }
+    const sent = Promise.all([pipeline.send(1), pipeline.send(2), pipeline.send(3, { trace })])
+    const waits = async () =>
+      (await observer.traces.get(id))!.spans
+        .filter(({ depth }) => depth === 1)
+        .map(({ operation, type = '', queued }) => `${operation} ${type} ${Math.round(queued! / 100) / 10} s`)
+    await mesh.advance(2_000)
+    assert.deepEqual(await waits(), ['request parse 0 s', 'wait  2 s'])
+    await mesh.run(sent)
+    assert.deepEqual(await waits(), ['request parse 0 s', 'request embed 3 s'])
+  })
+
   it('bounds the reports of a node with thousands of agents, and keeps the active ones', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const nameOf = (i: number): string => `${'long-name-'.repeat(20)}${i}`

@@ -27,7 +27,11 @@ describe('npm start', () => {
     }
     const [code] = await exit
     assert.match(output, /npm run phoenix -- agents --bootstrap \/ip4\/127\.0\.0\.1\/tcp\/\d+\/p2p\/\w+\n/)
-    assert.match(output, /(http:\S+)\n.*portland was killed.*\1\n/s, 'the link comes before the kill, and again at the end')
+    assert.match(
+      output,
+      /(http:\S+)\n.*portland was killed.*\1\n/s,
+      'the link comes before the kill, and again at the end'
+    )
     assert.equal(code, 0)
     assert.deepEqual(await readdir(folder), [])
     for (const [, pid] of output.matchAll(/process (\d+)\n/g))

@@ -17,12 +17,13 @@ type Request<O extends CallOptions, M> = (template: Template, data: unknown, opt
 export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage, 'source'>>(
   request: Request<O, M>,
   tracer: Tracer,
-  transportTo: TransportTo
+  transportTo: TransportTo,
+  start: Tracer['start'] = (operation, parent) => tracer.start(operation, parent)
 ): Request<O, M> {
   // A separate function, because its closures would make every unsampled call allocate a context.
   const recorded: Request<O, M> = (template, data, options) =>
     withSpan(
-      tracer.start(asking(template, 'request'), options.overrides?.parent),
+      start(asking(template, 'request'), options.overrides?.parent),
       (trace) =>
         request(template, data, { ...options, overrides: { ...NOTHING, ...options.overrides, parent: trace } }),
       ({ source }) => {

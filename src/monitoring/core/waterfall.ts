@@ -5,6 +5,9 @@ import type { Trace, TraceSummary } from './views.ts'
 
 type Row = Trace['spans'][number]
 
+/** A shorter time after an item's last stage call is the pipeline's own work. */
+const MIN_WAIT_MS = 10
+
 /** Depth-first, earliest first. Spans whose parent is missing become roots, and so does one span of a cycle. */
 export function waterfall(spans: readonly SpanReport[]): Row[] {
   const ordered = spans.toSorted((a, b) => a.start - b.start)
@@ -40,6 +43,28 @@ function skewOf(child: SpanReport, parent: SpanReport): number {
   const isAnswer = parent.operation === 'request' && parent.target === child.peer && child.error === undefined
   const latest = parent.start + parent.duration - (child.start + child.duration)
   return isAnswer && latest < 0 ? Math.max(earliest, latest) : 0
+}
+
+/**
+ * Adds a `wait` row to each pipeline item that has waited since its last stage call: for a stage that has not started,
+ * or for earlier items to leave. No span carries that queue time.
+ */
+export function withPipelineWaits(rows: readonly Row[]): Row[] {
+  const result = [...rows]
+  for (const item of rows.filter(({ operation }) => operation === 'pipeline')) {
+    const last = rows.findLast(({ parentId }) => parentId === item.spanId)
+    // An item that succeeded without a call has lost its other spans.
+    if (last === undefined ? !(item.running || item.error) : last.running || last.error) continue
+    const end = item.start + item.duration
+    const queued = end - (last === undefined ? item.start : last.start + last.duration)
+    if (queued < MIN_WAIT_MS) continue
+    const { spanId, depth, error: _, ...shared } = item
+    const wait = { operation: 'wait', spanId: `${spanId}-wait`, parentId: spanId, start: end, duration: 0, queued }
+    const first = result.indexOf(item)
+    const next = result.findIndex((row, index) => index > first && row.depth <= depth)
+    result.splice(next < 0 ? result.length : next, 0, { ...shared, ...wait, depth: depth + 1 })
+  }
+  return result
 }
 
 /** `rows` is a waterfall that is not empty. */

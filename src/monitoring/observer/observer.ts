@@ -8,7 +8,7 @@ import { aborted } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
-import { summaryOf, waterfall } from '../core/waterfall.ts'
+import { summaryOf, waterfall, withPipelineWaits } from '../core/waterfall.ts'
 import type {
   DeadLetterPage,
   MeshDeadLetters,
@@ -105,7 +105,7 @@ export class Observer implements MeshObserver {
       }
     })
     const spans = waterfall(collector.spans.get(traceId))
-    return spans.length === 0 ? undefined : { ...summaryOf(spans), spans, unreachable }
+    return spans.length === 0 ? undefined : { ...summaryOf(spans), spans: withPipelineWaits(spans), unreachable }
   }
 
   async #listLetters(
