@@ -8,7 +8,15 @@ import type { Clock, RandomSource } from '../base/ports.ts'
 import { BufferedSpan, type SpanOwner, traceIdOf } from './buffered-span.ts'
 import { RateCap } from './core/rate-cap.ts'
 import { SpanBuffer } from './core/span-buffer.ts'
-import { type ExportingTracer, type Operation, SendContext, type Span, type Tracer } from './types.ts'
+import { TraceQuota } from './core/trace-quota.ts'
+import {
+  type DestinationKind,
+  type ExportingTracer,
+  type Operation,
+  SendContext,
+  type Span,
+  type Tracer
+} from './types.ts'
 
 /** Spans in each tier of the buffer. A span takes less than 1 KB. */
 const CAPACITY = 2_048
@@ -28,19 +36,18 @@ export interface NodeTracerComponents {
 
 /**
  * Records the spans of sampled messages, and the failures of all others. Without an exporter, it starts a sampled trace
- * only while `quota` is above 0, so an unsampled message costs one comparison.
+ * only within the quotas that monitoring refills, so an unsampled message of an unwatched node costs one comparison.
  */
 export class NodeTracer implements Tracer, SpanOwner {
   readonly clock: Clock
   readonly peer: string
   readonly name: string
-  /** The number of new traces that may still be sampled. Monitoring refills it while the node is watched. */
-  quota = 0
   /** Called when a span starts or ends. */
   onSpan: ((span: BufferedSpan) => void) | undefined
   readonly #rng: RandomSource
   readonly #exporter: ExportingTracer | undefined
   readonly #buffer = new SpanBuffer<BufferedSpan>(CAPACITY)
+  #quotas: Record<DestinationKind, TraceQuota> | undefined
   readonly #spanCap = new RateCap(MAX_SPANS_PER_SECOND)
   readonly #failureCap = new RateCap(MAX_UNSAMPLED_FAILURES_PER_SECOND)
   readonly #sends = new WeakMap<TraceContext, BufferedSpan>()
@@ -59,9 +66,19 @@ export class NodeTracer implements Tracer, SpanOwner {
     this.#idPrefix = hex(hashText(`${peer} ${clock.now()}`) | 1)
   }
 
-  samples(parent: TraceContext | undefined): boolean {
+  /** Starts an interval in which new traces are sampled. */
+  refillQuotas(): void {
+    this.#quotas ??= { agent: new TraceQuota(), topic: new TraceQuota(), pipeline: new TraceQuota() }
+    for (const quota of Object.values(this.#quotas)) quota.refill()
+  }
+
+  stopSampling(): void {
+    this.#quotas = undefined
+  }
+
+  samples(parent: TraceContext | undefined, kind: DestinationKind = 'agent', destination = ''): boolean {
     if (this.#exporter !== undefined) return this.#exporter.samples(parent)
-    if (parent === undefined) return this.quota > 0
+    if (parent === undefined) return this.#quotas?.[kind].admits(destination) ?? false
     return isSampled(parent) && this.#hasRoom(parent)
   }
 
@@ -129,7 +146,6 @@ export class NodeTracer implements Tracer, SpanOwner {
 
   #contextOf({ type }: Operation, parent: TraceContext | undefined): TraceContext {
     const spanId = this.#nextSpanId()
-    if (parent === undefined) this.quota--
     const context = parent
       ? continueTrace(parent, spanId)
       : { traceparent: `00-${Buffer.from(this.#rng.bytes(16)).toString('hex')}-${spanId}-01` }

@@ -27,10 +27,13 @@ export interface Span {
   end(error?: unknown): void
 }
 
+/** Each kind has its own quota of new traces. */
+export type DestinationKind = 'agent' | 'topic' | 'pipeline'
+
 /** Records spans. Recording never throws or waits. */
 export interface Tracer {
   /** Follows the parent's sampling decision, or makes one for a new trace. Call it once, before `start`. */
-  samples(parent: TraceContext | undefined): boolean
+  samples(parent: TraceContext | undefined, kind?: DestinationKind, destination?: string): boolean
   start(operation: Operation, parent: TraceContext | undefined): Span
   /** Adds a failed attempt to the send span of `trace`, if it is sampled. */
   failed(trace: TraceContext | undefined, peer: string, error: unknown): void

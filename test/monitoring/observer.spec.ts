@@ -246,6 +246,20 @@ describe('node.observe()', () => {
     assert.equal(await sampled(), 0)
   })
 
+  it('traces a rare send beside a busy topic and a busy agent', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const node = mesh.nodes[0]!
+    for (const name of ['cache', 'model']) await node.agent(name, { receive: () => {} })
+    const client = await node.agent('client')
+    await using observer = await node.observe()
+    for (let second = 0; second < 3; second++) {
+      for (let i = 0; i < 20; i++) await Promise.all([client.publish(`orders.${i}`, i), client.send('cache', i)])
+      await client.send('model', second)
+      await mesh.advance(1_000)
+    }
+    assert.equal(observer.traces.list({ destination: 'model' }).length, 3)
+  })
+
   it('gives a waterfall with queue time, attempts and handler time, despite clock skew', async () => {
     await using mesh = await createMesh({ nodes: 3, latency: [5, 5] })
     const [a, b, c] = mesh.nodes

@@ -16,28 +16,28 @@ export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: stri
     ...node,
     // Each path has a function of its own, so that the compiler inlines the call of an unsampled message.
     post: (template, data, overrides) =>
-      tracer.samples(overrides?.parent)
+      tracer.samples(overrides?.parent, 'agent', template.name)
         ? recordedSend(tracer, node.post, template, data, overrides)
         : node.post(template, data, overrides),
     sendReliably: (template, data, overrides) =>
-      tracer.samples(overrides?.parent)
+      tracer.samples(overrides?.parent, 'agent', template.name)
         ? recordedSend(tracer, node.sendReliably, template, data, overrides)
         : node.sendReliably(template, data, overrides),
     schedule: (template, data, overrides, when) =>
-      tracer.samples(overrides?.parent)
+      tracer.samples(overrides?.parent, 'agent', template.name)
         ? recordedSend(tracer, (...send) => node.schedule(...send, when), template, data, overrides)
         : node.schedule(template, data, overrides, when),
     request: tracedRequest(node.request, tracer, transportTo),
     stream: (template, data, options) => {
       const parent = options.overrides?.parent
-      if (!tracer.samples(parent)) return node.stream(template, data, options)
+      if (!tracer.samples(parent, 'agent', template.name)) return node.stream(template, data, options)
       const span = tracer.start(asking(template, 'stream'), parent)
       const overrides = { ...NOTHING, ...options.overrides, parent: span.trace }
       return observeIterable(node.stream(template, data, { ...options, overrides }), (error) => span.end(error))
     },
     publish: (source, topic, data, options) => {
       const parent = node.parent(options.trace)
-      if (!tracer.samples(parent)) return node.publish(source, topic, data, options, parent)
+      if (!tracer.samples(parent, 'topic', topic)) return node.publish(source, topic, data, options, parent)
       return recordedPublish(tracer, node, source, topic, data, options, parent)
     }
   }

@@ -32,7 +32,9 @@ export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage,
       }
     )
   return (template, data, options) =>
-    tracer.samples(options.overrides?.parent) ? recorded(template, data, options) : request(template, data, options)
+    tracer.samples(options.overrides?.parent, 'agent', template.name)
+      ? recorded(template, data, options)
+      : request(template, data, options)
 }
 
 /** Records the failure of an unsampled request, unless its caller aborted it or its handler's node has recorded it. */

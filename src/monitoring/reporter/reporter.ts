@@ -11,8 +11,6 @@ import type { BufferedSpan } from '../../telemetry/buffered-span.ts'
 import type { NodeTracer } from '../../telemetry/node-tracer.ts'
 import { RecentLogs } from '../core/recent-logs.ts'
 
-/** Traces that a watched node starts in each interval. */
-const TRACES_PER_INTERVAL = 5
 /** Spans that are sent in one interval, and to a new watcher. The others can still be fetched. */
 const MAX_SPANS = 100
 const MAX_FAILED_SPANS = 50
@@ -89,7 +87,7 @@ export class Reporter {
     this.#watchers.clear()
     this.#timer?.cancel()
     this.#timer = this.#tracer.onSpan = undefined
-    this.#tracer.quota = 0
+    this.#tracer.stopSampling()
     this.#spans.clear()
     this.#current = []
     this.#source.reset()
@@ -101,7 +99,7 @@ export class Reporter {
       { type: ReportType.health, data: health },
       { type: ReportType.metrics, data: metrics }
     ]
-    this.#tracer.quota = TRACES_PER_INTERVAL
+    this.#tracer.refillQuotas()
     this.#timer = this.#clock.after(health.interval, () => this.#tick())
   }
 
