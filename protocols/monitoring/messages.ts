@@ -67,6 +67,10 @@ export interface AgentReport {
   instances: number
   running: number
   queued: number
+  /** How long the oldest running job has run, or 0. Streams do not count. */
+  oldest: number
+  /** Running jobs that have taken much longer than their handler usually does. */
+  overdue: number
   /** Handler runs that started, per second. */
   rate: number
   /** Handler runs that failed, per second. */

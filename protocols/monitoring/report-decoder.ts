@@ -61,7 +61,7 @@ const metrics = v.object({
   agents: list(
     v.object({
       name: text,
-      ...amounts('instances', 'running', 'queued', 'rate', 'failureRate', 'handled', 'failed'),
+      ...amounts('instances', 'running', 'queued', 'oldest', 'overdue', 'rate', 'failureRate', 'handled', 'failed'),
       durations: list(v.strictTuple([amount, amount]))
     })
   ),

@@ -1,13 +1,30 @@
-/** Tracks a node's running asynchronous message handlers, so they can be aborted. */
+/** Tracks a node's running asynchronous handlers, so they can be aborted and monitored. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { IntrusiveSet } from '../base/core/intrusive-set.ts'
+import { IntrusiveSet, type IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { ReceiveContext } from './context.ts'
 
 /** The answer to a cancelled message. The code is final, so a total order moves on. */
 export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender cancelled the message.')
 
+/** The handler that a run belongs to. */
+export interface RunOwner {
+  readonly agent: string
+  readonly prefetch: { readonly meanRunMs: number | undefined }
+}
+
+/** A run of a request handler. */
+export interface ActiveCall extends IntrusiveSetMember {
+  readonly owner: RunOwner
+  /** Monotonic ms. */
+  startedAt: number
+  /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
+  phase: 'handler' | 'stream' | 'reply'
+  readonly call: { readonly streamed?: boolean | undefined }
+}
+
 export class ActiveHandlers {
+  readonly calls: IntrusiveSet<ActiveCall> = new IntrusiveSet()
   readonly #contexts = new IntrusiveSet<ReceiveContext>()
   /** A message that is suspected of crashing workers is running. A node runs one at a time. */
   runsSuspect = false
@@ -19,6 +36,12 @@ export class ActiveHandlers {
 
   delete(context: ReceiveContext): void {
     this.#contexts.delete(context)
+  }
+
+  /** The handlers that have not returned. Streams are left out, because they may be endless. */
+  *runs(): Iterable<{ owner: RunOwner; startedAt: number }> {
+    for (const { owner, startedAt } of this.#contexts.values()) yield { owner: owner!, startedAt }
+    for (const run of this.calls.values()) if (run.phase === 'handler' && run.call.streamed !== true) yield run
   }
 
   /** Aborts the handlers whose sender's link has closed. The sender either retries or is gone. */

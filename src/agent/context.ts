@@ -9,6 +9,7 @@ import { checkDelay } from '../messaging/options.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { agentOf } from '../messaging/source.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
+import type { RunOwner } from './active-handlers.ts'
 import type { AgentStateStore } from './state.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, Context, StateChange } from './types.ts'
@@ -37,6 +38,9 @@ export class ReceiveContext implements Context, IntrusiveSetMember {
   at = Number.POSITIVE_INFINITY
   slot = -1
   place = -1
+  /** The handler and its start in monotonic ms. Set once the run continues asynchronously. */
+  owner: RunOwner | undefined
+  startedAt = Number.NaN
   /** `renew` is called by `working()`, and `late` when the deadline passes. */
   renew: (() => void) | undefined
   late: (() => void) | undefined

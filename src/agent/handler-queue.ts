@@ -103,6 +103,10 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     return this.extract(matches)
   }
 
+  get agent(): string {
+    return this.#host.name
+  }
+
   get capacity(): number {
     return this.#freeSlots + this.prefetch.limit - (this.length - this.blocked) - this.offered
   }

@@ -322,6 +322,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         this.advance()
       }
     }
+    context.owner = this
+    context.startedAt = startedAt
     this.#host.handling.add(context)
     this.#limit(context, startedAt)
     result.then(

@@ -14,6 +14,7 @@ import { isRejection, validating } from '../contracts/validate.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { enter, isAsynchronous, isThenable, leave, within } from '../messaging/trace-context.ts'
 import type { OperationStats } from '../telemetry/core/operation-stats.ts'
+import type { ActiveCall } from './active-handlers.ts'
 import { CallContext, type ContextHost } from './context.ts'
 import { concurrencyOf, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
@@ -43,10 +44,8 @@ interface Unread {
 }
 
 /** One call that holds a slot. */
-interface Run {
+interface Run extends ActiveCall {
   readonly call: ServedCall
-  /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
-  phase: 'handler' | 'stream' | 'reply'
   /** Ends the handler's stream. Returns when its clean-up is done, if the iterator supports that. */
   stopStream: (() => Promise<void> | undefined) | undefined
 }
@@ -180,7 +179,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #answer(call: ServedCall): void {
     const began = this.#stats.begin()
     const calledAt = this.beforeCall()
-    const run: Run = { call, phase: 'handler', stopStream: undefined }
+    const run: Run = { call, phase: 'handler', stopStream: undefined, owner: this, startedAt: calledAt, place: -1 }
     let work: PromiseLike<void> | undefined
     try {
       const result = this.#handler(call.message, new CallContext(call, this.#host))
@@ -206,12 +205,15 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     let over = false
     let returned: (() => void) | undefined
     this.running++
+    run.startedAt = startedAt
+    this.#host.handling.calls.add(run)
     const finish = (): void => {
       if (over) return
       over = true
       timer?.cancel()
       returned?.()
       this.#stats.end(began)
+      this.#host.handling.calls.delete(run)
       this.running--
       this.runEnded(startedAt, returned !== undefined)
       this.advance()

@@ -60,7 +60,7 @@ const reports: Report[] = [
       agents: [
         {
           name: 'a',
-          ...ones('instances', 'running', 'queued', 'rate', 'failureRate', 'handled', 'failed'),
+          ...ones('instances', 'running', 'queued', 'oldest', 'overdue', 'rate', 'failureRate', 'handled', 'failed'),
           durations: [[1, 2]]
         }
       ],

@@ -22,6 +22,11 @@ export class Prefetch {
     this.#concurrency = concurrency
   }
 
+  /** The moving average of the handler's run time. Undefined until a run has ended. */
+  get meanRunMs(): number | undefined {
+    return this.#meanRunMs
+  }
+
   get horizonMs(): number {
     return Math.min(MAX_HORIZON_MS, Math.max(MIN_HORIZON_MS, 2 * this.#meanFetchMs))
   }

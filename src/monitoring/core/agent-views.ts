@@ -35,11 +35,12 @@ export function agentViews(
     agent.instances++
   }
   for (const { peer, ...report } of reports) {
-    for (const { name, instances: _, durations: histogram, ...stats } of report.agents) {
+    for (const { name, instances: _, durations: histogram, oldest, ...stats } of report.agents) {
       const agent = agentOf(name)
       // A draining node has withdrawn its instances, but still runs their jobs.
       const host = hosts.get(`${peer} ${name}`) ?? agent.hosts[agent.hosts.push({ peer, instances: 0 }) - 1]!
-      host.stats = { ...stats, latency: summaryOf(histogram) }
+      host.stats = { ...stats, oldest, latency: summaryOf(histogram) }
+      agent.oldest = Math.max(agent.oldest, oldest)
       for (const key of Object.keys(stats) as (keyof typeof stats)[]) agent[key] += stats[key]
       if (histogram.length > 0) (durations.get(agent) ?? durations.set(agent, []).get(agent)!).push(...histogram)
     }
@@ -59,7 +60,7 @@ export function agentViews(
 
 function emptyAgent(name: string): Merged {
   const figures = { instances: 0, running: 0, queued: 0, waiting: 0, rate: 0, failureRate: 0, handled: 0, failed: 0 }
-  return { name, ...figures, hosts: [], errors: [], circuits: [] }
+  return { name, ...figures, oldest: 0, overdue: 0, hosts: [], errors: [], circuits: [] }
 }
 
 /** Nearest-rank percentiles. The buckets may be in any order, and may repeat. */

@@ -80,7 +80,7 @@ export interface LatencySummary {
   p99: number
 }
 
-/** One agent name across the mesh. The figures are sums over the hosts that reported them. */
+/** One agent name across the mesh. The figures are sums over the hosts that reported them, except `oldest`. */
 export interface AgentView extends Omit<AgentReport, 'durations'> {
   /** The part of `queued` that waits at the senders for a free worker. */
   waiting?: number | undefined

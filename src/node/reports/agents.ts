@@ -1,7 +1,9 @@
 /** Measures the local agents for a metric report. */
 
 import type { AgentReport } from '../../../protocols/monitoring/messages.ts'
+import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
+import { overdueAfter } from '../../monitoring/core/overdue.ts'
 import { RecentDurations } from '../../telemetry/core/recent-durations.ts'
 import type { Rates } from './rates.ts'
 
@@ -10,8 +12,14 @@ const TIMED_RUNS = 50
 
 type Measured = Omit<AgentReport, 'durations'> & { readonly recent: RecentDurations }
 
-/** Measures every agent and renews its timing. The most active agents come first. */
-export function measureAgents(registry: AgentRegistry, rates: Rates): Measured[] {
+/** Measures every agent and renews its timing. The most active agents come first. `now` is in monotonic ms. */
+export function measureAgents(
+  registry: AgentRegistry,
+  handling: ActiveHandlers,
+  rates: Rates,
+  now: number
+): Measured[] {
+  const runs = Map.groupBy(handling.runs(), ({ owner }) => owner.agent)
   const agents: Measured[] = []
   for (const [name, instances] of registry.groups()) {
     const { messages, requests } = instances[0]!.inbox.work
@@ -27,7 +35,15 @@ export function measureAgents(registry: AgentRegistry, rates: Rates): Measured[]
     const failed = messages.failed + requests.failed
     const [rate, failureRate] = [rates.of(messages, handled), rates.of(messages, failed, 1)]
     const queued = pending - running
-    agents.push({ name, instances: instances.length, running, queued, rate, failureRate, handled, failed, recent })
+    let [oldest, overdue] = [0, 0]
+    const longest = runs.has(name) ? recent.longest : 0
+    for (const { owner, startedAt } of runs.get(name) ?? []) {
+      const age = Math.round(now - startedAt)
+      oldest = Math.max(oldest, age)
+      if (age > overdueAfter(owner.prefetch.meanRunMs, longest)) overdue++
+    }
+    const jobs = { running, queued, oldest, overdue }
+    agents.push({ name, instances: instances.length, ...jobs, rate, failureRate, handled, failed, recent })
   }
   const activity = ({ running, queued, rate }: Measured): number => running + queued + rate
   return agents.sort((a, b) => activity(b) - activity(a) || b.handled - a.handled)

@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module'
 import { MAX_INTERVAL_MS, MIN_INTERVAL_MS } from '../../../protocols/monitoring/constants.ts'
 import type { GroupReport, HealthReport, LinkReport, MetricReport } from '../../../protocols/monitoring/messages.ts'
+import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import type { LoadShedder } from '../../agent/host/load-shedder.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
 import type { Clock, Host } from '../../base/ports.ts'
@@ -38,6 +39,7 @@ interface Services {
   readonly membership: MembershipDriver
   readonly router: Router
   readonly registry: AgentRegistry
+  readonly handling: ActiveHandlers
   readonly shedder: LoadShedder
   readonly consensus: ConsensusGroups
   readonly delivery: DeliveryService
@@ -60,10 +62,10 @@ export class NodeReports implements ReportSource {
   }
 
   collect(phase: Reporter['phase']): { health: HealthReport; metrics: MetricReport } {
-    const { host, clock, registry, pubsub, pools, pipelines, consensus, router } = this.#services
+    const { host, clock, registry, handling, pubsub, pools, pipelines, consensus, router } = this.#services
     const rates = (this.#rates ??= new Rates())
     rates.advance(clock.monotonic())
-    const agents = measureAgents(registry, rates)
+    const agents = measureAgents(registry, handling, rates, clock.monotonic())
     const subscriptions = pubsub.lag().map(({ owner: agent, pattern, messages: lag, delivered, dropped }) => {
       return { agent, pattern, lag, rate: rates.of(`subscription ${pattern} ${agent}`, delivered), dropped }
     })

@@ -13,6 +13,10 @@ export class RecentDurations {
     this.#next = (this.#next + 1) % CAPACITY
   }
 
+  get longest(): number {
+    return Math.max(0, ...this.#values)
+  }
+
   /** All nodes use the same bounds, so histograms can be added. */
   histogram(): [upperBound: number, count: number][] {
     const counts = new Map<number, number>()

@@ -96,6 +96,10 @@ export function agentProblems(agent: AgentView, mesh: Mesh): AgentProblem[] {
       label: 'Circuit open',
       text: `has ${plural(circuits.length, 'open circuit')}`
     })
+  if (agent.overdue > 0) {
+    const text = `may be stuck: ${plural(agent.overdue, 'job')} running unusually long, the oldest for ${age(agent.oldest)}`
+    problems.push({ ...about, tone: 'warn', label: 'May be stuck', text })
+  }
   if (hasBacklog(agent)) {
     problems.push({
       ...about,

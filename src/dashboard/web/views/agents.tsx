@@ -7,7 +7,7 @@ import { AgentLink, NodeLink, NodeLinks } from '../components/links.tsx'
 import { LogTable } from '../components/log-table.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useCall } from '../hooks.ts'
-import { count, duration, matches, plural, rate } from '../model/format.ts'
+import { age, count, duration, matches, plural, rate } from '../model/format.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { agentProblems } from '../model/problems.ts'
 import { href } from '../route.ts'
@@ -66,10 +66,10 @@ function isReported({ hosts }: AgentView): boolean {
   return hosts.some(({ stats }) => stats !== undefined)
 }
 
-/** Lists the longest queues and the most failures first, so that they are on the first page of a large pool. */
+/** Lists overdue jobs, the longest queues and the most failures first, so that they are on the first page of a large pool. */
 function byLoad({ stats: a }: AgentHostView, { stats: b }: AgentHostView): number {
-  const difference = (key: 'queued' | 'failed' | 'handled') => (b?.[key] ?? 0) - (a?.[key] ?? 0)
-  return difference('queued') || difference('failed') || difference('handled')
+  const difference = (key: 'overdue' | 'queued' | 'failed' | 'handled') => (b?.[key] ?? 0) - (a?.[key] ?? 0)
+  return difference('overdue') || difference('queued') || difference('failed') || difference('handled')
 }
 
 function AgentState({ agent, mesh }: { agent: AgentView; mesh: Mesh }) {
@@ -79,9 +79,15 @@ function AgentState({ agent, mesh }: { agent: AgentView; mesh: Mesh }) {
   return agent.rate + agent.running > 0 ? <Badge tone="good">Active</Badge> : <Badge>Idle</Badge>
 }
 
+/** Younger jobs come and go between two reports. */
+function jobAge(ms = 0): string {
+  return ms < 1_000 ? '–' : age(ms)
+}
+
 function loadColumns<Row>(of: (row: Row) => AgentHostView['stats']): Column<Row>[] {
   return [
     { title: 'Running', number: (row) => of(row)?.running },
+    { title: 'Oldest job', number: (row) => of(row)?.oldest, format: jobAge },
     { title: 'Queued', number: (row) => of(row)?.queued, format: (value) => <Count value={value} tone="warn" /> },
     { title: 'Rate', number: (row) => of(row)?.rate, format: rate },
     { title: 'Handled', number: (row) => of(row)?.handled },
@@ -143,7 +149,9 @@ function Activity({ agent, mesh }: { agent: AgentView; mesh: Mesh }) {
       )}
       <Stats>
         <Stat label="Instances">{count(agent.instances)}</Stat>
-        <Stat label="Running jobs">{count(agent.running)}</Stat>
+        <Stat label="Running jobs" tone={agent.overdue > 0 && 'warn'}>
+          {count(agent.running)} {agent.oldest >= 1_000 && <small>oldest {age(agent.oldest)}</small>}
+        </Stat>
         <Stat label="Queued jobs" tone={agent.queued > 0 && 'warn'}>
           {count(agent.queued)} {!!agent.waiting && <small>{count(agent.waiting)} at senders</small>}
         </Stat>

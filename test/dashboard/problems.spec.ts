@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { Mesh } from '../../src/dashboard/web/model/mesh.ts'
+import { problemsOf } from '../../src/dashboard/web/model/problems.ts'
+import type { MeshObserver } from '../../src/index.ts'
+import { createMesh } from '../../src/testing/index.ts'
+
+const never = () => new Promise<never>(() => {})
+const ignore = () => {}
+
+function attention(observer: MeshObserver, view: string): string[] {
+  const problems = problemsOf(new Mesh(observer.snapshot())).filter((problem) => problem.view === view)
+  return problems.map(({ subject, text }) => `${subject} ${text}`)
+}
+
+describe('"Needs attention"', () => {
+  it('judges a running job by the times of its own handler, also those from before the observer', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const node = mesh.nodes[0]!
+    await node.agent('hung', { receive: never })
+    await node.agent('quick', { handle: { '*': ({ data }) => (data ? never() : mesh.sleep(100)) } })
+    await node.agent('slow', { receive: () => mesh.sleep(400_000), handle: { ping: () => mesh.sleep(1) } })
+    const caller = await node.agent('caller')
+    await caller.request('quick', false)
+    await caller.send('slow', 0)
+    await caller.request('slow', 0, { type: 'ping' })
+    for (const name of ['hung', 'slow']) caller.send(name, 0).catch(ignore)
+    caller.request('quick', true, { timeout: 3_600_000 }).catch(ignore)
+    await mesh.advance(55_000)
+    await using observer = await node.observe()
+    assert.deepEqual(attention(observer, 'agents'), [])
+    await mesh.advance(10_500)
+    assert.deepEqual(attention(observer, 'agents'), [
+      'quick may be stuck: 1 job running unusually long, the oldest for 1 min 5 s'
+    ])
+    await mesh.advance(240_000)
+    assert.deepEqual(
+      observer.snapshot().agents.map(({ name, oldest, overdue }) => `${name} ${Math.round(oldest / 1_000)} ${overdue}`),
+      ['caller 0 0', 'hung 305 1', 'quick 305 1', 'slow 305 0']
+    )
+  })
+})
