@@ -38,4 +38,23 @@ describe('"Needs attention"', () => {
       ['caller 0 0', 'hung 305 1', 'quick 305 1', 'slow 305 0']
     )
   })
+
+  it('keeps the subscriber and the agents of a failed node until they run elsewhere', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const [a, b] = mesh.nodes
+    await (await b!.agent('audit')).subscribe('orders.>', { name: 'audit', durable: true }).ready
+    const shop = await a!.agent('shop')
+    await using observer = await a!.observe()
+    for (let i = 0; i < 3; i++) await shop.publish('orders.new', i, { durable: true })
+    await mesh.advance(2_000)
+    mesh.crash(1, { silent: true })
+    await mesh.advance(20_000)
+    assert.deepEqual(attention(observer, 'topics'), [
+      'orders.> has lost its subscriber audit, last seen 3 publications behind'
+    ])
+    assert.deepEqual(attention(observer, 'agents'), ['audit has no running instance'])
+    await (await a!.agent('audit')).subscribe('orders.>').ready
+    await mesh.advance(2_000)
+    assert.deepEqual([...attention(observer, 'topics'), ...attention(observer, 'agents')], [])
+  })
 })

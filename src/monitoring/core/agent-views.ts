@@ -10,12 +10,13 @@ interface Merged extends AgentView {
 }
 
 /**
- * `instances` lists every announced instance. An agent without any is included if jobs wait for it or have failed.
- * `logs` must start with the newest entry.
+ * `instances` lists every announced instance. An agent without any is included if jobs wait for it or have failed, or
+ * if it is in `lost`, the last reports of failed nodes. `logs` must start with the newest entry.
  */
 export function agentViews(
   instances: Iterable<{ name: string; peer: string }>,
   reports: readonly MetricReport[],
+  lost: readonly MetricReport[],
   logs: readonly LogReport[]
 ): AgentView[] {
   const agents = new Map<string, Merged>()
@@ -50,6 +51,7 @@ export function agentViews(
     }
     for (const circuit of report.circuits) agentOf(circuit.agent).circuits.push({ ...circuit, from: peer })
   }
+  for (const report of lost) for (const { name } of report.agents) agentOf(name)
   for (const entry of logs) {
     const errors = entry.agent === undefined ? undefined : agentOf(entry.agent).errors
     if (errors !== undefined && errors.length < MAX_ERRORS) errors.push(entry)

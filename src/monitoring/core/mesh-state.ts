@@ -34,7 +34,7 @@ interface Entry {
  * State machine of the node states in `NodeState`. Membership decides whether a node has departed, and reports decide
  * the state of a member.
  *
- * Invariant: only nodes that are `up`, `suspect` or `silent` have metrics.
+ * Invariant: only nodes that are `up`, `suspect`, `silent` or `failed` have metrics.
  */
 export class MeshState {
   readonly #members = new Map<string, Entry>()
@@ -53,6 +53,12 @@ export class MeshState {
   /** The figures of a silent node are outdated, so they are left out. */
   metrics(): MetricReport[] {
     return [...this.#members.values()].flatMap(({ view, metrics }) => (view.state === 'silent' ? [] : (metrics ?? [])))
+  }
+
+  /** The last reports of the nodes in this state. They tell what ran there. */
+  lastMetrics(state: 'silent' | 'failed'): MetricReport[] {
+    const entries = state === 'failed' ? this.#departed.values() : this.#members.values()
+    return [...entries].flatMap(({ view, metrics }) => (view.state === state ? (metrics ?? []) : []))
   }
 
   /** Newest first, like `logs`. */
@@ -76,7 +82,8 @@ export class MeshState {
     this.#members.delete(peer)
     if (entry === undefined || state === undefined) return
     enter(entry, state, now)
-    this.#departed.set(peer, { view: entry.view, metrics: undefined, deadline: now.monotonic + LINGER_MS[state] })
+    const metrics = state === 'failed' ? entry.metrics : undefined
+    this.#departed.set(peer, { view: entry.view, metrics, deadline: now.monotonic + LINGER_MS[state] })
   }
 
   /** The node's next health report ends the suspicion. */

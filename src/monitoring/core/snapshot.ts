@@ -1,6 +1,6 @@
 /** Builds a bounded snapshot of the mesh from the latest report of each node. */
 
-import type { GroupReport, MetricReport } from '../../../protocols/monitoring/messages.ts'
+import type { GroupReport, MetricReport, SubscriptionReport } from '../../../protocols/monitoring/messages.ts'
 import { agentViews } from './agent-views.ts'
 import type { MeshState } from './mesh-state.ts'
 import type { AgentView, GroupView, LinkView, MeshSnapshot, TopicView } from './views.ts'
@@ -19,9 +19,10 @@ export function snapshotOf(
   const live = new Set(nodes.filter(({ state }) => state !== 'failed' && state !== 'left').map(({ peer }) => peer))
   const reports = state.metrics()
   const logs = state.logs()
-  const agents = agentViews(instances, reports, logs)
+  const lost = state.lastMetrics('failed')
+  const agents = agentViews(instances, reports, lost, logs)
   const links = linkViews(reports, live)
-  const topics = topicViews(reports)
+  const topics = topicViews(reports, state.lastMetrics('silent'), lost)
   const unreported = (list: keyof MetricReport['omitted']): number => sum(reports, ({ omitted }) => omitted[list])
   return {
     ...head,
@@ -72,8 +73,14 @@ function linkViews(reports: readonly MetricReport[], live: ReadonlySet<string>):
   return [...views.values()]
 }
 
-function topicViews(reports: readonly MetricReport[]): TopicView[] {
-  const all = reports.flatMap(({ peer, subscriptions }) => subscriptions.map((one) => ({ ...one, peer })))
+/** A subscriber on a failed node stays listed as down, unless its agent has the same subscription on another node. */
+function topicViews(reports: MetricReport[], silent: MetricReport[], lost: MetricReport[]): TopicView[] {
+  const listed = (from: MetricReport[], overrides: { rate?: number; down?: boolean } = {}) =>
+    from.flatMap(({ peer, subscriptions }) => subscriptions.map((one) => ({ ...one, peer, ...overrides })))
+  const keyOf = ({ pattern, agent }: SubscriptionReport): string => `${pattern} ${agent}`
+  const live = [...listed(reports), ...listed(silent, { rate: 0 })]
+  const served = new Set(live.map(keyOf))
+  const all = [...live, ...listed(lost, { rate: 0, down: true }).filter((one) => !served.has(keyOf(one)))]
   return grouped(all, ({ pattern }) => pattern).map(([pattern, subscribers]) => ({
     pattern,
     lag: subscribers.reduce((highest, { lag }) => Math.max(highest, lag), 0),

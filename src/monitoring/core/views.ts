@@ -106,7 +106,8 @@ export interface TopicView {
   lag: number
   /** Deliveries per second to all subscribers. */
   rate: number
-  subscribers: (Omit<SubscriptionReport, 'pattern'> & { peer: string })[]
+  /** `down` is set if the subscriber's node has failed. Its `lag` is then the last one reported. */
+  subscribers: (Omit<SubscriptionReport, 'pattern'> & { peer: string; down?: boolean | undefined })[]
 }
 
 /** A pipeline and its stages. `peer` is the coordinating node. */

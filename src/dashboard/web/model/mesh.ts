@@ -90,7 +90,8 @@ export class Mesh {
     return this.links.filter(({ from, to }) => from === peer || to === peer)
   }
 
-  #isTail({ agent, peer }: TopicView['subscribers'][number]): boolean {
-    return agent === COMMAND_AGENT && peer === this.snapshot.observer
+  /** Whether the subscriber is the dashboard's own tail, or that of a command that was killed. */
+  #isTail({ agent, peer, down }: TopicView['subscribers'][number]): boolean {
+    return agent === COMMAND_AGENT && (peer === this.snapshot.observer || down === true)
   }
 }

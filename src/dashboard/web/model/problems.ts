@@ -124,8 +124,18 @@ function hasBacklog({ queued, running, rate, latency }: AgentView): boolean {
   return queued > rate || queued * (latency?.p99 ?? 0) > 1_000 * Math.max(1, running)
 }
 
+function highestLag(subscribers: { lag: number }[]): number {
+  return Math.max(0, ...subscribers.map(({ lag }) => lag))
+}
+
 function* flowProblems({ topics, snapshot: { queues, pipelines } }: Mesh): Generator<Problem> {
-  for (const { pattern, lag } of topics) {
+  for (const { pattern, subscribers } of topics) {
+    const down = subscribers.filter(({ down }) => down)
+    for (const [agent, instances] of Map.groupBy(down, ({ agent }) => agent)) {
+      const text = `has lost its subscriber ${agent}, last seen ${plural(highestLag(instances), 'publication')} behind`
+      yield { tone: 'bad', subject: pattern, text, view: 'topics', query: {} }
+    }
+    const lag = highestLag(subscribers.filter(({ down }) => !down))
     const text = `has a subscriber ${count(lag)} publications behind`
     if (lag >= LAG_THRESHOLD) yield { tone: 'warn', subject: pattern, text, view: 'topics', query: {} }
   }

@@ -1,7 +1,7 @@
 /** Subscriptions with their lag, queue groups, and the live tail. */
 
 import type { TopicView } from '../../../monitoring/types.ts'
-import { Card, Count, Empty, Filter, Header, Meter, Notice } from '../components/basics.tsx'
+import { Badge, Card, Count, Empty, Filter, Header, Meter, Notice } from '../components/basics.tsx'
 import { AgentLink, NodeLinks } from '../components/links.tsx'
 import { Table } from '../components/table.tsx'
 import { matches, plural, rate, sum } from '../model/format.ts'
@@ -18,7 +18,7 @@ export function Topics({ mesh, query }: ViewProps) {
     .filter(({ pattern, agent, peers }) =>
       matches(query.filter, pattern, agent, ...peers.map((peer) => mesh.nameOf(peer)))
     )
-    .sort((a, b) => isLagging(b) - isLagging(a))
+    .sort((a, b) => Number(b.down) - Number(a.down) || isLagging(b) - isLagging(a))
   const highest = Math.max(LAG_THRESHOLD, ...mesh.topics.map(({ lag }) => lag), ...queues.map(({ backlog }) => backlog))
   const backlog = (value = 0) => (
     <>
@@ -46,7 +46,16 @@ export function Topics({ mesh, query }: ViewProps) {
           }
           columns={[
             { title: 'Topic', sortBy: ({ pattern }) => pattern, cell: ({ pattern }) => <code>{pattern}</code> },
-            { title: 'Subscriber', sortBy: ({ agent }) => agent, cell: ({ agent }) => <AgentLink name={agent} /> },
+            {
+              title: 'Subscriber',
+              sortBy: ({ agent }) => agent,
+              cell: ({ agent, down }) => (
+                <span class="inline-list">
+                  <AgentLink name={agent} />
+                  {down && <Badge tone="bad">Down</Badge>}
+                </span>
+              )
+            },
             { title: 'Nodes, slowest first', cell: ({ peers }) => <NodeLinks mesh={mesh} peers={peers} limit={2} /> },
             { title: 'Rate', number: (row) => row.rate, format: rate },
             {
@@ -91,6 +100,7 @@ function rowsOf({ pattern, subscribers }: TopicView) {
       pattern,
       agent,
       peers: [...new Set(instances.map(({ peer }) => peer))],
+      down: instances.every(({ down }) => down),
       lag: instances[0]!.lag,
       rate: sum(instances, (instance) => instance.rate),
       dropped: sum(instances, ({ dropped }) => dropped)
