@@ -49,7 +49,7 @@ export interface NodeRates {
 export interface MetricReport {
   peer: string
   agents: AgentReport[]
-  /** Jobs of this node that wait here for a free worker of the agent. */
+  /** Jobs of this node that wait here for an instance or a free worker of the agent. */
   waiting: { agent: string; count: number }[]
   links: LinkReport[]
   subscriptions: SubscriptionReport[]

@@ -57,4 +57,20 @@ describe('"Needs attention"', () => {
     await mesh.advance(2_000)
     assert.deepEqual([...attention(observer, 'topics'), ...attention(observer, 'agents')], [])
   })
+
+  it('lists durable messages for an agent that has no instance', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const node = mesh.nodes[0]!
+    const caller = await node.agent('caller')
+    for (const data of [1, 2]) await caller.send('nobody', data, { durable: true })
+    await using observer = await node.observe()
+    const seen = new Set<string>()
+    await mesh.advance(15_000)
+    observer.onChange(() => seen.add([...attention(observer, 'agents'), ...attention(observer, 'topology')].join()))
+    await mesh.advance(60_000)
+    assert.deepEqual([...seen], ['nobody has no running instance, 2 messages waiting'])
+    await node.agent('nobody', { receive: ignore })
+    await mesh.advance(2_000)
+    assert.deepEqual(attention(observer, 'agents'), [])
+  })
 })

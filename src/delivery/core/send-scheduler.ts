@@ -63,6 +63,13 @@ export class SendScheduler<T extends ScheduledSend> {
     return this.#parked.next
   }
 
+  /** The messages of each destination that has no receiver, without those that wait for their key. */
+  *unreachable(): Iterable<[agent: string, messages: number]> {
+    for (const { agent, misses, ready, admitted } of this.#destinations.values()) {
+      if (misses > 0) yield [agent, ready.length + admitted]
+    }
+  }
+
   add(item: T): void {
     if (this.#order.enter(item)) this.#ready(item)
   }

@@ -195,6 +195,11 @@ export class DeliveryService {
     this.#components.pointToPoint.paused.joined(agent)
   }
 
+  /** The messages that wait for an instance. An agent may be listed more than once. */
+  unreachable(): Iterable<[agent: string, messages: number]> {
+    return this.#dispatcher.unreachable()
+  }
+
   /** The numbers of unsettled messages and dead letters. */
   get waiting(): { outbox: number; deadLetters: number } {
     return {

@@ -81,6 +81,10 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     return this.#size
   }
 
+  unreachable(): Iterable<[agent: string, messages: number]> {
+    return this.#dispatch.unreachable()
+  }
+
   /** Resolves once only durable messages without a receiver remain. */
   drained(): Promise<void> {
     if (this.#isDrained) return Promise.resolve()

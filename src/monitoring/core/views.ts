@@ -82,7 +82,7 @@ export interface LatencySummary {
 
 /** One agent name across the mesh. The figures are sums over the hosts that reported them, except `oldest`. */
 export interface AgentView extends Omit<AgentReport, 'durations'> {
-  /** The part of `queued` that waits at the senders for a free worker. */
+  /** The part of `queued` that waits at the senders for an instance or a free worker. */
   waiting?: number | undefined
   latency?: LatencySummary | undefined
   hosts: AgentHostView[]

@@ -62,7 +62,7 @@ export class NodeReports implements ReportSource {
   }
 
   collect(phase: Reporter['phase']): { health: HealthReport; metrics: MetricReport } {
-    const { host, clock, registry, handling, pubsub, pools, pipelines, consensus, router } = this.#services
+    const { host, clock, registry, handling, pubsub, pools, pipelines, consensus, router, delivery } = this.#services
     const rates = (this.#rates ??= new Rates())
     rates.advance(clock.monotonic())
     const agents = measureAgents(registry, handling, rates, clock.monotonic())
@@ -72,7 +72,8 @@ export class NodeReports implements ReportSource {
     const circuits = [...router.troubled].flatMap(({ circuit }) =>
       !circuit || circuit.state === 'closed' ? [] : { agent: circuit.agent, peer: circuit.peer, state: circuit.state }
     )
-    const waiting = [...pools.backlogs(), ...router.backlogs()].map(([agent, count]) => ({ agent, count }))
+    const backlogs = [...pools.backlogs(), ...router.backlogs(), ...delivery.unreachable()]
+    const waiting = backlogs.map(([agent, count]) => ({ agent, count }))
     const queues = pubsub.backlogs().map(([name, backlog]) => ({ name, backlog }))
     const metrics = fitReport(host.peer, {
       agents: { entries: agentReports(agents), size: agents.length },

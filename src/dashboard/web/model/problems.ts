@@ -88,7 +88,10 @@ export function agentProblems(agent: AgentView, mesh: Mesh): AgentProblem[] {
   const about = { subject: name, view: 'agents', query: { name } } as const
   const recent = errors.filter(({ at }) => mesh.snapshot.at - at < RECENT_ERROR_MS)
   const problems: AgentProblem[] = []
-  if (agent.instances === 0) problems.push({ ...about, tone: 'bad', label: 'Down', text: 'has no running instance' })
+  if (agent.instances === 0) {
+    const waiting = queued > 0 ? `, ${plural(queued, 'message')} waiting` : ''
+    problems.push({ ...about, tone: 'bad', label: 'No instance', text: `has no running instance${waiting}` })
+  }
   if (circuits.length > 0)
     problems.push({
       ...about,
@@ -100,7 +103,7 @@ export function agentProblems(agent: AgentView, mesh: Mesh): AgentProblem[] {
     const text = `may be stuck: ${plural(agent.overdue, 'job')} running unusually long, the oldest for ${age(agent.oldest)}`
     problems.push({ ...about, tone: 'warn', label: 'May be stuck', text })
   }
-  if (hasBacklog(agent)) {
+  if (agent.instances > 0 && hasBacklog(agent)) {
     problems.push({
       ...about,
       tone: 'warn',

@@ -54,7 +54,7 @@ export function Agents({ mesh, query }: ViewProps) {
               )
             },
             { title: 'Instances', number: ({ instances }) => instances },
-            ...loadColumns((agent: AgentView) => (isReported(agent) ? agent : undefined))
+            ...loadColumns((agent: AgentView) => (isReported(agent) || agent.queued > 0 ? agent : undefined))
           ]}
         />
       </Card>
