@@ -73,4 +73,19 @@ describe('"Needs attention"', () => {
     await mesh.advance(2_000)
     assert.deepEqual(attention(observer, 'agents'), [])
   })
+
+  it('lists each pipeline that drops items', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const node = mesh.nodes[0]!
+    await node.agent('embedder', { handle: { '*': () => Promise.reject(new Error('down')) } })
+    for (const id of ['a', 'b']) {
+      const pipeline = await node.pipeline(id, { stages: [{ name: 'embed', agent: 'embedder', onError: 'skip' }] })
+      await pipeline.send(0).catch(ignore)
+    }
+    await using observer = await node.observe()
+    assert.deepEqual(
+      attention(observer, 'pipelines').map((text) => text.replace(/ \(\w+\)$/, '')),
+      ['a has dropped 1 item at stage embed', 'b has dropped 1 item at stage embed']
+    )
+  })
 })

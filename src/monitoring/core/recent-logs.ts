@@ -32,6 +32,6 @@ export class RecentLogs {
 }
 
 /** Equal for similar events. */
-export function sourceOf({ peer, kind, agent, type, code }: LogReport): string {
-  return `${peer}\n${kind}\n${agent}\n${type}\n${code}`
+export function sourceOf({ peer, kind, agent, type, code, fields }: LogReport): string {
+  return `${peer}\n${kind}\n${agent}\n${type}\n${code}\n${fields.pipeline}\n${fields.stage}`
 }

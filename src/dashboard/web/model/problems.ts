@@ -23,6 +23,7 @@ interface AgentProblem extends Problem {
 /** A smaller lag of a subscriber, queue group or Raft follower is normal under load. */
 export const LAG_THRESHOLD = 100
 const RECENT_ERROR_MS = 60_000
+const RECENT_SKIP_MS = 600_000
 /** More nodes than this in one state are listed as one problem. */
 const MAX_NODES_PER_STATE = 3
 
@@ -33,7 +34,8 @@ export function problemsOf(mesh: Mesh): Problem[] {
     ...mesh.snapshot.groups.flatMap((group) => groupProblems(group, mesh)),
     ...deliveryProblems(mesh),
     ...mesh.agents.flatMap((agent) => agentProblems(agent, mesh)),
-    ...flowProblems(mesh)
+    ...flowProblems(mesh),
+    ...skipProblems(mesh)
   ]
   return problems.sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
 }
@@ -149,5 +151,18 @@ function* flowProblems({ topics, snapshot: { queues, pipelines } }: Mesh): Gener
   for (const { id, inFlight, highWatermark } of pipelines) {
     const text = 'is full, so its source has to wait'
     if (inFlight >= highWatermark) yield { tone: 'warn', subject: id, text, view: 'pipelines', query: {} }
+  }
+}
+
+/** Skipped items are lost without a dead letter. */
+function* skipProblems({ snapshot: { pipelines, logs, at } }: Mesh): Generator<Problem> {
+  const skips = logs.filter((log) => log.kind === 'pipeline-skipped' && at - log.at < RECENT_SKIP_MS)
+  for (const { id, peer, stages } of pipelines) {
+    for (const { name, skipped } of stages) {
+      const last = skips.find((log) => log.peer === peer && log.fields.pipeline === id && log.fields.stage === name)
+      if (last === undefined || skipped === 0) continue
+      const text = `has dropped ${plural(skipped, 'item')} at stage ${name} (${last.code})`
+      yield { tone: 'bad', subject: id, text, view: 'pipelines', query: {} }
+    }
   }
 }

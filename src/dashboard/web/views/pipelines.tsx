@@ -64,7 +64,8 @@ function Stage({ stage, isBottleneck }: { stage: StageStats; isBottleneck: boole
   return (
     <li class={isBottleneck ? 'bottleneck' : undefined}>
       <h3>
-        {name} {isBottleneck && <Badge tone="warn">Longest queue</Badge>}
+        {name} {isBottleneck && <Badge tone="warn">Longest queue</Badge>}{' '}
+        {skipped > 0 && <Badge tone="bad">{count(skipped)} dropped</Badge>}
       </h3>
       <Facts
         facts={{
@@ -75,7 +76,7 @@ function Stage({ stage, isBottleneck }: { stage: StageStats; isBottleneck: boole
           'p50, p99': `${duration(timed?.p50)}, ${duration(timed?.p99)}`,
           Failed: <Count value={failed} tone="bad" />,
           Retried: <Count value={retried} />,
-          Skipped: skipped > 0 ? count(skipped) : undefined,
+          Skipped: skipped > 0 ? <Count value={skipped} tone="bad" /> : undefined,
           'Dead letters':
             deadLettered > 0 ? <a href={href('dead-letters', { agent })}>{count(deadLettered)}</a> : undefined
         }}
