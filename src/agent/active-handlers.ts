@@ -3,15 +3,10 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { IntrusiveSet, type IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { ReceiveContext } from './context.ts'
+import type { RunOwner } from './job.ts'
 
 /** The answer to a cancelled message. The code is final, so a total order moves on. */
 export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender cancelled the message.')
-
-/** The handler that a run belongs to. */
-export interface RunOwner {
-  readonly agent: string
-  readonly prefetch: { readonly meanRunMs: number | undefined }
-}
 
 /** A run of a request handler. */
 export interface ActiveCall extends IntrusiveSetMember {

@@ -46,3 +46,9 @@ export function refuse(job: Job, error: MeshError): void {
 
 /** Shared by all returned jobs, because a stack trace costs more than the return itself. */
 export const RETURNED: MeshError = new MeshError('ERR_RETURNED', 'The worker returned the job without starting it.')
+
+/** The handler that a run belongs to. */
+export interface RunOwner {
+  readonly agent: string
+  readonly prefetch: { readonly meanRunMs: number | undefined }
+}

@@ -40,7 +40,7 @@ describe('"Needs attention"', () => {
   })
 
   it('keeps the subscriber and the agents of a failed node until they run elsewhere', async () => {
-    await using mesh = await createMesh({ nodes: 2 })
+    await using mesh = await createMesh({ nodes: 2, disks: true })
     const [a, b] = mesh.nodes
     await (await b!.agent('audit')).subscribe('orders.>', { name: 'audit', durable: true }).ready
     const shop = await a!.agent('shop')
@@ -59,7 +59,7 @@ describe('"Needs attention"', () => {
   })
 
   it('lists durable messages for an agent that has no instance', async () => {
-    await using mesh = await createMesh({ nodes: 1 })
+    await using mesh = await createMesh({ nodes: 1, disks: true })
     const node = mesh.nodes[0]!
     const caller = await node.agent('caller')
     for (const data of [1, 2]) await caller.send('nobody', data, { durable: true })
