@@ -1,6 +1,7 @@
 /**
  * The data of monitoring reports. All values are JSON, and none holds message data. Times are in ms since the Unix
  * epoch by the reporting node's clock, durations are in ms, and rates are per second over the last report interval.
+ * Rates of fewer than ten messages or runs per interval cover the last ten, or at most a minute.
  */
 
 import type { PipelineStats } from '../pipeline/messages.ts'
@@ -78,8 +79,8 @@ export interface AgentReport {
   /** Handler runs since the agent was registered. */
   handled: number
   failed: number
-  /** A histogram of the latest timed handler runs. Empty buckets are left out. */
-  durations: [upperBound: number, count: number][]
+  /** A histogram of the latest timed handler runs. Each `duration` is within 3 % of the runs that it counts. */
+  durations: [duration: number, count: number][]
 }
 
 /** A connection to another node. */

@@ -95,7 +95,7 @@ describe('node.observe()', () => {
     const { instances, running, queued, waiting, handled, latency } = agentOf(observer, 'worker')
     assert.deepEqual({ instances, running, queued, handled }, { instances: 2, running: 2, queued: 36, handled: 4 })
     assert.ok(waiting! > 0)
-    assert.ok(latency!.p50 >= 120_000 && latency!.p99 <= 1.19 * 120_000, JSON.stringify(latency))
+    assert.deepEqual([latency!.p50, latency!.p99], [120_000, 120_000])
   })
 
   it('shows rates, topic lag, pipelines and Raft groups', async () => {

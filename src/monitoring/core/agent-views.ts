@@ -72,9 +72,9 @@ function summaryOf(histogram: AgentReport['durations']): LatencySummary | undefi
   const sorted = histogram.toSorted(([a], [b]) => a - b)
   const at = (share: number): number => {
     let seen = 0
-    for (const [bound, runs] of sorted) {
+    for (const [duration, runs] of sorted) {
       seen += runs
-      if (seen >= share * count) return bound
+      if (seen >= share * count) return duration
     }
     return sorted.at(-1)![0]
   }

@@ -71,7 +71,7 @@ export interface LinkView extends Omit<LinkReport, 'peer'> {
   to: string
 }
 
-/** Percentiles of the latest timed handler runs. They are upper bounds, at most 19 % above the true value. */
+/** Percentiles of the latest timed handler runs. They are within 3 % of the true value. */
 export interface LatencySummary {
   /** The number of timed runs. */
   count: number

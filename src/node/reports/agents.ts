@@ -33,7 +33,7 @@ export function measureAgents(
     }
     const handled = messages.begun + requests.begun
     const failed = messages.failed + requests.failed
-    const [rate, failureRate] = [rates.of(messages, handled), rates.of(messages, failed, 1)]
+    const [rate, failureRate] = [rates.averaged(messages, handled), rates.averaged(messages, failed, 1)]
     const queued = pending - running
     let [oldest, overdue] = [0, 0]
     const longest = runs.has(name) ? recent.longest : 0

@@ -67,7 +67,7 @@ export class NodeReports implements ReportSource {
     rates.advance(clock.monotonic())
     const agents = measureAgents(registry, handling, rates, clock.monotonic())
     const subscriptions = pubsub.lag().map(({ owner: agent, pattern, messages: lag, delivered, dropped }) => {
-      return { agent, pattern, lag, rate: rates.of(`subscription ${pattern} ${agent}`, delivered), dropped }
+      return { agent, pattern, lag, rate: rates.averaged(`subscription ${pattern} ${agent}`, delivered), dropped }
     })
     const circuits = [...router.troubled].flatMap(({ circuit }) =>
       !circuit || circuit.state === 'closed' ? [] : { agent: circuit.agent, peer: circuit.peer, state: circuit.state }
@@ -118,7 +118,7 @@ export class NodeReports implements ReportSource {
       scheduled: delivery.scheduler.size,
       ...delivery.waiting,
       rates: {
-        sent: rates.of('sent', sent.messages + sent.publications + work.asked.begun),
+        sent: rates.averaged('sent', sent.messages + sent.publications + work.asked.begun),
         ...handlers,
         bytesSent: rates.of(
           'bytes sent',

@@ -1,6 +1,6 @@
 const CAPACITY = 200
-/** With four buckets per doubling, an upper bound is at most 19 % above the values in its bucket. */
-const BUCKETS_PER_DOUBLING = 4
+/** A bucket is then 6 % wide, so the middle of its values is within 3 % of each. */
+const BUCKETS_PER_DOUBLING = 12
 const MIN_MS = 0.001
 
 /** Ring buffer of the latest durations in ms. Its logarithmic histogram covers microseconds as well as hours. */
@@ -17,15 +17,13 @@ export class RecentDurations {
     return Math.max(0, ...this.#values)
   }
 
-  /** All nodes use the same bounds, so histograms can be added. */
-  histogram(): [upperBound: number, count: number][] {
-    const counts = new Map<number, number>()
-    for (const ms of this.#values) {
-      const bucket = Math.ceil(Math.log2(Math.max(ms, MIN_MS)) * BUCKETS_PER_DOUBLING)
-      counts.set(bucket, (counts.get(bucket) ?? 0) + 1)
-    }
-    return [...counts]
-      .sort(([a], [b]) => a - b)
-      .map(([bucket, count]) => [Number((2 ** (bucket / BUCKETS_PER_DOUBLING)).toPrecision(4)), count])
+  /** Each bucket is represented by the middle of its lowest and highest value, which is exact for a constant time. */
+  histogram(): [duration: number, count: number][] {
+    const sorted = this.#values.toSorted((a, b) => a - b)
+    const buckets = Map.groupBy(sorted, (ms) => Math.ceil(Math.log2(Math.max(ms, MIN_MS)) * BUCKETS_PER_DOUBLING))
+    return Array.from(buckets.values(), (values) => [
+      Number(((values[0]! + values.at(-1)!) / 2).toPrecision(4)),
+      values.length
+    ])
   }
 }

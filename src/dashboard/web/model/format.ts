@@ -15,6 +15,7 @@ export function plural(value: number, noun: string): string {
 
 export function rate(perSecond: number | undefined): string {
   if (perSecond === undefined) return NONE
+  if (perSecond > 0 && perSecond < 0.095) return `${perSecond.toFixed(2)}/s`
   return `${perSecond > 0 && perSecond < 9.95 ? perSecond.toFixed(1) : count(perSecond)}/s`
 }
 

@@ -52,6 +52,7 @@ export class Mesh {
   readonly deadLetters: number
   readonly #nodes: Map<string, NodeView>
   readonly #agentsByPeer = new Map<string, string[]>()
+  #subscriptions: Map<string, TopicView['subscribers']> | undefined
 
   /** `previous` tells which agents ran on the nodes that have since failed. */
   constructor(snapshot: MeshSnapshot, previous?: Mesh) {
@@ -84,6 +85,14 @@ export class Mesh {
   /** The names of the agents on a node. For a failed node, those that it hosted last. */
   agentsOn(peer: string): string[] {
     return this.#agentsByPeer.get(peer) ?? []
+  }
+
+  subscriptionsOf(agent: string): TopicView['subscribers'] {
+    this.#subscriptions ??= Map.groupBy(
+      this.topics.flatMap(({ subscribers }) => subscribers),
+      ({ agent }) => agent
+    )
+    return this.#subscriptions.get(agent) ?? []
   }
 
   linksOf(peer: string): LinkView[] {

@@ -7,9 +7,9 @@ import { AgentLink, NodeLink, NodeLinks } from '../components/links.tsx'
 import { LogTable } from '../components/log-table.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useCall } from '../hooks.ts'
-import { age, count, duration, matches, plural, rate } from '../model/format.ts'
+import { age, count, duration, matches, plural, rate, sum } from '../model/format.ts'
 import type { Mesh } from '../model/mesh.ts'
-import { agentProblems } from '../model/problems.ts'
+import { agentProblems, LAG_THRESHOLD } from '../model/problems.ts'
 import { href } from '../route.ts'
 import { Contract } from './contract.tsx'
 import { RequestForm } from './request-form.tsx'
@@ -76,7 +76,13 @@ function AgentState({ agent, mesh }: { agent: AgentView; mesh: Mesh }) {
   const [worst] = agentProblems(agent, mesh)
   if (worst !== undefined) return <Badge tone={worst.tone}>{worst.label}</Badge>
   if (!isReported(agent)) return <Badge>No report</Badge>
-  return agent.rate + agent.running > 0 ? <Badge tone="good">Active</Badge> : <Badge>Idle</Badge>
+  const subscriptions = mesh.subscriptionsOf(agent.name).filter(({ down }) => !down)
+  if (subscriptions.some(({ lag }) => lag >= LAG_THRESHOLD)) return <Badge tone="warn">Behind</Badge>
+  return agent.rate + agent.running + sum(subscriptions, ({ rate }) => rate) > 0 ? (
+    <Badge tone="good">Active</Badge>
+  ) : (
+    <Badge>Idle</Badge>
+  )
 }
 
 /** Younger jobs come and go between two reports. */
