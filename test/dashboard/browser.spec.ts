@@ -178,7 +178,10 @@ describe('the dashboard in a browser', () => {
 
   it('reports a lost connection, and recovers when its node restarts', async () => {
     await front.kill()
-    await page.getByRole('alert').getByText('no node is running').waitFor()
+    await page
+      .getByRole('alert')
+      .getByText(/No node is running.*--bootstrap\. This page/)
+      .waitFor()
     await startFront(middle.addresses)
     await page.getByRole('status').getByText('Live').waitFor()
     await marker('middle: Up').waitFor()

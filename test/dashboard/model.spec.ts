@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { exampleOf, signatureOf } from '../../src/dashboard/web/model/example.ts'
-import { layOut } from '../../src/dashboard/web/model/layout.ts'
+import { labelPoints, layOut } from '../../src/dashboard/web/model/layout.ts'
 import { Mesh } from '../../src/dashboard/web/model/mesh.ts'
 import { problemsOf } from '../../src/dashboard/web/model/problems.ts'
 import { foldSpans, type Span, timelineOf } from '../../src/dashboard/web/model/timeline.ts'
@@ -24,6 +24,13 @@ describe("the dashboard's page", () => {
       assert.ok(x > zone.x && x < zone.x + zone.width && y > zone.y && y < zone.y + zone.height, node.name)
       assert.equal(placed.filter((other) => Math.hypot(other.x - x, other.y - y) < 12).length, 1)
     }
+  })
+
+  it("moves a link's label off the name of a zone", () => {
+    const link = { path: '', at: (t: number) => ({ x: 50, y: 1_000 * t }) }
+    const zone = { kind: 'zone', label: 'eu-a', x: 0, y: 490, width: 300, height: 200 } as const
+    assert.deepEqual(labelPoints([link], [], []), [{ x: 50, y: 500 }])
+    assert.deepEqual(labelPoints([link], [], [zone]), [{ x: 50, y: 420 }])
   })
 
   it('does not take a mesh without reports for a healthy one', () => {

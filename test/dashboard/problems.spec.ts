@@ -88,4 +88,14 @@ describe('"Needs attention"', () => {
       ['a has dropped 1 item at stage embed', 'b has dropped 1 item at stage embed']
     )
   })
+
+  it('names the node whose log has the message of a thrown error', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const flaky = await mesh.nodes[0]!.agent('flaky', { handle: { '*': () => Promise.reject(new Error('503')) } })
+    await assert.rejects(flaky.request('flaky', 0))
+    await using observer = await mesh.nodes[0]!.observe()
+    assert.deepEqual(attention(observer, 'agents'), [
+      'flaky had errors in the last minute (Error); see the log of node-0'
+    ])
+  })
 })

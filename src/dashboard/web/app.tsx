@@ -7,7 +7,7 @@ import { call } from './client.ts'
 import { Empty, Loading, Notice } from './components/basics.tsx'
 import { ThemeSelect } from './components/theme-select.tsx'
 import { type Polled, usePoll } from './hooks.ts'
-import { clock, count } from './model/format.ts'
+import { clock, count, sentence } from './model/format.ts'
 import { Mesh } from './model/mesh.ts'
 import { type Problem, problemsOf } from './model/problems.ts'
 import { href, useRoute, type ViewName } from './route.ts'
@@ -60,7 +60,7 @@ export function App() {
       <main tabIndex={-1}>
         {failure && (
           <Notice tone="bad" title="Disconnected">
-            {failure.message} {mesh && `This page shows the state at ${clock(mesh.snapshot.at)}.`} Retrying…
+            {sentence(failure.message)} {mesh && `This page shows the state at ${clock(mesh.snapshot.at)}.`} Retrying…
           </Notice>
         )}
         {!mesh && !failure && <Loading>Connecting to the mesh…</Loading>}

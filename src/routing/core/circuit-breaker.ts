@@ -127,7 +127,13 @@ export class CircuitBreaker {
     this.state = 'open'
     this.retryAt = now + jittered
     const failures = Math.max(this.#failuresInARow, ones(this.#outcomes))
-    this.#events.push({ kind: 'circuit-opened', peer: this.peer, agent: this.agent, failures, coolDown: jittered })
+    this.#events.push({
+      kind: 'circuit-opened',
+      peer: this.peer,
+      agent: this.agent,
+      failures,
+      coolDown: Math.round(jittered)
+    })
   }
 
   /** Keeps the count of openings, so a flapping target cools down longer each time. */

@@ -23,9 +23,26 @@ export function LogTable({ mesh, logs }: { mesh: Mesh; logs: LogReport[] }) {
         { title: 'Node', cell: ({ peer }) => <NodeLink mesh={mesh} peer={peer} /> },
         { title: 'Event', cell: ({ kind, level }) => <Badge tone={level === 'error' ? 'bad' : 'warn'}>{kind}</Badge> },
         { title: 'Code', cell: ({ code }) => <code>{code}</code> },
-        { title: 'Details', kind: 'wrap', cell: details },
+        {
+          title: 'Details',
+          kind: 'wrap',
+          cell: (log) => (
+            <>
+              {details(log)}
+              {log.kind === 'handler-failed' && <LogPointer mesh={mesh} log={log} />}
+            </>
+          )
+        },
         { title: 'Count', number: ({ count }) => count }
       ]}
     />
+  )
+}
+
+function LogPointer({ mesh, log: { peer, messageId } }: { mesh: Mesh; log: LogReport }) {
+  return (
+    <div class="muted">
+      The error message is in the log of {mesh.nameOf(peer)}. Search for <code>{messageId ?? 'handler-failed'}</code>.
+    </div>
   )
 }

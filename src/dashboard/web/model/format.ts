@@ -59,6 +59,11 @@ export function clock(at: number): string {
   return Number.isNaN(new Date(at).getTime()) ? NONE : CLOCK.format(at)
 }
 
+/** Error messages may lack the capital and the full stop that they need beside another sentence. */
+export function sentence(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.')
+}
+
 export function shorten(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, Math.max(1, length - 1))}…` : text
 }

@@ -33,6 +33,8 @@ interface Group {
 export const LINK_LABEL = { width: 84, height: 30 }
 
 const LABEL_HEIGHT = 26
+/** An upper estimate for the names of regions and zones. */
+const AREA_CHAR_WIDTH = 9
 const GAP = 10
 const BEND = 0.2
 /** Labels make a node wider than it is high. */
@@ -100,10 +102,14 @@ export function arc(from: Point, to: Point): Arc {
   }
 }
 
-/** Finds a point on each arc where its label covers no node and no other label. Undefined where there is none. */
-export function labelPoints(arcs: Arc[], nodes: Point[]): (Point | undefined)[] {
+/** Finds a point on each arc where its label covers no node, area name or other label. Undefined where there is none. */
+export function labelPoints(arcs: Arc[], nodes: Point[], boxes: Box[]): (Point | undefined)[] {
   // A node has its name and agents below it.
   const taken = nodes.map(({ x, y }) => ({ x, y: y + 12, width: 110, height: 66 }))
+  for (const box of boxes) {
+    const width = Math.min(box.width, 2 * GAP + box.label.length * AREA_CHAR_WIDTH)
+    taken.push({ x: box.x + width / 2, y: box.y + LABEL_HEIGHT / 2, width, height: LABEL_HEIGHT })
+  }
   const isFree = ({ x, y }: Point) =>
     taken.every(
       (other) =>

@@ -114,11 +114,12 @@ export function agentProblems(agent: AgentView, mesh: Mesh): AgentProblem[] {
     })
   }
   if (recent.length > 0) {
+    const { code, kind, peer } = recent[0]!
     problems.push({
       ...about,
       tone: 'warn',
       label: 'Errors',
-      text: `had errors in the last minute (${recent[0]!.code ?? recent[0]!.kind})`
+      text: `had errors in the last minute (${code ?? kind}); see the log of ${mesh.nameOf(peer)}`
     })
   }
   return problems

@@ -40,7 +40,7 @@ export function TopologyMap({ mesh, selected, matching, filter }: MapProps) {
   const linked = new Set(focus ? links.flatMap(({ from, to }) => [from, to]) : [])
   const curves = links.map((link) => ({ link, ...arc(positions.get(link.from)!, positions.get(link.to)!) }))
   const radius = isDetailed ? 17 : Math.max(3, Math.min(10, ...placed.map((place) => place.height * 0.24)))
-  const labels = isDetailed && curves.length <= MAX_LABELLED_LINKS ? labelPoints(curves, placed) : []
+  const labels = isDetailed && curves.length <= MAX_LABELLED_LINKS ? labelPoints(curves, placed, boxes) : []
   const tabStop = selected ?? placed[0]?.node
   return (
     <section class="card map" aria-label="Map">
