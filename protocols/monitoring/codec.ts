@@ -31,12 +31,15 @@ export function parseFrame(bytes: Uint8Array): Record<string, unknown> {
 
 /** An operation of a later version is returned as `'unknown'`. Throws `ERR_MALFORMED`. */
 export function decodeCall(bytes: Uint8Array): Call | { id: number; op: 'unknown' } {
-  const { id, op, traceId, agent, limit, letter } = parseFrame(bytes)
+  const { id, op, traceId, messageId, agent, limit, letter } = parseFrame(bytes)
   if (!isCount(id)) throw malformed('"id" is not a count')
   switch (op) {
     case 'trace':
       if (!isTraceId(traceId)) throw malformed('"traceId" is not 32 hex digits')
       return { id, op, traceId }
+    case 'locate':
+      if (typeof messageId !== 'string') throw malformed('"messageId" is not a string')
+      return { id, op, messageId }
     case 'letters':
       if (agent !== undefined && typeof agent !== 'string') throw malformed('"agent" is not a string')
       if (!isCount(limit) || limit > MAX_ITEMS) throw malformed(`"limit" is not a count up to ${MAX_ITEMS}`)

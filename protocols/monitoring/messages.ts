@@ -232,6 +232,7 @@ export type Report =
 /** What an observer asks a node to do. */
 export type Operation =
   | { op: 'trace'; traceId: string }
+  | { op: 'locate'; messageId: string }
   | { op: 'letters'; agent?: string | undefined; limit: number }
   | { op: 'replay' | 'drop'; letter: string }
 

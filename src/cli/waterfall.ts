@@ -1,6 +1,6 @@
 /** Draws a trace in a terminal. */
 
-import type { Trace } from '../monitoring/types.ts'
+import type { Trace, TraceSummary } from '../monitoring/types.ts'
 import { table } from './output.ts'
 
 type Row = Trace['spans'][number]
@@ -10,7 +10,7 @@ const MAX_INDENT = 12
 
 /** One row for each span. In the timeline, `░` is time in a queue and `█` is the operation. */
 export function drawTrace(trace: Trace): string {
-  const { traceId, spans, spanCount, peers, duration, unreachable } = trace
+  const { traceId, spans, spanCount, peers, unreachable } = trace
   const rows = spans.map((span) => [
     `${'  '.repeat(Math.min(span.depth, MAX_INDENT))}${span.operation} ${span.destination}`,
     span.node,
@@ -19,7 +19,7 @@ export function drawTrace(trace: Trace): string {
     notesOf(span)
   ])
   return [
-    `trace ${traceId}: ${counted(spanCount, 'span')} on ${counted(peers.length, 'node')}, ${formatDuration(duration)}`,
+    `trace ${traceId}: ${counted(spanCount, 'span')} on ${counted(peers.length, 'node')}, ${traceDuration(trace)}`,
     table(['SPAN', 'NODE', 'TIMELINE', 'TIME', 'NOTES'], rows),
     ...(unreachable.length === 0 ? [] : [`Spans may be missing. ${unansweredBy(unreachable.length)}`])
   ].join('\n')
@@ -51,7 +51,11 @@ function notesOf({ operation, error, running, unsampled, queued, attempts = 1, f
     .join(', ')
 }
 
-export function formatDuration(ms: number): string {
+export function traceDuration({ duration, unsampled }: TraceSummary): string {
+  return unsampled ? 'not timed' : formatDuration(duration)
+}
+
+function formatDuration(ms: number): string {
   if (ms < 1_000) return `${ms.toFixed(ms < 10 ? 2 : ms < 100 ? 1 : 0)} ms`
   return ms < 120_000 ? `${(ms / 1_000).toFixed(1)} s` : `${(ms / 60_000).toFixed(1)} min`
 }

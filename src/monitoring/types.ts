@@ -32,7 +32,8 @@ export interface MeshTraces {
   /** Lists the traces that this observer has received, newest first. The default `limit` is 100. */
   list(query?: TraceQuery): TraceSummary[]
   /**
-   * Collects a trace from the buffers of all nodes. Resolves with undefined if none has it. Rejects with `ERR_CONFIG`.
+   * Collects a trace from the buffers of all nodes. The id may also be the UUID of one of its messages, without hyphens.
+   * Resolves with undefined if no node has it. Rejects with `ERR_CONFIG`.
    */
   get(traceId: string, options?: WaitOptions): Promise<Trace | undefined>
 }

@@ -60,6 +60,10 @@ export class BufferedSpan implements Span {
     }
   }
 
+  get messageId(): string | undefined {
+    return this.#report.messageId
+  }
+
   get hasFailed(): boolean {
     return this.#report.error !== undefined
   }

@@ -124,6 +124,11 @@ export class NodeTracer implements Tracer, SpanOwner {
     return this.#buffer.get(traceId).map((span) => span.report())
   }
 
+  /** The id of a buffered trace that has a span of the message. */
+  traceOfMessage(messageId: string): string | undefined {
+    return [...this.#buffer.traces()].flat().find((span) => span.messageId === messageId)?.traceId
+  }
+
   /** The newest spans. Up to half of them are from failed and requested traces. */
   latest(limit: number): SpanReport[] {
     const spans = [...this.#buffer.traces()].flat()

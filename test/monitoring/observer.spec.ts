@@ -166,6 +166,7 @@ describe('node.observe()', () => {
       'worker 1',
       'worker 3'
     ])
+    assert.ok(failed.every(({ unsampled }) => unsampled))
     const [letter] = (await observer.deadLetters.list()).letters
     assert.equal((await observer.traces.get(letter!.traceId!))!.spanCount, 3)
     const traces = await Promise.all(failed.map(({ traceId }) => observer.traces.get(traceId)))
@@ -258,6 +259,21 @@ describe('node.observe()', () => {
       await mesh.advance(1_000)
     }
     assert.equal(observer.traces.list({ destination: 'model' }).length, 3)
+  })
+
+  it('finds a sampled trace by the id of a message or a dead letter', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    const client = await mesh.nodes[1]!.agent('client', { receive: () => {} })
+    await using observer = await mesh.nodes[0]!.observe()
+    const sent = await client.send('client', 0)
+    const { settled } = await client.send('nobody', 0, { ttl: 100, durable: true })
+    await assert.rejects(mesh.run(settled))
+    const [letter] = (await observer.deadLetters.list()).letters
+    const find = (id: string) => observer.traces.get(id.replaceAll('-', ''))
+    const [delivered, lost] = [await find(sent.id), await find(letter!.id)]
+    assert.deepEqual([delivered!.destination, delivered!.unsampled], ['client', false])
+    assert.deepEqual([lost!.destination, lost!.traceId], ['nobody', letter!.traceId])
+    assert.equal(await find('f'.repeat(32)), undefined)
   })
 
   it('gives a waterfall with queue time, attempts and handler time, despite clock skew', async () => {

@@ -7,13 +7,13 @@ import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
-import { drawTrace, formatDuration } from '../waterfall.ts'
+import { drawTrace, traceDuration } from '../waterfall.ts'
 
 type Flags = SessionFlags & { json?: boolean; failed?: boolean }
 
 export const trace: Register = (program, cli) => {
   const command = program.command('trace').description('Draw a trace as a waterfall, or list the recent traces')
-  withSession(command.argument('[id]', 'a trace id, a traceparent, or the id of the message that started the trace'))
+  withSession(command.argument('[id]', 'a trace id, a traceparent, or the UUID of a message in the trace'))
     .option('--failed', 'list only traces with a failure')
     .addHelpText('after', EXAMPLES)
     .action(async (given: string | undefined, flags: Flags) => {
@@ -42,10 +42,11 @@ function traceIdOf(given: string): string {
 
 const HEAD = ['TRACE', 'STARTED', 'FIRST SPAN', 'SPANS', 'TIME', 'RESULT']
 
-function row({ traceId, start, operation, destination, spanCount, duration, error, running }: TraceSummary): string[] {
+function row(summary: TraceSummary): string[] {
+  const { traceId, start, operation, destination, spanCount, error, running } = summary
   const started = new Date(start).toJSON() ?? ''
   const result = error ?? (running ? 'running' : 'ok')
-  return [traceId, started, `${operation} ${destination}`, String(spanCount), formatDuration(duration), result]
+  return [traceId, started, `${operation} ${destination}`, String(spanCount), traceDuration(summary), result]
 }
 
 const EXAMPLES = `

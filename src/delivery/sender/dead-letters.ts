@@ -212,6 +212,13 @@ export class DeadLetterQueue implements DeadLetters {
     return { total: entries.length, letters: this.#read(entries.reverse().slice(0, limit)) }
   }
 
+  /** Reads the dead letters of a message. The id of a pipeline item's dead letter ends with its message id. */
+  ofMessage(messageId: string): AsyncGenerator<DeadLetter> {
+    const suffix = `/${messageId}`
+    const entries = this.#components.letterStore.list(undefined)
+    return this.#read(entries.filter(({ id }) => id === messageId || id.endsWith(suffix)))
+  }
+
   async *#read(entries: readonly StoredDeadLetter[]): AsyncGenerator<DeadLetter> {
     const { letterStore } = this.#components
     for (const entry of entries) {

@@ -157,6 +157,8 @@ export interface TraceSummary {
   error?: string | undefined
   /** True if a span had not ended when it was reported. */
   running: boolean
+  /** True if the trace records only the failure of an unsampled message, so `duration` is not known. */
+  unsampled: boolean
 }
 
 export interface Trace extends TraceSummary {

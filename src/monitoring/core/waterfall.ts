@@ -81,6 +81,7 @@ export function summaryOf(rows: readonly Row[]): TraceSummary {
     spanCount: rows.length,
     peers: [...new Set(rows.map(({ peer }) => peer))],
     error: rows.find(({ error }) => error !== undefined)?.error,
-    running: rows.some(({ running }) => running === true)
+    running: rows.some(({ running }) => running === true),
+    unsampled: rows.every(({ unsampled }) => unsampled === true)
   }
 }

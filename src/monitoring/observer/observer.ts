@@ -96,6 +96,23 @@ export class Observer implements MeshObserver {
 
   async #getTrace(traceId: string, options: WaitOptions = {}): Promise<Trace | undefined> {
     if (!isTraceId(traceId)) throw invalidOption('traceId', '32 lower-case hexadecimal digits')
+    const found = await this.#fetchTrace(traceId, options)
+    if (found !== undefined) return found
+    const located = await this.#locate(traceId, options)
+    return located === undefined || located === traceId ? undefined : this.#fetchTrace(located, options)
+  }
+
+  /** Finds the trace of the message whose UUID has these digits. Only an unsampled first message lends its id to a trace. */
+  async #locate(digits: string, options: WaitOptions): Promise<string | undefined> {
+    const messageId = digits.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+    let traceId: string | undefined
+    await this.#askAll(this.#collector.peers(), { op: 'locate', messageId }, options, ({ value }) => {
+      if (isTraceId(value)) traceId ??= value
+    })
+    return traceId
+  }
+
+  async #fetchTrace(traceId: string, options: WaitOptions): Promise<Trace | undefined> {
     const collector = this.#collector
     const unreachable = await this.#askAll(collector.peers(), { op: 'trace', traceId }, options, ({ items }, peer) => {
       for (const span of items.map((item) => parseSpan(item, peer))) {

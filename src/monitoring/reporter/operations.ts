@@ -27,6 +27,10 @@ export async function perform(
     case 'trace':
       for (const span of tracer.spansOf(operation.traceId)) await item(span)
       return undefined
+    case 'locate':
+      // The span of a failed send has no message id, so the dead letter may be the only record of it.
+      for await (const letter of letters.ofMessage(operation.messageId)) return reportOf(host.peer, letter).traceId
+      return tracer.traceOfMessage(operation.messageId)
     case 'letters': {
       const newest = letters.newest(operation.agent, operation.limit)
       for await (const letter of newest.letters) await item(reportOf(host.peer, letter))

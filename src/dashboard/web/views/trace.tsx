@@ -15,7 +15,11 @@ export function TracePage({ mesh, id, query }: { mesh: Mesh; id: string; query: 
   const title = polled.value ? `${polled.value.operation} ${polled.value.destination}` : 'Trace'
   return (
     <>
-      <Header title={title} subtitle={<code>{id}</code>} back={{ href: href('traces'), label: 'Traces' }}>
+      <Header
+        title={title}
+        subtitle={<code>{polled.value?.traceId ?? id}</code>}
+        back={{ href: href('traces'), label: 'Traces' }}
+      >
         {polled.value?.spans[0] && <Outcome of={polled.value.spans[0]} />}
       </Header>
       <Loaded from={polled}>
@@ -31,8 +35,10 @@ export function TracePage({ mesh, id, query }: { mesh: Mesh; id: string; query: 
               <Unreachable mesh={mesh} peers={trace.unreachable} subject="spans" />
               <Stats>
                 <Stat label="Started">{clock(trace.start)}</Stat>
-                <Stat label="Duration">{duration(trace.duration)}</Stat>
-                <Stat label="Time in queues">{duration(sum(trace.spans, ({ queued }) => queued))}</Stat>
+                <Stat label="Duration">{trace.unsampled ? 'not timed' : duration(trace.duration)}</Stat>
+                <Stat label="Time in queues">
+                  {trace.unsampled ? 'not timed' : duration(sum(trace.spans, ({ queued }) => queued))}
+                </Stat>
                 <Stat label="Failed attempts">{count(sum(trace.spans, ({ failures }) => failures?.length))}</Stat>
                 <Stat label="Nodes">{count(trace.peers.length)}</Stat>
                 <Stat label="Spans">{count(trace.spanCount)}</Stat>

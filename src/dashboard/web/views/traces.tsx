@@ -14,8 +14,8 @@ import type { ViewProps } from './view.ts'
 import { Outcome } from './waterfall.tsx'
 
 const POLL_MS = 2_000
-/** A trace ID, alone or within a `traceparent` header. */
-const TRACE_ID = /\b[0-9a-f]{32}\b/
+/** A trace ID, alone or within a `traceparent` header, or the UUID of a message. */
+const ID = /\b([0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})\b/
 
 export function Traces({ mesh, query }: ViewProps) {
   if (query.trace !== undefined) return <TracePage mesh={mesh} id={query.trace} query={query} />
@@ -27,9 +27,9 @@ function TraceList({ mesh, query: { destination, failed, filter } }: { mesh: Mes
   const [paused, setPaused] = useState<TraceSummary[]>()
   const { held, handlers } = useHold(traces.value?.length ? traces.value : undefined)
   const search = (text: string) => {
-    const [id] = TRACE_ID.exec(text.toLowerCase()) ?? []
+    const [id] = ID.exec(text.toLowerCase()) ?? []
     if (id === undefined) updateQuery({ filter: text })
-    else location.hash = href('traces', { trace: id })
+    else location.hash = href('traces', { trace: id.replaceAll('-', '') })
   }
   return (
     <>
@@ -55,8 +55,8 @@ function TraceList({ mesh, query: { destination, failed, filter } }: { mesh: Mes
         </button>
         <input
           type="search"
-          aria-label="Filter, or paste a trace ID"
-          placeholder="Filter, or paste a trace ID"
+          aria-label="Filter, or paste an ID"
+          placeholder="Filter, or paste an ID"
           value={filter ?? ''}
           onInput={({ currentTarget }) => search(currentTarget.value)}
         />
@@ -113,13 +113,16 @@ function TraceTable({ mesh, traces }: { mesh: Mesh; traces: TraceSummary[] }) {
         { title: 'Spans', number: ({ spanCount }) => spanCount },
         {
           title: 'Duration',
-          number: durationOf,
-          format: (value = 0) => (
-            <>
-              {duration(value)}
-              <Meter share={value / longest} />
-            </>
-          )
+          number: (trace) => (trace.unsampled ? undefined : durationOf(trace)),
+          format: (value) =>
+            value === undefined ? (
+              <span class="muted">not timed</span>
+            ) : (
+              <>
+                {duration(value)}
+                <Meter share={value / longest} />
+              </>
+            )
         }
       ]}
     />
