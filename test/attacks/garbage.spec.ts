@@ -91,7 +91,7 @@ describe('attack: a peer that sends garbage', () => {
   it('discovers the mesh protocols and their lanes', () => {
     const names = new Set(ours.map((id) => id.split('/')[2]))
     assert.deepEqual([...names].sort(), [
-      ...['causality', 'consensus', 'discovery', 'gossip', 'hyparview', 'keys', 'overlay', 'plumtree'],
+      ...['causality', 'consensus', 'discovery', 'gossip', 'hyparview', 'keys', 'monitoring', 'overlay', 'plumtree'],
       ...['point-to-point', 'publish-subscribe', 'raft', 'rate-limits', 'request-response', 'sealed']
     ])
   })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import type { Agent, MeshError, Node } from '../../src/index.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { collect, record } from '../kit/record.ts'
@@ -67,7 +68,7 @@ describe('faulty agents', () => {
       receive: ({ data }, ctx) => {
         if (data !== 'sleep') return void handled.push(data)
         ctx.signal.addEventListener('abort', () => reasons.push((ctx.signal.reason as MeshError).code))
-        return new Promise(() => {})
+        return once(ctx.signal, 'abort')
       }
     })
     const stuck = failure(caller.send('sleeper', 'sleep', { delivery: 'at-least-once', maxRetries: 0 }))
@@ -79,16 +80,17 @@ describe('faulty agents', () => {
 
   it('times out only the callers of a hanging responder', async () => {
     let entered = 0
+    const rescue = Promise.withResolvers<void>()
     await server.agent('abyss', {
       handle: {
         fall: () => {
           entered++
-          return new Promise(() => {})
+          return rescue.promise
         },
         echo: ({ data }) => data
       }
     })
-    // Exceed the handler's concurrency, to show that abandoned calls free their slots.
+    // More than the default concurrency of 256. A run that ignores its signal keeps its slot.
     for (let round = 0; round < 2; round++) {
       const agents = await Promise.all(Array.from({ length: 2 }, () => client.agent('crowd')))
       const calls = Array.from({ length: 300 }, (_, i) =>
@@ -98,7 +100,9 @@ describe('faulty agents', () => {
       assert.ok(ends.every(({ status }) => status === 'rejected'))
       await Promise.all(agents.map((agent) => agent.close()))
     }
-    assert.ok(entered > 256, `${entered} calls got in`)
+    assert.equal(entered, 256)
+    await well()
+    rescue.resolve()
   })
 
   it('rejects an oversized message in either direction and keeps the link', async () => {
