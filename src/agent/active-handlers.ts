@@ -11,8 +11,8 @@ export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender 
 /** A run of a request handler. */
 export interface ActiveCall extends IntrusiveSetMember {
   readonly owner: RunOwner
-  /** Monotonic ms. */
-  startedAt: number
+  /** Monotonic ms. Set once the run continues asynchronously. */
+  startedAt: number | undefined
   /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
   phase: 'handler' | 'stream' | 'reply'
   readonly call: { readonly streamed?: boolean | undefined }
@@ -35,8 +35,10 @@ export class ActiveHandlers {
 
   /** The handlers that have not returned. Streams are left out, because they may be endless. */
   *runs(): Iterable<{ owner: RunOwner; startedAt: number }> {
-    for (const { owner, startedAt } of this.#contexts.values()) yield { owner: owner!, startedAt }
-    for (const run of this.calls.values()) if (run.phase === 'handler' && run.call.streamed !== true) yield run
+    for (const { owner, startedAt } of this.#contexts.values()) yield { owner: owner!, startedAt: startedAt! }
+    for (const { owner, startedAt, phase, call } of this.calls.values()) {
+      if (phase === 'handler' && call.streamed !== true) yield { owner, startedAt: startedAt! }
+    }
   }
 
   /** Aborts the handlers whose sender's link has closed. The sender either retries or is gone. */

@@ -40,7 +40,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember {
   place = -1
   /** The handler and its start in monotonic ms. Set once the run continues asynchronously. */
   owner: RunOwner | undefined
-  startedAt = Number.NaN
+  startedAt: number | undefined
   /** `renew` is called by `working()`, and `late` when the deadline passes. */
   renew: (() => void) | undefined
   late: (() => void) | undefined

@@ -179,7 +179,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #answer(call: ServedCall): void {
     const began = this.#stats.begin()
     const calledAt = this.beforeCall()
-    const run: Run = { call, phase: 'handler', stopStream: undefined, owner: this, startedAt: calledAt, place: -1 }
+    const run: Run = { call, phase: 'handler', stopStream: undefined, owner: this, startedAt: undefined, place: -1 }
     let work: PromiseLike<void> | undefined
     try {
       const result = this.#handler(call.message, new CallContext(call, this.#host))
