@@ -74,7 +74,7 @@ describe('"Needs attention"', () => {
     assert.deepEqual(attention(observer, 'agents'), [])
   })
 
-  it('lists each pipeline that drops items', async () => {
+  it('lists each pipeline that drops items, also after many other errors', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const node = mesh.nodes[0]!
     await node.agent('embedder', { handle: { '*': () => Promise.reject(new Error('down')) } })
@@ -83,6 +83,8 @@ describe('"Needs attention"', () => {
       await pipeline.send(0).catch(ignore)
     }
     await using observer = await node.observe()
+    const caller = await node.agent('caller')
+    for (let i = 0; i < 110; i++) await Promise.all([caller.request('embedder', i).catch(ignore), mesh.advance(1_100)])
     assert.deepEqual(
       attention(observer, 'pipelines').map((text) => text.replace(/ \(\w+\)$/, '')),
       ['a has dropped 1 item at stage embed', 'b has dropped 1 item at stage embed']

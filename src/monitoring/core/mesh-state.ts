@@ -15,6 +15,7 @@ const MISSED_REPORTS = 3
 const FIRST_REPORT_MS = MAX_INTERVAL_MS
 const MAX_EVENTS = 200
 const MAX_LOGS = 500
+const MAX_LOG_SOURCES = 50
 
 export type Identity = Pick<NodeView, 'peer' | 'name' | 'region' | 'zone'>
 
@@ -41,6 +42,7 @@ export class MeshState {
   readonly #departed = new BoundedMap<string, Entry>(MAX_DEPARTED)
   readonly #events: ControlReport[] = []
   readonly #logs = new BoundedMap<string, LogReport>(MAX_LOGS)
+  readonly #latestLogs = new BoundedMap<string, LogReport>(MAX_LOG_SOURCES)
 
   nodes(): NodeView[] {
     return [...this.#members.values(), ...this.#departed.values()].map(({ view }) => view)
@@ -66,8 +68,11 @@ export class MeshState {
     return this.#events.toReversed()
   }
 
-  logs(): LogReport[] {
-    return [...this.#logs.values()].sort((a, b) => b.at - a.at)
+  /** The latest entry of each source takes precedence, so that a frequent warning cannot displace a rare one. */
+  logs(limit: number = MAX_LOGS): LogReport[] {
+    const newestFirst = (a: LogReport, b: LogReport): number => b.at - a.at
+    const kept = new Set([...this.#latestLogs.values(), ...[...this.#logs.values()].sort(newestFirst)])
+    return [...kept].slice(0, limit).sort(newestFirst)
   }
 
   added(identity: Identity, now: Instant): void {
@@ -117,6 +122,7 @@ export class MeshState {
         const key = `${sourceOf(report.data)}\n${report.data.at}`
         if (this.#logs.has(key)) return false
         this.#logs.set(key, report.data)
+        this.#latestLogs.touch(sourceOf(report.data), report.data)
         break
       }
       case ControlType.join:

@@ -45,7 +45,7 @@ export function snapshotOf(
       ({ name }) => name
     ).map(([name, replicas]) => groupView(name, replicas)),
     events: state.events(),
-    logs: logs.slice(0, MAX_LOGS),
+    logs: state.logs(MAX_LOGS),
     omitted: {
       agents: Math.max(0, agents.length - MAX_AGENTS),
       // Both ends of a link may have left it out.
