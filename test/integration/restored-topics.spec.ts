@@ -71,7 +71,7 @@ describe('durable subscriptions and a data folder restored from a copy', () => {
   }
 
   for (const count of [2, 30]) {
-    it(`deliver or report ${count} totally ordered publications of a restored sole voter`, async () => {
+    it(`deliver ${count} new totally ordered publications of a restored sole voter, after reporting the gap`, async () => {
       await using folder = await temporaryFolder()
       const [shop, reader] = [join(folder.path, 'shop'), join(folder.path, 'reader')]
       const first = await start(shop)
@@ -99,14 +99,16 @@ describe('durable subscriptions and a data folder restored from a copy', () => {
       await order(voter, range(count, 100))
       await using node = await start(reader, voter, voters)
       const events = record(node.events())
-      const seen = await audit(node)
+      const subscription = (await node.agent('audit')).subscribe('orders', { durable: true, name: 'audit' })
+      // The restored voter starts a new epoch, which compacts the publication in the copy.
+      await assert.rejects(subscription[Symbol.asyncIterator]().next(), { code: 'ERR_GAP' })
       await events.first(({ kind }) => kind === 'sequence-rewound')
-      // A log that is shorter than the subscriber's position skips ahead, which compacts it.
-      if (count < 15) await events.first(({ kind }) => kind === 'sequence-gap')
-      else {
-        await until('the new publications', () => seen().includes(99 + count))
-        assert.deepEqual(seen(), [0, ...range(count, 100)])
-      }
+      const { all } = record(subscription)
+      await until('the new publications', () => all.at(-1)?.data === 99 + count)
+      assert.deepEqual(
+        all.map(({ data }) => data),
+        range(count, 100)
+      )
     })
   }
 
