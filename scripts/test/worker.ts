@@ -13,17 +13,22 @@ const GRACE = 15_000
 /** Errors thrown between tests, which mocha does not report. */
 const leftovers: string[] = []
 let isRunning = false
+/** The file since which a socket has been open after every file. */
+let leakSuspect: string | undefined
 
 process.on('uncaughtException', (error) => {
   if (!isRunning) leftovers.push(describeFailure('after a test had finished', error))
 })
 process.on('message', async (file: string) => {
   const report = await runFile(file).catch((error) => failed(describeFailure('cannot be loaded', error)))
+  const hasSockets = process.getActiveResourcesInfo().some((name) => name.startsWith('TCP'))
+  leakSuspect = hasSockets ? (leakSuspect ?? file) : undefined
   process.send!({ ...report, failures: [...report.failures, ...leftovers.splice(0)] } satisfies Report)
 })
 process.on('disconnect', () => {
   setTimeout(() => {
     console.error(`The tests leaked these resources: ${process.getActiveResourcesInfo().join(', ')}`)
+    if (leakSuspect !== undefined) console.error(`Sockets have been open since ${leakSuspect}.`)
     process.exit(1)
   }, GRACE).unref()
 })
