@@ -26,6 +26,8 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   readonly #asks: TokenRequests
   /** The keys with waiters or leased tokens. */
   readonly #demands = new Map<string, TokenDemand>()
+  /** Requests from nodes that settled a moment before this one. An answer now would refuse an unused limit. */
+  readonly #earlyAsks: { from: string; ask: Ask; at: number }[] = []
   #waiting = 0
   #owner: string
   /** When the next `tick` is due, in monotonic ms. It may be early but never late. */
@@ -214,7 +216,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
         this.#serveAll(now, sink)
         break
       case 'ask':
-        if (this.#sharers.has(from)) this.#asked(from, message, now, sink)
+        if (!this.#sharers.has(from)) break
+        if (!message.patient && this.#limit.starting && this.#earlyAsks.length < this.#options.waiting)
+          this.#earlyAsks.push({ from, ask: message, at: now })
+        else this.#asked(from, message, now, sink)
         break
       case 'grant':
         this.#granted(from, message, now, sink)
@@ -247,6 +252,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   }
 
   #serveAll(now: number, sink: Sink<LeaseEffect>): void {
+    if (this.#earlyAsks.length > 0 && !this.#limit.starting) {
+      // After `RETRY` the requester has given up.
+      for (const { from, ask, at } of this.#earlyAsks.splice(0)) if (now - at < RETRY) this.#asked(from, ask, now, sink)
+    }
     for (const key of [...this.#asks.keys()]) this.#serve(key, now, sink)
   }
 

@@ -39,6 +39,11 @@ export class OwnedLimit {
     return this.#sharers.owner === this.#self
   }
 
+  /** Whether this node has neither settled nor received a pledge, so that it cannot tell how many tokens there are. */
+  get starting(): boolean {
+    return !this.#settled && this.#pledges.share === 0
+  }
+
   /** Takes permanent ownership of the whole limit. */
   takeAll(): void {
     this.#pledges.set(this.#self, 1, Number.POSITIVE_INFINITY)

@@ -121,6 +121,22 @@ describe('core/flow/lease-bucket', () => {
       }
     })
 
+    it('answers a request that arrives just before the owner has settled', () => {
+      const definition = { capacity: 30, refillRate: 1e-6, burst: 0 }
+      const options = { life: 1, id: 'young', definition, shared: true, keys: 8, waiting: 8, forgetAfter: 1_000 }
+      const grants = ['a', 'b'].flatMap((self) => {
+        const [bucket, peer] = [new LeaseBucket({ ...options, self }, 0), self === 'a' ? 'b' : 'a']
+        const effects: LeaseEffect[] = []
+        const ask = { kind: 'ask', id: 'young', key: '', stamp: 0, needs: [1], ahead: 0, patient: false } as const
+        bucket.handle({ kind: 'sharer', peer, life: 1, among: undefined }, 0, effects)
+        bucket.handle({ kind: 'message', from: peer, message: ask }, 1, effects)
+        bucket.handle({ kind: 'settle' }, 2, effects)
+        return effects.flatMap((it) => (it.kind === 'send' && it.message.kind === 'grant' ? [it.message.tokens] : []))
+      })
+      // Only one of the two is the owner.
+      assert.deepEqual(grants.sort(), [0, 1])
+    })
+
     it('starts with full capacity when the nodes join together', () => {
       for (const seed of seeds) {
         const world = new LeaseWorld(seeded(seed), { ...definition, refillRate: 1e-6 }, 3)
