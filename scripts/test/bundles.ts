@@ -11,12 +11,12 @@ const FOLDER = join(ROOT, 'node_modules', '.cache', 'bundles')
 
 const ENTRIES = ['src/cli/main.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
 
-/** Native modules, and packages that load their own files. */
-const EXTERNAL = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'phoenix-mesh']
+/** Native modules, packages that load their own files, and CommonJS packages that are imported lazily by name. */
+const EXTERNAL = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'undici', 'yaml', 'phoenix-mesh']
 
 /** Bundled modules keep their original URL, so relative paths still resolve. */
 const keepModuleUrls: Plugin = {
-  name: 'whereabouts',
+  name: 'keep-module-urls',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\/(src|protocols|test|scripts)\/.*\.ts$/ }, async ({ path }) => {
       const text = await readFile(path, 'utf8')

@@ -1,5 +1,6 @@
 /** A worker process that runs the test files that its parent assigns. */
 import { AssertionError } from 'node:assert'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import Mocha from 'mocha'
 import settings from '../../.mocharc.json' with { type: 'json' }
@@ -21,7 +22,9 @@ process.on('uncaughtException', (error) => {
 })
 process.on('message', async (file: string) => {
   const report = await runFile(file).catch((error) => failed(describeFailure('cannot be loaded', error)))
-  const hasSockets = process.getActiveResourcesInfo().some((name) => name.startsWith('TCP'))
+  // Closed sockets stay listed for a moment.
+  await sleep(5)
+  const hasSockets = process.getActiveResourcesInfo().some((name) => /^(TCP|UDP)/.test(name))
   leakSuspect = hasSockets ? (leakSuspect ?? file) : undefined
   process.send!({ ...report, failures: [...report.failures, ...leftovers.splice(0)] } satisfies Report)
 })
