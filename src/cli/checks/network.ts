@@ -60,7 +60,8 @@ function bind({ host, transport, port }: Endpoint): Promise<string | undefined> 
   return new Promise((resolve) => {
     const failed = (error: NodeJS.ErrnoException): void => resolve(error.code ?? error.message)
     if (transport === 'udp') {
-      const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4').once('error', failed)
+      const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
+      socket.once('error', (error) => socket.close(() => failed(error)))
       socket.bind({ port, address: host, exclusive: true }, () => socket.close(() => resolve(undefined)))
       return
     }
