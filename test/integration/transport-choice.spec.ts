@@ -8,11 +8,11 @@ type Host = HostProcess<typeof import('./transport-choice-script.ts')>
 
 const SCRIPT = new URL('./transport-choice-script.ts', import.meta.url)
 /**
- * `npm run test:transport-choice` uses more rounds and requests. A lost packet makes a request four times slower, and
- * half of the rounds of twelve requests lose none. Their means vary by 25 %, against 10 % for rounds of sixty.
+ * Only `npm run test:transport-choice` sets the rounds and compares times, which needs a quiet machine. A lost packet
+ * makes a request four times slower, so the means of rounds of sixty requests vary by 10 %.
  */
-const ROUNDS = Number(process.env['TRANSPORT_ROUNDS'] ?? 9)
-const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 12)
+const ROUNDS = Number(process.env['TRANSPORT_ROUNDS'] ?? 0)
+const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 60)
 const TRANSPORTS = ['chosen', 'tcp', 'quic'] as const
 const WORSE = 1.1
 
@@ -67,6 +67,13 @@ describe('the transport between two hosts', function () {
     assert.match((await near.call('choice', 'chosen', 10)).others.join(), /tcp: .*ms round trip/)
     assert.equal((await near.call('choice', 'chosen', 100_000)).transport, 'tcp')
   })
+
+  it('is QUIC on a distant path with packet loss', async () => {
+    await link.shape({ delay: 15, loss: 0.03 })
+    assert.match(await takes('chosen', 'quic'), /ms round trip/)
+  })
+
+  if (ROUNDS === 0) return
 
   it('matches the best alternative under packet loss', async () => {
     await link.shape({ delay: 15, loss: 0.03 })
