@@ -40,6 +40,16 @@ describe('libp2p patches', function () {
     })
   })
 
+  it('release the port if a service fails while the listener is binding', async () => {
+    const program = `
+      const { createNode } = await import('${import.meta.resolve('../../src/index.ts')}')
+      const failing = () => ({ start() {}, stop() {}, afterStart: () => Promise.reject(new Error('no')) })
+      await createNode({ libp2p: { services: { failing } } }).catch(() => console.log('failed'))`
+    // The process exits only if nothing is listening.
+    const args = ['--input-type=module', '-e', program]
+    assert.equal((await promisify(execFile)(process.execPath, args, { timeout: 50_000 })).stdout, 'failed\n')
+  })
+
   it('refuse and report a connection whose streams cannot be counted', () => {
     const libp2p = new EventTarget()
     const [abort, refused] = [mock.fn(), mock.fn()]

@@ -1,5 +1,5 @@
 import { Server, type Socket } from 'node:net'
-import type { Transport } from '@libp2p/interface'
+import type { Listener, Transport } from '@libp2p/interface'
 import { type TCPComponents, tcp } from '@libp2p/tcp'
 import type { AbstractMultiaddrConnection } from '@libp2p/utils'
 import { type DirectSource, isFlowing } from '../chunks.ts'
@@ -26,6 +26,7 @@ export function coalescingTcp(
       const { server } = listener as { server?: unknown }
       if (!(server instanceof Server)) throw guardError('the connection rate limit', '@libp2p/tcp')
       options.onServer?.(server)
+      closeIfAbandoned(listener, server)
       return listener
     }
     return beforeUpgrades(transport, (connection, { initiator }) => {
@@ -33,6 +34,15 @@ export function coalescingTcp(
       if (initiator === false) connection.direction = 'inbound'
       useSocket(connection as unknown as SocketConnection)
     })
+  }
+}
+
+/** A start that fails closes its listeners at once. One that is still binding ignores that and would keep its port. */
+function closeIfAbandoned(listener: Listener, server: Server): void {
+  const close = listener.close.bind(listener)
+  listener.close = (...options) => {
+    if (!server.listening) server.once('listening', () => server.close())
+    return close(...options)
   }
 }
 
