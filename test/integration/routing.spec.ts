@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { createNode } from '../../src/index.ts'
+import { createMesh } from '../../src/testing/index.ts'
 import { hostProcess } from '../kit/host-process.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
@@ -36,31 +37,29 @@ describe('routing between nodes', () => {
   })
 
   it('balances equally near instances by load and honours an explicit target', async () => {
-    await using mesh = await meshOf({}, {}, {}, {})
+    // The network is simulated, because round trips over loopback differ severalfold on a busy machine.
+    await using mesh = await createMesh({ nodes: 4, latency: [1, 1] })
     const [client, ...servers] = mesh.nodes
     const gate = Promise.withResolvers<void>()
     const count = new Map(servers.map(({ name }) => [name, 0]))
-    for (const { name, agent } of servers.map((node) => ({ name: node.name, agent: node.agent.bind(node) }))) {
-      await agent('worker', {
-        handle: {
-          who: async () => {
-            count.set(name, count.get(name)! + 1)
-            await gate.promise
-            return name
-          }
-        }
-      })
+    for (const node of servers) {
+      const who = async () => {
+        count.set(node.name, count.get(node.name)! + 1)
+        await gate.promise
+        return node.name
+      }
+      await mesh.run(node.agent('worker', { handle: { who } }))
     }
-    const caller = await client.agent('caller')
+    const caller = await mesh.run(client!.agent('caller'))
     const replies = Array.from({ length: 90 }, (_, i) => caller.request('worker', i, { ...who, timeout: 20_000 }))
-    await until('all to be in work', () => [...count.values()].reduce((sum, n) => sum + n, 0) === 90)
+    await mesh.advance(1_000)
     // No call was answered, so power-of-two choices keeps the three members' in-flight counts close.
     for (const [name, calls] of count) assert.ok(calls >= 15, `${name} got ${calls} of 90`)
     gate.resolve()
-    await Promise.all(replies)
+    await mesh.run(Promise.all(replies))
     for (const { peerId, name } of servers) {
-      assert.equal((await caller.request({ name: 'worker', peer: peerId }, 0, who)).data, name)
-      assert.equal((await caller.request({ name: 'worker', peer: String(peerId) }, 0, who)).data, name)
+      for (const peer of [peerId, String(peerId)])
+        assert.equal((await mesh.run(caller.request({ name: 'worker', peer }, 0, who))).data, name)
     }
   })
 
