@@ -49,6 +49,12 @@ export interface PointToPointOptions {
   cancelled?: () => void
 }
 
+/**
+ * A burst to an idle receiver is flushed after this many messages. If a sender's whole window left as one batch, the
+ * two nodes would take turns instead of working in parallel.
+ */
+const EARLY_FLUSH_MESSAGES = 128
+
 export class PointToPoint implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes = LANES
@@ -125,6 +131,7 @@ export class PointToPoint implements LinkHandler {
   }
 
   #follow(link: StreamLink, state: LinkState, entry: Tracked): void {
+    if (state.sent.size === EARLY_FLUSH_MESSAGES - 1) link.flush()
     // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
     state.sent.push({ entry, at: this.#options.turn.monotonic })
