@@ -133,6 +133,10 @@ export const FORMATS: Readonly<Record<string, string>> = {
 
 /** `--quick` runs each case once at its full size, with these exceptions. */
 export const QUICK: Readonly<Record<string, Partial<Pace>>> = {
+  // These look for differences of 5 %, which is less than the noise of a single run.
+  contract: { runs: 5 },
+  'observer-open': { runs: 5 },
+  'observer-closed': { runs: 5 },
   'flooded-by-connections': { divisor: 2 },
   causal: { divisor: 2 },
   durable: { divisor: 2 },
