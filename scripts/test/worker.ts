@@ -2,6 +2,7 @@
 import { AssertionError } from 'node:assert'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
+import { queryObjects } from 'node:v8'
 import Mocha from 'mocha'
 import settings from '../../.mocharc.json' with { type: 'json' }
 import { failed, type Report } from './report.ts'
@@ -32,6 +33,7 @@ process.on('disconnect', () => {
   setTimeout(() => {
     console.error(`The tests leaked these resources: ${process.getActiveResourcesInfo().join(', ')}`)
     if (leakSuspect !== undefined) console.error(`Sockets have been open since ${leakSuspect}.`)
+    for (const timer of referencedTimers()) console.error(timer)
     process.exit(1)
   }, GRACE).unref()
 })
@@ -63,4 +65,12 @@ async function runFile(file: string): Promise<Report> {
 /** An assertion's message already contains the compared values. */
 function describeFailure(title: string, error: unknown): string {
   return `${title}\n${error instanceof AssertionError ? error.stack : inspect(error)}`
+}
+
+/** Describes the timers that keep the process alive, with their delays and callbacks. */
+function referencedTimers(): string[] {
+  const probe = setTimeout(() => {})
+  clearTimeout(probe)
+  const timers = queryObjects(probe.constructor, { format: 'summary' })
+  return timers.filter((timer) => timer.includes('refed): true') && timer.includes('_destroyed: false'))
 }
