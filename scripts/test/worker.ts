@@ -31,12 +31,10 @@ process.on('message', async (file: string) => {
 })
 process.on('disconnect', () => {
   setTimeout(() => {
-    const resources = process.getActiveResourcesInfo()
-    console.error(`The tests leaked these resources: ${resources.join(', ')}`)
+    console.error(`The tests leaked these resources: ${process.getActiveResourcesInfo().join(', ')}`)
     if (leakSuspect !== undefined) console.error(`Sockets have been open since ${leakSuspect}.`)
     for (const timer of referencedTimers()) console.error(timer)
-    // A stray timer is only reported. A socket or a child process fails the run. The pipes are the worker's own output.
-    process.exit(resources.every((name) => name === 'Timeout' || name === 'PipeWrap') ? 0 : 1)
+    process.exit(1)
   }, GRACE).unref()
 })
 process.on('exit', () => {
