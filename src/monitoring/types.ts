@@ -47,7 +47,7 @@ export interface MeshDeadLetters {
   ): Promise<DeadLetterPage>
   /**
    * Sends a dead letter again from the node that keeps it. Resolves with `'delivered'`, or with `'pending'` if the
-   * message is still under way after two seconds. Rejects like `node.deadLetters.replay()`, or with `ERR_FORBIDDEN`.
+   * message is still pending after two seconds. Rejects like `node.deadLetters.replay()`, or with `ERR_FORBIDDEN`.
    */
   replay(peer: string, id: string, options?: WaitOptions): Promise<'delivered' | 'pending'>
   /** Deletes a dead letter. Rejects with `ERR_NO_SUCH_LETTER` or `ERR_FORBIDDEN`. */

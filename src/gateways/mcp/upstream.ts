@@ -74,7 +74,7 @@ export class Upstream {
 
   /**
    * Tries the 2025 handshake first for a command, because the SDK starts a second child to negotiate. A URL without a
-   * type falls back to HTTP+SSE, as the specification suggests.
+   * type falls back to HTTP+SSE, as MCP recommends.
    */
   async connect(): Promise<void> {
     const { server } = this.#options

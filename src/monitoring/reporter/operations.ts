@@ -7,7 +7,7 @@ import type { Clock } from '../../base/ports.ts'
 import type { DeadLetter, DeadLetterQueue } from '../../delivery/sender/dead-letters.ts'
 import type { NodeTracer } from '../../telemetry/node-tracer.ts'
 
-/** A replayed job can run for minutes, so its caller is told after this long that it is under way. */
+/** A replayed job can run for minutes, so its caller is told after this long that it is pending. */
 const REPLAY_WAIT_MS = 2_000
 
 export interface OperationComponents {

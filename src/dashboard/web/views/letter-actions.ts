@@ -43,7 +43,7 @@ export function useLetterActions(onDone: () => void) {
 }
 
 function summaryOf({ delivered, pending, dropped }: Record<'delivered' | 'pending' | 'dropped', number>): string {
-  return Object.entries({ delivered, 'sent again and still under way': pending, dropped })
+  return Object.entries({ delivered, 'sent again and still pending': pending, dropped })
     .filter(([, messages]) => messages > 0)
     .map(([state, messages]) => `${plural(messages, 'message')} ${state}.`)
     .join(' ')
