@@ -1,0 +1,206 @@
+/**
+ * The failure policy: what the end of an attempt costs a job, and what happens next. Messages, requests, pipeline items
+ * and queue group publications all use it, so that only a job's own failures count against it.
+ */
+
+import { type ErrorCode, wasThrown } from '../../../protocols/errors.ts'
+
+/** How an attempt ended, if it did not succeed. */
+export type Outcome =
+  /** No handler ran: there was no worker, no capacity or no handler for the type. */
+  | 'not-started'
+  /** The worker turned the job away to protect itself. Only a durable job waits for it to recover. */
+  | 'shed'
+  /** The handler asked to run the job later. */
+  | 'postponed'
+  /** The worker stopped gracefully while the handler ran. */
+  | 'interrupted'
+  /** Contact was lost before the worker reported a start. */
+  | 'disconnected'
+  /** Contact was lost with a worker that never reports a start, so a crash cannot be ruled out. */
+  | 'unreported'
+  /** The handler threw, asked for a retry or exceeded its time limit. */
+  | 'failed'
+  /** The worker was lost while the handler ran. */
+  | 'crashed'
+  /** No retry can succeed. */
+  | 'refused'
+  /** No retry can succeed, and the fault lies in the call itself. */
+  | 'invalid'
+
+/** What the sender knew about an attempt when it ended. */
+export type RunState =
+  /** The job never left this node. */
+  | 'unsent'
+  /** The job was sent, and the worker has reported nothing. */
+  | 'sent'
+  /** The job was sent to a worker that reports nothing but the outcome. */
+  | 'unreported'
+  | 'queued'
+  | 'running'
+  /** The worker has withdrawn its start report. */
+  | 'stopped'
+
+/** What happens to the job. After `wait` it runs when a worker can take it, and after `retry` when a delay has passed. */
+export type Verdict = 'wait' | 'retry' | 'exhausted' | 'poison' | 'fail'
+
+export interface FailureLimits {
+  readonly maxRetries: number
+  readonly maxCrashes: number
+  /** A durable job is bounded by its lifetime, so it outlasts every setback that is not its own. */
+  readonly durable: boolean
+  /** False if a job that may have started must not start again. */
+  readonly repeatable: boolean
+}
+
+/** How long a job that is not durable waits while no worker can take it, in ms. */
+export const STALL_LIMIT_MS = 60_000
+/** How long a durable job waits while the agent has instances and none handles its type, in ms. */
+export const NO_HANDLER_GRACE_MS = 300_000
+/** The losses of contact that a job that is not durable survives for free. Each may have wasted a run. */
+export const MAX_FREE_LOSSES = 16
+/** Bounds the memory of a job with a high retry limit. */
+const MAX_REMEMBERED_FAILURES = 32
+
+/** The codes that the mesh itself answers with. Any other code, and any error that a handler threw, is a failure. */
+const OUTCOME_BY_CODE: ReadonlyMap<string, Outcome> = new Map<ErrorCode, Outcome>([
+  ['ERR_RETURNED', 'not-started'],
+  ['ERR_NO_RESPONDERS', 'not-started'],
+  ['ERR_NO_HANDLER', 'not-started'],
+  ['ERR_CIRCUIT_OPEN', 'not-started'],
+  ['ERR_PEER_UNREACHABLE', 'not-started'],
+  ['ERR_BACKPRESSURE', 'not-started'],
+  ['ERR_LIMIT', 'not-started'],
+  ['ERR_NO_QUORUM', 'not-started'],
+  ['ERR_NO_CONSENSUS', 'not-started'],
+  ['ERR_VOIDED', 'not-started'],
+  ['ERR_QUEUE_FULL', 'shed'],
+  ['ERR_OVERLOADED', 'shed'],
+  ['ERR_STORAGE', 'shed'],
+  ['ERR_POSTPONED', 'postponed'],
+  ['ERR_INTERRUPTED', 'interrupted'],
+  ['ERR_STOPPED', 'interrupted'],
+  // A node that forwarded the job has lost contact with the next one.
+  ['ERR_LINK_CLOSED', 'unreported'],
+  ['ERR_WORKER_LOST', 'crashed'],
+  ['ERR_TERMINATED', 'refused'],
+  ['ERR_POISON', 'refused'],
+  ['ERR_VALIDATION', 'refused'],
+  ['ERR_FENCED', 'refused'],
+  ['ERR_MESSAGE_TOO_LARGE', 'invalid'],
+  ['ERR_UNREPRESENTABLE', 'invalid'],
+  ['ERR_INVALID_MESSAGE', 'invalid'],
+  ['ERR_UNSUPPORTED', 'invalid'],
+  ['ERR_FORBIDDEN', 'invalid'],
+  ['ERR_UNTRUSTED', 'invalid']
+])
+
+const OUTCOME_OF_LOSS: Readonly<Record<RunState, Outcome>> = {
+  unsent: 'not-started',
+  queued: 'not-started',
+  sent: 'disconnected',
+  unreported: 'unreported',
+  running: 'crashed',
+  stopped: 'interrupted'
+}
+
+export function codeOf(error: unknown): string {
+  return (error as { code?: string }).code ?? 'ERR_HANDLER'
+}
+
+/** The outcome of an attempt that the worker, or this node, ended with an error. */
+export function outcomeOfError(error: unknown, run?: RunState): Outcome {
+  // Older workers pass on what a handler throws when a stop aborts it, after they withdraw the start report.
+  if (wasThrown(error)) return run === 'stopped' ? 'interrupted' : 'failed'
+  return OUTCOME_BY_CODE.get(codeOf(error)) ?? 'failed'
+}
+
+/** The outcome of an attempt that ended without an answer. */
+export function outcomeOfLoss(run: RunState): Outcome {
+  return OUTCOME_OF_LOSS[run]
+}
+
+/** The ledger of one job. A worker is identified by any string that the caller uses consistently. */
+export class Charges {
+  /** Attempts that count against `maxRetries`. */
+  retries: number
+  crashes: number
+  /** The workers whose handler failed the job, once for each failure. A retry goes to another worker if there is one. */
+  failedOn: readonly string[] = []
+  /** When each worker was lost. A worker counts once, so a connection that keeps breaking is not a series of crashes. */
+  #crashedOn: Map<string, number> | undefined
+  #losses = 0
+
+  constructor(retries = 0, crashes = 0) {
+    this.retries = retries
+    this.crashes = crashes
+  }
+
+  /** Charges the outcome of an attempt and decides what follows. `worker` is undefined if it has no identity. */
+  judge(outcome: Outcome, worker: string | undefined, now: number, limits: FailureLimits): Verdict {
+    switch (outcome) {
+      case 'not-started':
+      case 'postponed':
+        return 'wait'
+      case 'refused':
+      case 'invalid':
+        return 'fail'
+      case 'shed':
+      case 'unreported':
+        return limits.durable ? 'wait' : this.#chargeRetry(limits)
+      case 'interrupted':
+        return limits.repeatable ? 'wait' : 'exhausted'
+      case 'disconnected':
+        return this.#chargeLoss(limits)
+      case 'crashed':
+        this.#chargeCrash(worker, now)
+        return this.isPoison(limits.maxCrashes) ? 'poison' : this.#chargeLoss(limits)
+      case 'failed':
+        if (worker !== undefined) this.failedOn = [...this.failedOn.slice(1 - MAX_REMEMBERED_FAILURES), worker]
+        return this.#chargeRetry(limits)
+    }
+  }
+
+  /** Takes back the crashes of the workers that turned out to be alive. Only the connection to them had failed. */
+  acquit(survived: (worker: string, lostAt: number) => boolean): void {
+    for (const [worker, lostAt] of this.#crashedOn ?? []) {
+      if (!survived(worker, lostAt)) continue
+      this.#crashedOn!.delete(worker)
+      this.crashes--
+    }
+  }
+
+  /** Takes back every crash, because another job has been found to cause them. */
+  clearCrashes(): void {
+    this.crashes = 0
+    this.#crashedOn = undefined
+  }
+
+  isPoison(maxCrashes: number): boolean {
+    return this.crashes >= maxCrashes
+  }
+
+  /**
+   * Whether the job must run alone, so that the deciding crash is not another job's. Isolating it after the first crash
+   * would serialise every job of a worker that was merely killed.
+   */
+  isSuspect(maxCrashes: number): boolean {
+    return this.crashes > 0 && this.crashes >= maxCrashes - 1
+  }
+
+  #chargeRetry({ maxRetries }: FailureLimits): Verdict {
+    return ++this.retries > maxRetries ? 'exhausted' : 'retry'
+  }
+
+  #chargeLoss(limits: FailureLimits): Verdict {
+    if (!limits.repeatable) return 'exhausted'
+    return limits.durable || ++this.#losses <= Math.max(MAX_FREE_LOSSES, limits.maxCrashes)
+      ? 'wait'
+      : this.#chargeRetry(limits)
+  }
+
+  #chargeCrash(worker: string | undefined, now: number): void {
+    if (worker === undefined || !this.#crashedOn?.has(worker)) this.crashes++
+    if (worker !== undefined) (this.#crashedOn ??= new Map()).set(worker, now)
+  }
+}
