@@ -2,6 +2,7 @@
 
 import type { Random, Sink } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { OutcomeWindow } from './outcome-window.ts'
 import type { CircuitSettings } from './settings.ts'
 
 export type CircuitState = 'closed' | 'open' | 'half-open'
@@ -26,9 +27,7 @@ export class CircuitBreaker {
   readonly #settings: CircuitSettings
   readonly #random: Random
   readonly #events: Sink<CircuitEvent>
-  /** The last `#calls` outcomes, the newest in the lowest bit; 1 is a failure. */
-  #outcomes = 0
-  #calls = 0
+  readonly #outcomes: OutcomeWindow
   #failuresInARow = 0
   #openings = 0
   #probesSent = 0
@@ -52,13 +51,14 @@ export class CircuitBreaker {
     this.peer = peer
     this.agent = agent
     this.#settings = settings
+    this.#outcomes = new OutcomeWindow(settings.window)
     this.#random = random
     this.#events = events
   }
 
   /** Whether the breaker can be discarded: it is closed, and a whole window had no failure. */
   get forgettable(): boolean {
-    return this.state === 'closed' && this.#calls === this.#settings.window && this.#outcomes === 0
+    return this.state === 'closed' && this.#outcomes.calls === this.#settings.window && this.#outcomes.failures === 0
   }
 
   /** Whether a call is allowed now. Has no side effects. */
@@ -97,7 +97,7 @@ export class CircuitBreaker {
       return
     }
     this.#failuresInARow = 0
-    this.#record(0)
+    this.#outcomes.add(false)
   }
 
   /** `began` is the call's start. Failures with the same `cause`, such as one broken link, count once. */
@@ -109,9 +109,10 @@ export class CircuitBreaker {
       return
     }
     this.#failuresInARow++
-    this.#record(1)
+    this.#outcomes.add(true)
     const { consecutiveFailures, minimumCalls, failureRate } = this.#settings
-    const tooMany = this.#calls >= minimumCalls && ones(this.#outcomes) >= failureRate * this.#calls
+    const { calls, failures } = this.#outcomes
+    const tooMany = calls >= minimumCalls && failures >= failureRate * calls
     if (this.#failuresInARow >= consecutiveFailures || tooMany) this.#open(now)
   }
 
@@ -126,7 +127,7 @@ export class CircuitBreaker {
     const jittered = longest / 2 + (longest / 2) * this.#random()
     this.state = 'open'
     this.retryAt = now + jittered
-    const failures = Math.max(this.#failuresInARow, ones(this.#outcomes))
+    const failures = Math.max(this.#failuresInARow, this.#outcomes.failures)
     this.#events.push({
       kind: 'circuit-opened',
       peer: this.peer,
@@ -139,21 +140,8 @@ export class CircuitBreaker {
   /** Keeps the count of openings, so a flapping target cools down longer each time. */
   #close(): void {
     this.state = 'closed'
-    this.#outcomes = this.#calls = this.#failuresInARow = 0
+    this.#outcomes.clear()
+    this.#failuresInARow = 0
     this.#events.push({ kind: 'circuit-closed', peer: this.peer, agent: this.agent })
   }
-
-  #record(outcome: 0 | 1): void {
-    const { window } = this.#settings
-    const mask = window >= 32 ? -1 : (1 << window) - 1
-    this.#outcomes = ((this.#outcomes << 1) | outcome) & mask
-    if (this.#calls < window) this.#calls++
-  }
-}
-
-/** Set bits of a 32-bit integer. */
-function ones(bits: number): number {
-  let count = 0
-  for (let rest = bits; rest !== 0; rest &= rest - 1) count++
-  return count
 }
