@@ -30,6 +30,7 @@ import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
+import { completeLifecyclePhases } from './patches/shutdown.ts'
 import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
 import { rankOf, transportOf } from './transports.ts'
@@ -131,6 +132,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     connectionMonitor: { enabled: false, abortConnectionOnPingFailure: false },
     services: withServices(services, modules.services, discovery)
   })
+  completeLifecyclePhases(libp2p)
   gate.watch(libp2p)
   onIgnored(libp2p.services.gossip, (peer) => gate.refuse(peer, 'gossipsub', new MeshError('ERR_LIMIT', IGNORED)))
   const heard = guardGossip(libp2p.services.gossip, gate)

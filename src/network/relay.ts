@@ -8,6 +8,7 @@ import {
 import type { ConnectionGater, Libp2pEvents, PeerId, TopologyFilter, Transport } from '@libp2p/interface'
 import { isLoopback } from '@libp2p/utils'
 import type { HostLimits } from './limits.ts'
+import { discardLateReservations } from './patches/late-reservations.ts'
 
 export interface RelayConfig {
   readonly server: boolean
@@ -106,12 +107,14 @@ export function relayTransport(
   limits: HostLimits,
   hidden: boolean
 ): (components: CircuitRelayTransportComponents) => Transport {
-  return (components) =>
-    circuitRelayTransport({
+  return (components) => {
+    const create = circuitRelayTransport({
       discoveryFilter: candidates(components, hidden),
       maxInboundStopStreams: limits.relayedConnections,
       maxOutboundStopStreams: limits.relayedConnections
-    })(withoutSearch(components, hidden))
+    })
+    return discardLateReservations(create(withoutSearch(components, hidden)))
+  }
 }
 
 /** Each entry requests one reservation on any relay. */

@@ -1,21 +1,28 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { bundled } from '../kit/bundled.ts'
+import type { Scenario } from './shutdown-script.ts'
 
-/** Connects and stops two nodes, then counts the timers that keep the process alive. */
-const PROGRAM = `
-  import { Loopback } from ${JSON.stringify(new URL('./loopback.ts', import.meta.url).href)}
-  const loopback = new Loopback()
-  await loopback.startMany(2)
-  await loopback.stop()
-  await new Promise((resolve) => setTimeout(resolve, 300))
-  console.log(process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length)
-  process.exit()
-`
+const SCRIPT = new URL('./shutdown-script.ts', import.meta.url)
+
+const CASES: Record<Scenario, string> = {
+  connected: 'after it was connected',
+  lateReservation: 'if a relay grants a reservation during the stop',
+  lateRefresh: 'if a relay renews a reservation during the stop',
+  failedStart: 'if a service fails in start()',
+  failedAfterStart: 'if a service fails in afterStart()',
+  failedBeforeStop: 'if a service fails in beforeStop()',
+  failedStop: 'if a service fails in stop()'
+}
 
 describe('a host that has stopped', () => {
-  it('does not keep the process alive', async () => {
-    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', PROGRAM])
-    assert.equal(stdout.trim(), '0')
-  })
+  for (const [scenario, condition] of Object.entries(CASES)) {
+    it(`does not keep the process alive ${condition}`, async () => {
+      const args = [fileURLToPath(bundled(SCRIPT)), scenario]
+      const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 100_000 })
+      assert.deepEqual(JSON.parse(stdout), [])
+    })
+  }
 })
