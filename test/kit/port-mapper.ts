@@ -12,25 +12,35 @@ interface TestMapper extends AsyncDisposable {
   portOf(name: string): Promise<number | undefined>
 }
 
+/** A random port is rarely taken, so this many exits in a row have another cause. */
+const MAX_ATTEMPTS = 10
+
 export async function startPortMapper(): Promise<TestMapper> {
-  for (;;) {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     // Stay below the ephemeral range, which outgoing connections use.
     const port = 20_000 + Math.floor(Math.random() * 12_000)
     const child = spawn('epmd', ['-port', String(port), '-address', '127.0.0.1'], { stdio: 'ignore' })
+    await once(child, 'spawn')
     const exit = once(child, 'exit')
+    const stop = async (): Promise<void> => {
+      child.kill('SIGKILL')
+      await exit
+    }
+    const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null
     const mapper = new PortMapper(port)
     const answers = () => mapper.names().then(Boolean, () => false)
-    await until('the port mapper', async () => child.exitCode !== null || (await answers()))
+    await until('the port mapper', async () => hasExited() || (await answers())).catch(async (error: unknown) => {
+      await stop()
+      throw error
+    })
     // Another process has taken the port.
-    if (child.exitCode !== null) continue
+    if (hasExited()) continue
     return {
       port,
       env: { ERL_EPMD_PORT: String(port) },
       portOf: (name) => mapper.port('127.0.0.1', name),
-      async [Symbol.asyncDispose]() {
-        child.kill('SIGKILL')
-        await exit
-      }
+      [Symbol.asyncDispose]: stop
     }
   }
+  throw new Error(`epmd exited at once on ${MAX_ATTEMPTS} different ports. Run "epmd -d" to see why.`)
 }
