@@ -17,6 +17,9 @@ const COMPLETE_MARKER = '.installed'
  * Node.js does not run TypeScript under `node_modules/.cache`. Several processes may call this at the same time.
  */
 export function releaseRoot(): string {
+  // Fail without these programs even if the copy is cached. Otherwise a test that does not declare them would fail
+  // only when it is the first caller.
+  for (const program of ['git', 'tar']) execFileSync(program, ['--version'])
   const root = join(tmpdir(), `phoenix-release-${RELEASED_COMMIT}`)
   if (!existsSync(join(root, COMPLETE_MARKER))) install(root)
   if (process.getuid !== undefined && statSync(root).uid !== process.getuid()) {

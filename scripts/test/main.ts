@@ -4,12 +4,15 @@
  *   npm run mocha                                every file
  *   npm run mocha -- integration causality       files whose path contains one of these words
  *   npm run mocha -- --jobs 1 --times            one file at a time, with durations
+ *   npm run mocha -- --hide-programs             the tests that declare a program, as if none were installed
  *
  * Prints a dot per file, failures as they occur, and finally `N passed, N failed, N skipped`. If `CI` is set, a
- * skipped test fails the run, because CI installs everything that the tests need.
+ * skipped test fails the run, because CI installs everything that the tests need. With `--hide-programs`,
+ * skips are expected.
  */
-import { globSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
 import { runFiles } from './worker-pool.ts'
@@ -23,12 +26,15 @@ const { values: options, positionals: parts } = argumentsOf(import.meta.url, {
   allowPositionals: true,
   options: {
     jobs: { type: 'string', default: String(availableParallelism() + 2) },
-    times: { type: 'boolean', default: false }
+    times: { type: 'boolean', default: false },
+    'hide-programs': { type: 'boolean', default: false }
   }
 })
 
+const hidesPrograms = options['hide-programs']
 const files = globSync('test/**/*.spec.ts')
   .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
+  .filter((file) => !hidesPrograms || readFileSync(file, 'utf8').includes('/programs.ts'))
   .sort((a, b) => Number(LONG.test(b)) - Number(LONG.test(a)) || (a < b ? -1 : 1))
 if (files.length === 0) {
   console.error(`No test file has ${parts.join(' or ')} in its path.`)
@@ -36,6 +42,12 @@ if (files.length === 0) {
 }
 
 process.env['TEST_BUNDLES'] = await bundle()
+if (hidesPrograms) {
+  process.env['PATH'] = new RestrictedPath().path
+  delete process.env['CHROMIUM']
+  // The other tests are not repeated, because every run hides all programs from them.
+  process.env['TEST_ONLY_MISSING_PROGRAMS'] = '1'
+}
 
 let [passed, failed] = [0, 0]
 const skipped: string[] = []
@@ -51,7 +63,7 @@ await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
   for (const text of report.failures) console.log(`\n\n${file}: ${text}\n`)
 })
 
-const isForbidden = process.env['CI'] !== undefined
+const isForbidden = process.env['CI'] !== undefined && !hidesPrograms
 console.log('\n')
 for (const title of skipped) console.log(`skipped${isForbidden ? ', which CI forbids' : ''}: ${title}`)
 console.log(`${passed} passed, ${failed} failed, ${skipped.length} skipped`)

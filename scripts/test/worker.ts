@@ -5,6 +5,7 @@ import { inspect } from 'node:util'
 import { queryObjects } from 'node:v8'
 import Mocha from 'mocha'
 import settings from '../../.mocharc.json' with { type: 'json' }
+import { MISSING_PROGRAM } from '../../test/kit/programs.ts'
 import { failed, type Report } from './report.ts'
 
 for (const file of settings.require) await import(new URL(`../../${file}`, import.meta.url).href)
@@ -46,6 +47,7 @@ process.on('exit', () => {
 async function runFile(file: string): Promise<Report> {
   const [began, used] = [performance.now(), process.cpuUsage()]
   const mocha = new Mocha({ timeout: settings.timeout, reporter: Mocha.reporters.Base })
+  if (process.env['TEST_ONLY_MISSING_PROGRAMS'] !== undefined) mocha.grep(MISSING_PROGRAM)
   await mocha.addFile(file).loadFilesAsync()
   const failures: string[] = []
   const skipped: string[] = []
@@ -64,7 +66,10 @@ async function runFile(file: string): Promise<Report> {
 
 /** An assertion's message already contains the compared values. */
 function describeFailure(title: string, error: unknown): string {
-  return `${title}\n${error instanceof AssertionError ? error.stack : inspect(error)}`
+  const text = `${title}\n${error instanceof AssertionError ? error.stack : inspect(error)}`
+  const program = /\bspawn(?:Sync)? ([\w-]+) ENOENT/.exec(text)?.[1]
+  if (program === undefined) return text
+  return `${text}\nA test can run only the programs that it declares. Use needs('${program}') from test/kit/programs.ts.`
 }
 
 /** Describes the timers that keep the process alive, with their delays and callbacks. */

@@ -5,13 +5,15 @@ import { mock } from 'node:test'
 import { releaseRoot } from '../../scripts/release.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { needs, type Program } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 describe('a copied data folder', () => {
   afterEach(() => mock.restoreAll())
 
   for (const version of ['current', 'released']) {
-    it(`delivers new messages to a ${version} receiver, also with the clock set back`, async () => {
+    const programs: Program[] = version === 'current' ? [] : ['git', 'tar']
+    needs(...programs).it(`delivers new messages to a ${version} receiver, also with the clock set back`, async () => {
       const create: typeof createNode =
         version === 'current' ? createNode : (await import(join(releaseRoot(), 'src/index.ts'))).createNode
       await using folder = await temporaryFolder()

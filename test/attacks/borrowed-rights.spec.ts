@@ -3,6 +3,7 @@ import { createNode, type Node } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 import { record } from '../kit/record.ts'
 
 const TOKEN = 'a-token-of-sixteen-letters'
@@ -13,7 +14,7 @@ const allow = (action: 'host' | 'request' | 'send' | 'vote', from: string, to: s
 describe("attack: borrowing an intermediate node's rights", function () {
   this.timeout(60_000)
 
-  it('authorizes a gateway client by its own name, if a rule binds it to that node', async () => {
+  needs('openssl').it('authorizes a gateway client by its own name, if a rule binds it to that node', async () => {
     const { node: gateway, url, trust } = await http2Node({ tokens: { shop: TOKEN } })
     await using _ = gateway
     await using bank = await createNode({ bootstrap: gateway.multiaddrs })

@@ -6,6 +6,7 @@ import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { Flag, Frames, Kind, literal, repeated } from '../kit/http2-frames.ts'
 import { Client, EVENT, http2Node, over } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 import { type Recording, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
@@ -15,7 +16,7 @@ const ASK = { ':method': 'POST', ':path': '/agents/worker/requests', ...CALLER }
 const RAW = { ':scheme': 'https', ':authority': 'localhost', ...ASK }
 const MAX_MEMORY = 64 * 2 ** 20
 
-describe('attack: over HTTP/2', function () {
+needs('openssl').describe('attack: over HTTP/2', function () {
   this.timeout(60_000)
   let node: Node
   let url: string

@@ -9,12 +9,13 @@ import { createNode, type Node } from '../../src/index.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { Client, http2Node, over } from '../kit/http2-node.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const ATTACKER = '127.0.0.9'
 const MAX = 8
 
-describe('attack: connections to gateways', function () {
+needs('epmd', 'openssl').describe('attack: connections to gateways', function () {
   this.timeout(60_000)
   let mapper: Awaited<ReturnType<typeof startPortMapper>>
   let node: Node

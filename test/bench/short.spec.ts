@@ -1,21 +1,27 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { kinds } from '../../scripts/bench/cases/index.ts'
-import { nameOf } from '../../scripts/bench/harness/compare.ts'
+import { needs } from '../kit/programs.ts'
 
 const run = promisify(execFile)
 
+/** The cases depend on the programs found at import, so they are listed in a process with the same PATH as the run. */
+const LIST_CASES = `
+  import { kinds } from './scripts/bench/cases/index.ts'
+  import { nameOf } from './scripts/bench/harness/compare.ts'
+  console.log(JSON.stringify(kinds.map(({ name, against: [first] }) => name + '/' + nameOf(first))))
+`
+
 describe('npm run bench -- --short --json', () => {
   // A run fails if the counts or checksums of the sent and received data differ.
-  it('runs every kind of case and loses nothing', async function () {
+  needs('epmd', 'erl', 'openssl').it('runs every kind of case and loses nothing', async function () {
     this.timeout(600_000)
     const { stdout } = await run(process.execPath, ['scripts/bench/main.ts', '--short', '--json'])
     const rows = stdout
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line))
-    const expected = kinds.map(({ name, against: [first] }) => `${name}/${nameOf(first!)}`)
+    const expected = JSON.parse((await run(process.execPath, ['--input-type=module', '-e', LIST_CASES])).stdout)
     assert.deepEqual(
       rows.map((row) => row.case),
       expected

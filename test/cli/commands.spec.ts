@@ -3,6 +3,7 @@ import { chmod, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 import { type Ended, Phoenix, within } from './phoenix.ts'
 
@@ -513,12 +514,11 @@ describe('the CLI', function () {
       assert(results.every(({ value }) => value > 0))
     })
 
-    it('generates valid bash completion for every command', async function () {
+    needs('bash').it('generates valid bash completion for every command', async () => {
       const { stdout } = await within(['completion', 'bash'])
       const { spawnSync } = await import('node:child_process')
       const probe = `${stdout}\nCOMP_WORDS=(phoenix sub) COMP_CWORD=1; _phoenix; echo "\${COMPREPLY[@]}"; COMP_WORDS=(phoenix send --del) COMP_CWORD=2; _phoenix; echo "\${COMPREPLY[@]}"`
-      const { stdout: completed, error } = spawnSync('bash', ['-c', probe], { encoding: 'utf8' })
-      if (error !== undefined) this.skip()
+      const { stdout: completed } = spawnSync('bash', ['-c', probe], { encoding: 'utf8' })
       assert.equal(completed, 'subscribe\n--delivery --delay\n')
       for (const shell of ['zsh', 'fish']) assert.match((await within(['completion', shell])).stdout, /subscribe/)
     })

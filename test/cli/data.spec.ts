@@ -14,6 +14,7 @@ import { openLog } from '../../src/storage/open-log.ts'
 import { openStore } from '../../src/storage/store.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 import { within } from './phoenix.ts'
 
@@ -68,7 +69,7 @@ describe('phoenix data', () => {
     await folder[Symbol.asyncDispose]()
   })
 
-  it('backs up a running node and restores it, as the manual says', async () => {
+  needs('mv').it('backs up a running node and restores it, as the manual says', async () => {
     {
       await using _node = await nodeWithBacklog()
       assert.equal((await follow('Back up')).code, 0)
@@ -83,7 +84,7 @@ describe('phoenix data', () => {
     await assertDelivers(ORDERS)
   })
 
-  it('finds and repairs damage, as the manual says', async () => {
+  needs('gzip', 'mv', 'tar').it('finds and repairs damage, as the manual says', async () => {
     await (await nodeWithBacklog()).stop()
     await follow('Back up')
     const backup = await readFile('node.tar.gz')

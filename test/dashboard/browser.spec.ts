@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import type { Locator, Page } from 'playwright-core'
 import { Phoenix } from '../cli/phoenix.ts'
-import { findChromium, launchBrowser } from '../kit/browser.ts'
+import { launchBrowser } from '../kit/browser.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { type HostProcess, hostProcess } from '../kit/host-process.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 type Script = typeof import('./scripts.ts')
@@ -13,7 +14,7 @@ const MARKUP = '<img src=x onerror=alert(1)>'
 const BACK = `back${MARKUP}`
 
 /** The tests share one browser and one mesh, and run in order: the last ones stop its nodes. */
-describe('the dashboard in a browser', () => {
+needs('chromium').describe('the dashboard in a browser', () => {
   const stack = new AsyncDisposableStack()
   const errors: string[] = []
   let front: HostProcess<Script>
@@ -35,8 +36,7 @@ describe('the dashboard in a browser', () => {
     await front.call('serveCommands', dataDir)
   }
 
-  before(async function () {
-    if (findChromium() === undefined) this.skip()
+  before(async () => {
     dataDir = stack.use(await temporaryFolder()).path
     await startFront([])
     const join = async (name: string, region: string) =>

@@ -1,17 +1,16 @@
-import { spawnSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { delimiter, dirname, join } from 'node:path'
 import { type Fence, fences, readRepositoryFile } from '../kit/markdown.ts'
+import { needs } from '../kit/programs.ts'
 import { sourceProject } from '../kit/project.ts'
 import { Terminal, typed } from '../kit/terminal.ts'
 
 const PAGE = readRepositoryFile('docs/getting-started.md')
 
 describe('the tutorial', () => {
-  it('runs a mesh in two terminals', async function () {
+  needs('bash').it('runs a mesh in two terminals', async function () {
     this.timeout(240_000)
-    if (spawnSync('bash', ['-c', 'npm --version']).status !== 0) this.skip()
     const [module, first, second] = fences(PAGE).filter(({ section }) => section === 'A mesh in two terminals')
     await using project = await sourceProject()
     await mkdir(join(project.path, '.data'))

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
-import { execFile, spawn, spawnSync } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { plainNode } from '../kit/plain-http.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const script = (name: string) => ['-B', join(import.meta.dirname, '../../examples/python', name)]
 
-describe('the Python examples', () => {
+needs('python3').describe('the Python examples', () => {
   it('call and host an agent, and the worker stops on SIGTERM', async function () {
-    if (spawnSync('python3', ['--version']).status !== 0) this.skip()
     this.timeout(60_000)
     await using http = await plainNode({
       tokens: { python: 'sixteen-letters-or-more' },

@@ -5,6 +5,7 @@ import { createNode, type MeshError, type Node } from '../../src/index.ts'
 import { FileDisk } from '../../src/storage/file-disk.ts'
 import { repairDisk } from '../../src/storage/integrity.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { needs } from '../kit/programs.ts'
 import { smallDisk } from '../kit/small-disk.ts'
 import { until } from '../kit/until.ts'
 
@@ -62,29 +63,32 @@ async function startAfterRepair(dataDir: string): Promise<Node> {
 }
 
 describe('a disk that is full, read-only or damaged', () => {
-  it('full: rejects new sends, delivers stored ones and recovers when space is freed', async function () {
-    await using disk = await smallDisk(512 * 1024)
-    if (disk === undefined) return this.skip()
-    let before: number[]
-    {
-      await using node = await createNode({ dataDir: disk.path })
-      const { stored, error } = await store(node, 1_000, 10_000)
-      assert.equal(error?.code, 'ERR_STORAGE')
-      assert.equal(error.details?.['reason'], 'ENOSPC')
-      assert.ok(stored.length > 10)
-      before = stored
-      await disk.remount('size=8m')
-      const { status } = await (await node.agent('late')).send('receiver', parcel(2_000, 10_000), DURABLE)
-      assert.equal(status, 'stored')
+  needs('mount', 'umount').it(
+    'full: rejects new sends, delivers stored ones and recovers when space is freed',
+    async function () {
+      await using disk = await smallDisk(512 * 1024)
+      if (disk === undefined) return this.skip()
+      let before: number[]
+      {
+        await using node = await createNode({ dataDir: disk.path })
+        const { stored, error } = await store(node, 1_000, 10_000)
+        assert.equal(error?.code, 'ERR_STORAGE')
+        assert.equal(error.details?.['reason'], 'ENOSPC')
+        assert.ok(stored.length > 10)
+        before = stored
+        await disk.remount('size=8m')
+        const { status } = await (await node.agent('late')).send('receiver', parcel(2_000, 10_000), DURABLE)
+        assert.equal(status, 'stored')
+      }
+      await using again = await createNode({ dataDir: disk.path })
+      const received = await receive(again)
+      const expected = new Set([...before, 2_000])
+      await until('all that was stored', () => received.size >= expected.size)
+      assert.deepEqual(received, expected)
     }
-    await using again = await createNode({ dataDir: disk.path })
-    const received = await receive(again)
-    const expected = new Set([...before, 2_000])
-    await until('all that was stored', () => received.size >= expected.size)
-    assert.deepEqual(received, expected)
-  })
+  )
 
-  it('read-only: fails to start and names the folder', async function () {
+  needs('mount', 'umount').it('read-only: fails to start and names the folder', async function () {
     await using disk = await smallDisk(2 ** 20)
     if (disk === undefined) return this.skip()
     await (await createNode({ dataDir: disk.path })).stop()

@@ -9,6 +9,7 @@ import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { needs } from '../kit/programs.ts'
 import { smallDisk } from '../kit/small-disk.ts'
 import { until } from '../kit/until.ts'
 
@@ -172,22 +173,25 @@ describe('a full disk', () => {
     assert.deepEqual([taken, reserve.low], [stored, false])
   })
 
-  it('drains on a real file system after a restart, though another program took the last byte', async function () {
-    await using disk = await smallDisk(2 * CAPACITY)
-    if (disk === undefined) return this.skip()
-    const ledger = new Ledger(5_000)
-    {
+  needs('mount', 'umount').it(
+    'drains on a real file system after a restart, though another program took the last byte',
+    async function () {
+      await using disk = await smallDisk(2 * CAPACITY)
+      if (disk === undefined) return this.skip()
+      const ledger = new Ledger(5_000)
+      {
+        await using node = await createNode({ dataDir: disk.path })
+        await ledger.fill(await node.agent('shop'))
+      }
+      await assert.rejects(appendFile(join(disk.path, 'other'), Buffer.alloc(CAPACITY)), { code: 'ENOSPC' })
       await using node = await createNode({ dataDir: disk.path })
-      await ledger.fill(await node.agent('shop'))
+      await node.agent('billing', ledger.receiver)
+      await until('the backlog', () => ledger.handled.length >= ledger.stored.length)
+      ledger.assertHandledOnce()
+      await until('free space', () => statfsSync(disk.path).bfree > statfsSync(disk.path).blocks / 2)
+      assert.ok(await ledger.send(await node.agent('shop')))
     }
-    await assert.rejects(appendFile(join(disk.path, 'other'), Buffer.alloc(CAPACITY)), { code: 'ENOSPC' })
-    await using node = await createNode({ dataDir: disk.path })
-    await node.agent('billing', ledger.receiver)
-    await until('the backlog', () => ledger.handled.length >= ledger.stored.length)
-    ledger.assertHandledOnce()
-    await until('free space', () => statfsSync(disk.path).bfree > statfsSync(disk.path).blocks / 2)
-    assert.ok(await ledger.send(await node.agent('shop')))
-  })
+  )
 })
 
 describe('a draining backlog', () => {

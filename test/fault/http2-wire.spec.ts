@@ -3,10 +3,11 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import type { Node } from '../../src/index.ts'
 import type { Authority } from '../kit/certificates.ts'
 import { Client, EVENT, http2Node, over } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 /** Client faults below the HTTP/2 layer. */
-describe('an HTTP/2 server with a stalled client', () => {
+needs('openssl').describe('an HTTP/2 server with a stalled client', () => {
   let node: Node
   let url: string
   let trust: Authority

@@ -6,6 +6,7 @@ import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'n
 import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
 import { type Authority, authority, LOOPBACK } from '../kit/certificates.ts'
 import { Client, EVENT, http2Node, over } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const TOKEN = 'a token of sixteen or more'.replaceAll(' ', '-')
@@ -13,7 +14,7 @@ const TOKEN = 'a token of sixteen or more'.replaceAll(' ', '-')
 /** The message size limit. */
 const MAX = 2 ** 16
 
-describe('a node that serves HTTP/2', () => {
+needs('openssl').describe('a node that serves HTTP/2', () => {
   let node: Node
   let url: string
   let trust: Authority

@@ -3,6 +3,7 @@ import { runInNewContext } from 'node:vm'
 import type { MeshError } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 
 const revoked = Proxy.revocable({}, {})
 revoked.revoke()
@@ -58,7 +59,7 @@ describe('a thrown value keeps its code and message', () => {
     })
   }
 
-  it('over HTTP, without its stack', async () => {
+  needs('openssl').it('over HTTP, without its stack', async () => {
     const server = await http2Node()
     await using node = server.node
     using client = new Client(server.url, server.trust.ca)

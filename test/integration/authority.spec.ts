@@ -8,6 +8,7 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
@@ -77,7 +78,7 @@ describe('authorization over libp2p', () => {
     await assert.rejects((await boss.agent('any')).request('parser', 1, { type: 'secret' }), FORBIDDEN)
   })
 
-  it('identifies HTTP/2 clients by token or certificate', async () => {
+  needs('openssl').it('identifies HTTP/2 clients by token or certificate', async () => {
     const rules = [allow('request', 'shop', 'ledger'), allow('request', 'billing.example', 'ledger')]
     const more = [allow('publish', 'shop', 'orders.>'), allow('subscribe', 'shop', 'orders.>')]
     const callers = await authority()
@@ -114,7 +115,7 @@ describe('authorization over libp2p', () => {
     assert.equal((await client.post('/agents/ledger/requests', bearer(`${TOKEN}!`), '1')).status, 403)
   })
 
-  it('identifies Erlang nodes by name and resolves only their permitted processes', async () => {
+  needs('erl', 'epmd').it('identifies Erlang nodes by name and resolves only their permitted processes', async () => {
     const cookie = 'a secret'
     await using mapper = await startPortMapper()
     await using beam = await startBeam(['-name', SHOP, '-setcookie', cookie], mapper.env)

@@ -8,13 +8,14 @@ import { AUTHORITY, CertificateAuthority } from '../../src/system/tls/certificat
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { Client, EVENT, over } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 import { type Recording, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
 const run = promisify(execFile)
 
 /** Tests as an operator would: files from the CLI, a node that keeps running, and third-party clients. */
-describe('certificates of a running node', function () {
+needs('curl', 'openssl', 'sleep').describe('certificates of a running node', function () {
   this.timeout(60_000)
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let node: Node

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { authority, LOOPBACK } from '../kit/certificates.ts'
 
 /** Starts two cluster workers on one folder, and prints how each fared and how many sockets they asked to share. */
-const [folder, epmdPort] = process.argv.slice(2) as [string, string | undefined]
+const [folder, epmdPort] = process.argv.slice(2) as [string, string]
 
 if (cluster.isPrimary) {
   let shared = 0
@@ -19,11 +19,11 @@ if (cluster.isPrimary) {
   const { serveControl } = await import('../../src/system/control/server.ts')
   const { cert, key } = await (await authority()).issue(LOOPBACK)
   const listen = '127.0.0.1:0'
-  const erlang = epmdPort === undefined ? {} : { erlang: { cookie: 'cluster-test', epmdPort: Number(epmdPort) } }
+  const erlang = { cookie: 'cluster-test', epmdPort: Number(epmdPort) }
   const [node, control] = await Promise.allSettled([
     createNode({
       dataDir: join(folder, 'node'),
-      transports: { http2: { listen, cert, key }, datagram: { listen }, ...erlang },
+      transports: { http2: { listen, cert, key }, datagram: { listen }, erlang },
       observability: { listen }
     }),
     serveControl(join(folder, 'control'), {})

@@ -6,6 +6,7 @@ import { mock } from 'node:test'
 import { createNode, type Node } from '../../src/index.ts'
 import { authority, LOOPBACK } from '../kit/certificates.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 import { Loopback } from '../network/loopback.ts'
 
@@ -87,7 +88,7 @@ describe('connection rules on outbound connections', () => {
 
   const security = { connections: { deny: LOCAL } }
   for (const host of ['localhost', '127.0.0.1']) {
-    it(`apply to an HTTP/2 peer at ${host}`, async () => {
+    needs('openssl').it(`apply to an HTTP/2 peer at ${host}`, async () => {
       const trust = await authority()
       const tls = { ca: trust.ca, ...(await trust.issue(LOOPBACK)) }
       await using server = await createNode({ transports: { http2: { listen: '127.0.0.1:0', mutual: true, ...tls } } })
@@ -131,7 +132,7 @@ describe('connection rules on outbound connections', () => {
       await until('a refusal', async () => (await call().catch(({ code }) => code)) === 'ERR_FORBIDDEN')
     })
 
-    it(`apply to an Erlang node at ${host}`, async () => {
+    needs('epmd').it(`apply to an Erlang node at ${host}`, async () => {
       await using mapper = await startPortMapper()
       const cluster = { cookie: 'a-cookie-for-this-test-only', epmdPort: mapper.port }
       const name = `server@${host}`

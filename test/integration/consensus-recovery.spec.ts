@@ -8,12 +8,13 @@ import { createNode, type KeyValueGroup, type Node } from '../../src/index.ts'
 import { Phoenix, within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const WAIT = { timeout: 60_000 }
 const EVENTUAL = { consistency: 'eventual' } as const
 
-describe('consensus recovery with real sockets and folders', function () {
+needs('git', 'tar').describe('consensus recovery with real sockets and folders', function () {
   this.timeout(300_000)
   const nodes = new Map<number, Node>()
   const groups: KeyValueGroup[] = []

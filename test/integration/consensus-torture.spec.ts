@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { verdictText } from '../../scripts/simulate/linearizability/report.ts'
 import { Trial } from '../../scripts/torture/consensus/trial.ts'
+import { needs } from '../kit/programs.ts'
 
 /** Injects each fault once. `npm run torture:consensus` runs longer. */
 const ROUNDS = 8
 
-describe('five voter processes that are killed, suspended and partitioned', function () {
+needs('ip', 'nft').describe('five voter processes that are killed, suspended and partitioned', function () {
   this.timeout(600_000)
 
   it('lose no acknowledged write and produce a linearizable history', async function () {

@@ -6,6 +6,7 @@ import { AUTHORITY, CertificateAuthority } from '../../src/system/tls/certificat
 import { type Beam, startBeam } from '../kit/beam.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { type Recording, record } from '../kit/record.ts'
 
 const COOKIE = 'a secret'
@@ -13,7 +14,7 @@ const PHOENIX = 'phoenix@127.0.0.1'
 const VAULT = 'vault@127.0.0.1'
 const SERVER = `register(safe, spawn(fun Loop() -> receive {'$gen_call', From, What} -> gen_server:reply(From, What), Loop() end end))`
 
-describe('a node among Erlang nodes that speak TLS', function () {
+needs('erl', 'epmd').describe('a node among Erlang nodes that speak TLS', function () {
   this.timeout(60_000)
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority

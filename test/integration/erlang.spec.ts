@@ -4,6 +4,7 @@ import { Atom, type Term, Tuple } from '../../protocols/envelope/erlang-term/ter
 import { type Agent, createNode, type Node } from '../../src/index.ts'
 import { type Beam, startBeam } from '../kit/beam.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const PHOENIX = 'phoenix@127.0.0.1'
@@ -28,7 +29,7 @@ const KEEPER = `
 const keeper = (name: string) => KEEPER.replace('NAME', name)
 const is = (name: string) => new Atom(name)
 
-describe('a node among Erlang nodes', () => {
+needs('erl', 'epmd').describe('a node among Erlang nodes', () => {
   let mapper: Awaited<ReturnType<typeof startPortMapper>>
   let shop: Beam
   let depot: Beam

@@ -1,3 +1,4 @@
+// biome-ignore-all lint/suspicious/noDuplicateTestHooks: the rule does not take `needs().describe` for a suite
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -5,6 +6,7 @@ import { type Agent, type Context, createNode, type Message, type Node } from '.
 import { type Beam, startBeam } from '../kit/beam.ts'
 import { type Answer, Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const LONG_WAIT = { type: 'work', timeout: 60_000 }
@@ -57,7 +59,7 @@ describe('long jobs through the gateways', () => {
     return node
   }
 
-  describe('HTTP/2', () => {
+  needs('openssl').describe('HTTP/2', () => {
     let client: Client
     let ca: string
 
@@ -192,7 +194,7 @@ describe('long jobs through the gateways', () => {
     })
   })
 
-  describe('Erlang', () => {
+  needs('erl', 'epmd').describe('Erlang', () => {
     let mapper: Awaited<ReturnType<typeof startPortMapper>>
     let beam: Beam
     let name: string

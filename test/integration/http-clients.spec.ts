@@ -9,6 +9,7 @@ import { openApiDocument } from '../../src/gateways/http2/openapi.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { plainNode } from '../kit/plain-http.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 /** Writes raw bytes, and returns what the server sends until it closes the connection. */
@@ -105,7 +106,7 @@ describe('ordinary HTTP clients', function () {
     assert.equal((await http.post('/topics/a', [], headers)).status, 400)
   })
 
-  it('speak HTTP/1.1 over TLS with or without ALPN', async () => {
+  needs('openssl').it('speak HTTP/1.1 over TLS with or without ALPN', async () => {
     const { node, url, trust } = await http2Node()
     await using _ = node
     for (const ALPNProtocols of [['http/1.1'], undefined]) {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { type Agent, createNode, type Node } from '../../src/index.ts'
 import { type Authority, authority, LOOPBACK } from '../kit/certificates.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 /** Two meshes that are connected only through each other's HTTP/2 address. */
-describe('two meshes joined by HTTP/2', () => {
+needs('openssl').describe('two meshes joined by HTTP/2', () => {
   let trust: Authority
   let east: Node
   let west: Node

@@ -7,12 +7,13 @@ import { CloudEvent, emitterFor, HTTP, type Message as HttpMessage, Mode } from 
 import type { Agent, Message, Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const run = promisify(execFile)
 
 /** Uses only an HTTP client, as an agent in another language would. */
-describe('agents of any language, over HTTP/2', () => {
+needs('openssl').describe('agents of any language, over HTTP/2', () => {
   let node: Node
   let url: string
   let client: Client
@@ -59,7 +60,7 @@ describe('agents of any language, over HTTP/2', () => {
 
   const curl = (...given: string[]) => ['-sS', '--http2', '--cacert', join(folder.path, 'ca.pem'), ...given]
 
-  describe('curl', () => {
+  needs('curl').describe('curl', () => {
     const event = Object.entries(EVENT).flatMap(([name, value]) => ['-H', `${name}: ${value}`])
     const json = ['-H', 'content-type: application/json']
 
@@ -157,7 +158,7 @@ describe('agents of any language, over HTTP/2', () => {
     })
   })
 
-  it('h2load reports no errors', async () => {
+  needs('h2load').it('h2load reports no errors', async () => {
     await writeFile(join(folder.path, 'body.json'), '{"a":1}')
     // A busy machine sheds lower priorities.
     const urgent = { 'ce-phoenixrouting': '{"priority":"critical"}' }

@@ -5,6 +5,7 @@ import { type Beam, startBeam } from '../kit/beam.ts'
 import { authority, LOOPBACK } from '../kit/certificates.ts'
 import { readRepositoryFile, rows } from '../kit/markdown.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const SHOP = 'shop@127.0.0.1'
@@ -30,7 +31,7 @@ const SCENARIOS: Record<string, Scenario> = {
 const TABLE = rows(readRepositoryFile('docs/networking.md'), /^\*[^*]+\*$/)
 const transportIn = (cell: string | undefined): string | undefined => cell?.match(/^`(\w+)`/)?.[1]
 
-describe('the selection matrix', () => {
+needs('erl', 'epmd', 'openssl').describe('the selection matrix', () => {
   let mapper: Awaited<ReturnType<typeof startPortMapper>>
   let shop: Beam
   let abroad: Node

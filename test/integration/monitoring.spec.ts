@@ -5,6 +5,7 @@ import type { createNode, Node } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { insiderAmong } from '../kit/insider.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 describe('monitoring over real sockets', () => {
@@ -64,7 +65,7 @@ describe('monitoring over real sockets', () => {
     }
   })
 
-  it('shows a node of the release as too old, with its agents', async function () {
+  needs('git', 'tar').it('shows a node of the release as too old, with its agents', async function () {
     this.timeout(600_000)
     const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(), 'src/index.ts')
     await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })

@@ -3,6 +3,7 @@ import type { NodeOptions } from '../../src/index.ts'
 import { type HostProcess, hostProcess } from '../kit/host-process.ts'
 import { Namespaces } from '../kit/namespaces.ts'
 import { NatNetwork, type NatType } from '../kit/nat-network.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 type Host = HostProcess<typeof import('./nat-script.ts')>
@@ -56,7 +57,7 @@ class Neighbours implements AsyncDisposable {
   }
 }
 
-describe('hosts behind NAT', function () {
+needs('ip', 'nft').describe('hosts behind NAT', function () {
   this.timeout(300_000)
 
   before(async function () {

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { releaseRoot } from '../../scripts/release.ts'
 import type { Node } from '../../src/index.ts'
 import { meshOf } from '../kit/mesh.ts'
+import { needs } from '../kit/programs.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
@@ -32,7 +33,7 @@ describe('queue groups over TCP', () => {
     )
   })
 
-  it('share the publications of a released node, whose log stays readable', async () => {
+  needs('git', 'tar').it('share the publications of a released node, whose log stays readable', async () => {
     const released: typeof import('../../src/index.ts') = await import(join(releaseRoot(), 'src/index.ts'))
     await using mesh = await meshOf({}, {})
     await using old = await released.createNode({

@@ -3,6 +3,7 @@ import type { Node, NodeOptions } from '../../src/index.ts'
 import { hostProcess } from '../kit/host-process.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { Namespaces } from '../kit/namespaces.ts'
+import { needs } from '../kit/programs.ts'
 import { collect } from '../kit/record.ts'
 import { socketsOf } from '../kit/sockets.ts'
 import { until } from '../kit/until.ts'
@@ -59,7 +60,7 @@ describe('nodes that speak QUIC', () => {
     assert.ok(udp > 0)
   })
 
-  it('are found again when their address has changed', async function () {
+  needs('ip').it('are found again when their address has changed', async function () {
     if (!(await Namespaces.allowed())) this.skip()
     await using spaces = new Namespaces()
     await spaces.addSwitch('switch')

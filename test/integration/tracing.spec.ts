@@ -17,6 +17,7 @@ import { SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { createNode } from '../../src/index.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { meshOf } from '../kit/mesh.ts'
+import { needs } from '../kit/programs.ts'
 import { Spans } from '../kit/spans.ts'
 
 describe('tracing', () => {
@@ -131,7 +132,7 @@ describe('tracing', () => {
     }
   })
 
-  it('records sampled traces from outside the mesh', async () => {
+  needs('openssl').it('records sampled traces from outside the mesh', async () => {
     const exporter = new Spans()
     const { node, url, trust } = await http2Node({}, { observability: { tracing: { sample: 0, exporter } } })
     await node.agent('clerk', { handle: { test: () => 1 } })

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { type HostProcess, hostProcess } from '../kit/host-process.ts'
+import { Namespaces } from '../kit/namespaces.ts'
+import { needs } from '../kit/programs.ts'
 import { ShapedLink } from '../kit/shaped-link.ts'
 import { until } from '../kit/until.ts'
 import type { TransportMode } from './transport-choice-script.ts'
@@ -16,14 +18,14 @@ const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 60)
 const TRANSPORTS = ['chosen', 'tcp', 'quic'] as const
 const WORSE = 1.1
 
-describe('the transport between two hosts', function () {
+needs('ip', 'vde_switch', 'wirefilter').describe('the transport between two hosts', function () {
   this.timeout(120_000 + ROUNDS * (10_000 + REQUESTS * 500))
   const stack = new AsyncDisposableStack()
   let link: ShapedLink
   let near: Host
 
   before(async function () {
-    if (!(await ShapedLink.allowed())) this.skip()
+    if (!(await Namespaces.allowed())) this.skip()
     link = stack.use(await ShapedLink.create())
     const start = async (host: 0 | 1): Promise<Host> =>
       stack.use(await hostProcess(SCRIPT, {}, undefined, link.namespace(host)))

@@ -3,6 +3,7 @@ import { releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const vector = Float32Array.of(0.25, -1, 3)
@@ -29,7 +30,7 @@ describe('typed arrays between nodes', () => {
     }
   })
 
-  it('are refused while the reader runs the first release', async function () {
+  needs('git', 'tar').it('are refused while the reader runs the first release', async function () {
     this.timeout(120_000)
     const release = await importFrom(releaseRoot())
     await using old: Node = await release.createNode()

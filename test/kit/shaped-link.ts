@@ -3,13 +3,12 @@
  * in the kernel and adds about 0.1 ms.
  */
 
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { Namespaces } from './namespaces.ts'
 import { until } from './until.ts'
 
@@ -26,15 +25,6 @@ export class ShapedLink implements AsyncDisposable {
   readonly #spaces = new Namespaces()
   readonly #processes: ChildProcess[] = []
   #folder = ''
-
-  /** Whether the required privileges and programs are available. */
-  static async allowed(): Promise<boolean> {
-    const programs = await promisify(execFile)('sh', ['-c', 'command -v vde_switch && command -v wirefilter']).then(
-      () => true,
-      () => false
-    )
-    return programs && (await Namespaces.allowed())
-  }
 
   static async create(): Promise<ShapedLink> {
     const link = new ShapedLink()

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { generateKeyPair, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import { IDENTITY_FILE, loadIdentity } from '../../src/network/identity.ts'
+import { needs } from '../kit/programs.ts'
 
 describe('the identity', () => {
   let dir: string
@@ -77,7 +78,7 @@ describe('the identity', () => {
   describe('with a passphrase', () => {
     const passphrase = 'correct horse battery'
 
-    it('is encrypted in a form that openssl reads', async () => {
+    needs('openssl').it('is encrypted in a form that openssl reads', async () => {
       const { peer, privateKey } = await loadIdentity(dir, passphrase)
       assert.equal((await stat(file())).mode & 0o777, 0o600)
       assert.equal((await loadIdentity(dir, passphrase)).peer, peer)

@@ -5,6 +5,7 @@ import { webSockets } from '@libp2p/websockets'
 import { createNode } from '../../src/index.ts'
 import { makeSwarmKey } from '../../src/network/private-network.ts'
 import { Namespaces } from '../kit/namespaces.ts'
+import { needs } from '../kit/programs.ts'
 import { Loopback } from './loopback.ts'
 
 const WS = ['/ip4/127.0.0.1/tcp/0/ws']
@@ -100,7 +101,7 @@ describe('additional libp2p modules', function () {
     assert.equal(node.peers().length, 1)
   })
 
-  it('form a mesh by mDNS', async function () {
+  needs('ip').it('form a mesh by mDNS', async function () {
     if (!(await Namespaces.allowed())) this.skip()
     // The namespaces have no link to the machine's network, so multicast stays inside them.
     await using spaces = new Namespaces()

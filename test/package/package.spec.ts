@@ -5,6 +5,7 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const run = promisify(execFile)
@@ -140,7 +141,7 @@ async function commitCopy(repository: string): Promise<void> {
   await git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'test', '--no-gpg-sign')
 }
 
-describe('the packed package in an empty project', function () {
+needs('git').describe('the packed package in an empty project', function () {
   this.timeout(600_000)
   let project: string
 

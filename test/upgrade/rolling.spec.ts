@@ -6,6 +6,7 @@ import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { type Agent, createNode, type KeyValueGroup, type Node, type Receiver } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const NAMES = ['a', 'b', 'c']
@@ -107,7 +108,7 @@ async function progress(hosts: Host[]): Promise<void> {
   await Promise.all(waits)
 }
 
-describe('a rolling upgrade from the release', () => {
+needs('git', 'tar').describe('a rolling upgrade from the release', () => {
   it('loses no acknowledged work and repeats no exactly-once effect', async function () {
     // The first run installs the release.
     this.timeout(300_000)

@@ -7,9 +7,10 @@ import { systemClock } from '../../../src/system/clock.ts'
 import { systemRng } from '../../../src/system/random.ts'
 import { TlsCertificates } from '../../../src/system/tls/certificates.ts'
 import { authority, LOOPBACK } from '../../kit/certificates.ts'
+import { needs } from '../../kit/programs.ts'
 
 /** A peer behind a proxy that can silence existing connections while accepting new ones. */
-describe('Http2Peer', () => {
+needs('openssl').describe('Http2Peer', () => {
   let server: Http2SecureServer
   let wire: Server
   let peer: Http2Peer

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
-import { execFile, spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parse } from 'yaml'
 import { createNode } from '../../../src/index.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
+import { needs } from '../../kit/programs.ts'
 import { ROOT } from '../../kit/project.ts'
 
 const RULES = join(ROOT, 'examples/deploy/prometheus-alerts.yaml')
@@ -59,12 +60,11 @@ async function grafanaQueries(): Promise<string[]> {
   return panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr.replaceAll('$__rate_interval', '1m')))
 }
 
-describe('promtool', () => {
+needs('promtool').describe('promtool', () => {
   let page: string
   let openMetrics: string
 
-  before(async function () {
-    if (spawnSync('promtool', ['--version']).error) this.skip()
+  before(async () => {
     await using node = await createNode({ observability: { listen: '127.0.0.1:0' } })
     await using peer = await createNode({ bootstrap: node.multiaddrs })
     await peer.agent('echo', { handle: { echo: ({ data }) => data } })

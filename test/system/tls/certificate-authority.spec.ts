@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { AUTHORITY, CertificateAuthority } from '../../../src/system/tls/certificate-authority.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
+import { needs } from '../../kit/programs.ts'
 
 const run = promisify(execFile)
 
@@ -24,7 +25,7 @@ describe('CertificateAuthority', () => {
   const verify = (file: string) =>
     openssl('verify', '-x509_strict', '-crl_check', '-CRLfile', at(AUTHORITY.crl), '-CAfile', at(AUTHORITY.cert), file)
 
-  it('issues certificates that OpenSSL accepts for hosts, addresses and URIs', async () => {
+  needs('openssl').it('issues certificates that OpenSSL accepts for hosts, addresses and URIs', async () => {
     const { cert, key } = await authority.issue('gateway', ['localhost', '127.0.0.1', 'spiffe://example/gateway'], 9)
     assert.match(await verify(cert), /OK/)
     const text = await openssl('x509', '-in', cert, '-noout', '-text')
@@ -46,7 +47,7 @@ describe('CertificateAuthority', () => {
     }
   })
 
-  it('revokes one and leaves the others', async () => {
+  needs('openssl').it('revokes one and leaves the others', async () => {
     const [stolen, other] = [
       await authority.issue('stolen', ['a.example'], 9),
       await authority.issue('other', ['b.example'], 9)
@@ -60,7 +61,7 @@ describe('CertificateAuthority', () => {
     assert.match(list, /CRL Number: *\n *\w+\n/)
   })
 
-  it("caps a certificate's validity at its own", async () => {
+  needs('openssl').it("caps a certificate's validity at its own", async () => {
     const { cert } = await authority.issue('eternal', ['localhost'], 3_000)
     const ends = (file: string) => openssl('x509', '-in', file, '-noout', '-enddate')
     assert.equal(await ends(cert), await ends(at(AUTHORITY.cert)))

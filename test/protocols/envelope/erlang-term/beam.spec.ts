@@ -15,6 +15,7 @@ import {
   Tuple
 } from '../../../../protocols/envelope/erlang-term/terms.ts'
 import { type Beam, startBeam } from '../../../kit/beam.ts'
+import { needs } from '../../../kit/programs.ts'
 
 /** `Random(N)` is a term of any kind that nests at most N levels. */
 const RANDOM = `
@@ -101,7 +102,7 @@ const anyTerm: fc.Arbitrary<Term> = fc.letrec<{ term: Term }>((tie) => ({
   )
 })).term
 
-describe('Erlang terms and a real Erlang system', () => {
+needs('erl').describe('Erlang terms and a real Erlang system', () => {
   let beam: Beam
 
   before(async () => {

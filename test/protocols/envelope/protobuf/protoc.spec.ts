@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { decode, encode } from '../../../../protocols/envelope/codec.ts'
 import { createMessage } from '../../../../protocols/envelope/create.ts'
 import { temporaryFolder } from '../../../kit/folder.ts'
+import { needs } from '../../../kit/programs.ts'
 
 const SCHEMAS = join(import.meta.dirname, '../../../../protocols/envelope/protobuf')
 
@@ -15,11 +16,10 @@ const GOOGLE = {
 }
 
 /** Compares with Google's reference implementation. */
-describe('envelope: messages in Protobuf, to protoc', () => {
+needs('protoc').describe('envelope: messages in Protobuf, to protoc', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
 
-  before(async function () {
-    if (spawnSync('protoc', ['--version']).error !== undefined) this.skip()
+  before(async () => {
     folder = await temporaryFolder()
     const google = join(folder.path, 'google/protobuf')
     await mkdir(google, { recursive: true })
