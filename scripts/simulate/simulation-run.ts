@@ -48,7 +48,11 @@ export class SimulationRun {
 
   /** Creates a mesh that is seeded from this run and stopped when it ends. */
   async mesh(options: MeshOptions): Promise<Mesh> {
-    const mesh = await createMesh({ ...options, seed: this.seed })
+    return this.adopt(await createMesh({ ...options, seed: this.seed }))
+  }
+
+  /** Includes a mesh in this run's trace, and stops it when the run ends. */
+  adopt(mesh: Mesh): Mesh {
     this.#meshes.push(mesh)
     return mesh
   }

@@ -17,6 +17,7 @@ import { gossipMaps } from './gossip-maps.ts'
 import { groupKeys } from './group-keys/group-keys.ts'
 import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
+import { jobEngine } from './job-engine/job-engine.ts'
 import { keyOrder } from './key-order.ts'
 import { membership } from './membership.ts'
 import { monitoring } from './monitoring.ts'
@@ -71,5 +72,5 @@ const claims: readonly Scenario[] = [
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]
 
-/** Large experiments that report figures. They run only when named. */
-export const experiments: readonly Scenario[] = [hyparview1000, hyparview10000]
+/** Large experiments that report figures, and scenarios that do not hold yet. They run only when named. */
+export const experiments: readonly Scenario[] = [hyparview1000, hyparview10000, jobEngine]
