@@ -162,7 +162,14 @@ export type {
   SubscribeOptions,
   Subscription
 } from './pubsub/types.ts'
-export type { Acquired, AcquireOptions, RateLimit, RateLimitOptions, RateLimits } from './rate-limits/types.ts'
+export type {
+  Acquired,
+  AcquireOptions,
+  RateLimit,
+  RateLimitEvent,
+  RateLimitOptions,
+  RateLimits
+} from './rate-limits/types.ts'
 export type { AgentChange } from './routing/events.ts'
 export type { AgentLocation } from './routing/route-sync.ts'
 export type { AccessPolicy } from './security/authorization/access-policy.ts'

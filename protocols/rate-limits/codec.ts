@@ -3,8 +3,8 @@
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
-import { Kind, MAX_FRAME_BYTES, MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_TOKENS } from './constants.ts'
-import type { RateEntry, RateMessage } from './messages.ts'
+import { Kind, MAX_FRAME_BYTES, MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
+import type { Quota, RateEntry, RateMessage } from './messages.ts'
 
 const fields = new Fields('rate-limits')
 
@@ -67,13 +67,28 @@ export function decodeRateMessage(kind: number, body: Uint8Array): RateMessage {
 
 /** Parses a peer's membership entry. Returns undefined if it is invalid. */
 export function readRateEntry(value: unknown): RateEntry | undefined {
+  const quota = readQuota(value)
+  if (quota === undefined) return undefined
+  const { life, among, declared, reserved, reach } = value as Partial<Record<keyof RateEntry, unknown>>
+  if (!isWhole(life)) return undefined
+  const optional = {
+    ...(among !== undefined && { among: isWhole(among) ? among : undefined }),
+    ...(declared !== undefined && { declared: readQuota(declared) }),
+    ...(reserved !== undefined && { reserved: isReservation(reserved) ? reserved : undefined }),
+    ...(reach !== undefined && { reach: isWhole(reach) && reach > 0 ? reach : undefined })
+  }
+  return Object.values<unknown>(optional).includes(undefined) ? undefined : { ...quota, life, ...optional }
+}
+
+function readQuota(value: unknown): Quota | undefined {
   if (typeof value !== 'object' || value === null) return undefined
-  const { capacity, refillRate, burst, life, among } = value as Partial<Record<keyof RateEntry, unknown>>
-  if (!isTokens(capacity) || !isTokens(burst) || typeof refillRate !== 'number' || !(refillRate > 0)) return undefined
-  if (!Number.isFinite(refillRate) || !isWhole(life)) return undefined
-  const entry = { capacity, refillRate, burst, life }
-  if (among === undefined) return entry
-  return isWhole(among) ? { ...entry, among } : undefined
+  const { capacity, refillRate, burst } = value as Partial<Record<keyof Quota, unknown>>
+  if (!isTokens(capacity) || capacity === 0 || !isTokens(burst) || typeof refillRate !== 'number') return undefined
+  return refillRate > 0 && Number.isFinite(refillRate) ? { capacity, refillRate, burst } : undefined
+}
+
+function isReservation(value: unknown): value is number {
+  return typeof value === 'number' && value >= 0 && value <= MAX_RESERVED
 }
 
 function addressed(id: unknown, stamp: unknown): { id: string; stamp: number } {

@@ -23,6 +23,11 @@ export const TERM = 2_000
 export const PROMISE = 2_200
 /** Interval between pledge requests and between retries, in ms. */
 export const RETRY = 500
+/**
+ * The largest fraction of a limit that nodes which joined after a failure leave unused for the failed nodes. Without
+ * this cap, killing and replacing n nodes in turn would leave their replacements with 1/n of the limit.
+ */
+export const MAX_RESERVED = 0.5
 
 /** Frame kinds. None consumes credit. */
 export const Kind = {

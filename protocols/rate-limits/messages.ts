@@ -13,7 +13,7 @@ export interface Pledge {
   kind: 'pledge'
   id: string
   stamp: number
-  /** The participants known to the sender, including itself. Its share is `1 / sharers`. */
+  /** The participants that the sender counts, including itself. Its share is `1 / sharers`. */
   sharers: number
   /** True if the share was never used and so includes its initial tokens. */
   fresh: boolean
@@ -47,13 +47,23 @@ export interface Grant {
 
 export type RateMessage = Call | Pledge | Ask | Grant
 
-/** The membership entry for a shared limit. */
-export interface RateEntry {
+/** The parameters of a limit's buckets. */
+export interface Quota {
   capacity: number
   refillRate: number
   burst: number
+}
+
+/** The membership entry for a shared limit. Legacy nodes compare its top-level quota with their own. */
+export interface RateEntry extends Quota {
   /** Changes each time the node joins the limit. */
   life: number
   /** Fingerprint of the participants at the node's first pledge. */
-  among?: number
+  among?: number | undefined
+  /** The quota that the node was given. Only a legacy node omits it. */
+  declared?: Quota | undefined
+  /** The fraction of the limit that the node keeps unused for failed participants. */
+  reserved?: number | undefined
+  /** The largest request that the node can grant as the owner, if that is less than its declared quota allows. */
+  reach?: number | undefined
 }

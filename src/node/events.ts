@@ -14,6 +14,7 @@ import type { DuplicateIdentityEvent } from '../membership/types.ts'
 import type { OverlayEvent } from '../overlay/types.ts'
 import type { PipelineEvent } from '../pipeline/port.ts'
 import type { PubSubEvent } from '../pubsub/types.ts'
+import type { RateLimitEvent } from '../rate-limits/types.ts'
 import type { CircuitEvent } from '../routing/core/circuit-breaker.ts'
 import type { AgentChange, PeerEvent } from '../routing/events.ts'
 import type { AuthorityEvent } from '../security/authorization/events.ts'
@@ -50,6 +51,7 @@ export type NodeEventBody =
   | PubSubEvent
   | GossipEvent
   | PipelineEvent
+  | RateLimitEvent
   | StorageEvent
   | CertificateEvent
   | McpEvent

@@ -232,7 +232,7 @@ export class Services {
     this.gossip = createGossip(config, networkTier)
     const first =
       config.bootstrap.length === 0 && config.bootstrapFile === undefined && !config.libp2p?.peerDiscovery?.length
-    this.rates = new RateLimitDriver({ clock, links, membership, first })
+    this.rates = new RateLimitDriver({ clock, links, membership, first, emit })
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({
       ...deliveryTier,

@@ -6,10 +6,11 @@ import { ENTRY_PREFIX, Kind, RATE_LIMITS } from '../../protocols/rate-limits/con
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
-import type { Member, MembershipEvent } from '../membership/core/types.ts'
+import type { MembershipEvent } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
+import { isSameQuota, legacyQuota } from './core/quotas.ts'
 import { RateLimiter } from './rate-limiter.ts'
-import type { Acquired, AcquireOptions, RateLimit } from './types.ts'
+import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimitDriverComponents {
   clock: Clock
@@ -17,7 +18,11 @@ export interface RateLimitDriverComponents {
   membership: Membership
   /** The node has no bootstrap peers, so an empty view means that it is alone. */
   first: boolean
+  emit: (event: RateLimitEvent) => void
 }
+
+/** The entries of one limit, by peer. An undefined entry was deleted or is invalid. */
+type Entries = Map<string, RateEntry | undefined>
 
 /** Each distributed limit takes one entry in the membership view. */
 const MAX_LIMITS = 1_000
@@ -41,23 +46,17 @@ export class RateLimitDriver implements LinkHandler {
     const { id, distributed } = definition
     const known = this.#limits.get(id)
     if (known !== undefined) {
-      if (!isSame(known.definition, definition) || known.definition.distributed !== distributed)
-        throw differs(id, 'here')
+      if (!isSameQuota(known.definition, definition) || known.definition.distributed !== distributed) throw differs(id)
       return asRateLimit(known)
     }
     if (this.#limits.size >= MAX_LIMITS)
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${MAX_LIMITS} rate limits.`)
-    const { membership } = this.#components
-    const members = distributed ? [...membership.members()] : []
-    for (const member of members) {
-      const entry = entryOf(member, id)
-      if (entry !== undefined && !isSame(entry, definition)) throw differs(id, `at ${member.record.peer}`)
-    }
     const limit = this.#limit(definition)
     this.#limits.set(id, limit)
     if (distributed) {
-      for (const member of members) this.#entry(limit, member.record.peer, entryOf(member, id))
-      limit.join(this.#components.first && members.length === 0)
+      const { first, membership } = this.#components
+      this.#sync(limit, this.#entries(id))
+      limit.join(first && [...membership.members()].length === 0)
     }
     return asRateLimit(limit)
   }
@@ -94,11 +93,12 @@ export class RateLimitDriver implements LinkHandler {
   }
 
   #limit(definition: Omit<RateLimit, 'ready'>): RateLimiter {
-    const { clock, membership } = this.#components
+    const { clock, membership, emit } = this.#components
     return new RateLimiter(
       {
         self: membership.self.peer,
         clock,
+        emit,
         send: (to, message) => this.#send(to, message),
         announce: (id, entry) => membership.announced(membership.set(ENTRY_PREFIX + id, entry))
       },
@@ -111,20 +111,37 @@ export class RateLimitDriver implements LinkHandler {
       const { key, value } = event.entry
       if (!key.startsWith(ENTRY_PREFIX)) return
       const limit = this.#limits.get(key.slice(ENTRY_PREFIX.length))
-      if (limit !== undefined) this.#entry(limit, event.member.record.peer, readRateEntry(value))
+      if (limit?.definition.distributed) this.#sync(limit, new Map([[event.member.record.peer, readRateEntry(value)]]))
     } else if (event.kind === 'member-down') {
       const { peer } = event.member.record
-      for (const limit of this.#limits.values()) limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
+      for (const limit of this.#limits.values()) {
+        if (!limit.definition.distributed) continue
+        limit.handle({ kind: 'gone', peer, left: event.reason === 'left' })
+        this.#sync(limit, new Map())
+      }
     }
   }
 
-  /** A peer with different options is not a participant. */
-  #entry(limit: RateLimiter, peer: string, entry: RateEntry | undefined): void {
-    const { definition } = limit
-    if (!definition.distributed || peer === this.#components.membership.self.peer) return
-    if (entry !== undefined && isSame(entry, definition)) {
-      limit.handle({ kind: 'sharer', peer, life: entry.life, among: entry.among })
-    } else limit.handle({ kind: 'gone', peer, left: true })
+  /** Matches this node's entry to the legacy nodes, and passes the `changed` entries, by peer, to the limit. */
+  #sync(limit: RateLimiter, changed: Entries): void {
+    const all: Entries = new Map([...this.#entries(limit.definition.id), ...changed])
+    const shown = legacyQuota([...all.values()]) ?? limit.definition
+    for (const [peer, entry] of limit.showLegacy(shown) ? all : changed) {
+      const legacy = entry?.declared === undefined
+      // A legacy node with another quota does not count this node either.
+      if (entry === undefined || (legacy && !isSameQuota(entry, shown)))
+        limit.handle({ kind: 'gone', peer, left: true })
+      else limit.handle({ kind: 'sharer', peer, ...entry, quota: entry.declared ?? entry, legacy })
+    }
+  }
+
+  #entries(id: string): Entries {
+    const entries: Entries = new Map()
+    for (const member of this.#components.membership.members()) {
+      const entry = readRateEntry(member.entries.get(ENTRY_PREFIX + id)?.value)
+      if (entry !== undefined) entries.set(member.record.peer, entry)
+    }
+    return entries
   }
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
@@ -151,22 +168,12 @@ export class RateLimitDriver implements LinkHandler {
   }
 }
 
-function entryOf(member: Member, id: string): RateEntry | undefined {
-  return readRateEntry(member.entries.get(ENTRY_PREFIX + id)?.value)
-}
-
-type Rate = Pick<RateEntry, 'capacity' | 'refillRate' | 'burst'>
-
-function isSame(a: Rate, b: Rate): boolean {
-  return a.capacity === b.capacity && a.refillRate === b.refillRate && a.burst === b.burst
-}
-
 function asRateLimit({ definition, ready }: RateLimiter): RateLimit {
   return { ...definition, ready }
 }
 
-function differs(id: string, where: string): MeshError {
-  return new MeshError('ERR_CONFIG', `Rate limit "${id}" already exists ${where} with different options.`, {
+function differs(id: string): MeshError {
+  return new MeshError('ERR_CONFIG', `Rate limit "${id}" already exists here with different options.`, {
     details: { key: 'options', id }
   })
 }

@@ -2,13 +2,14 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { PROMISE } from '../../protocols/rate-limits/constants.ts'
-import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
+import type { Quota, RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
 import { aborted } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
-import type { Acquired, AcquireOptions, RateLimit } from './types.ts'
+import { isSameQuota } from './core/quotas.ts'
+import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
 
 export interface RateLimiterComponents {
   self: string
@@ -16,6 +17,7 @@ export interface RateLimiterComponents {
   send: (to: string, message: RateMessage) => void
   /** Announces this node's participation. Resolves once all live members have it. */
   announce: (id: string, entry: RateEntry) => Promise<void>
+  emit: (event: RateLimitEvent) => void
 }
 
 interface Waiting {
@@ -39,8 +41,7 @@ export class RateLimiter {
   readonly ready: Promise<void>
   readonly #components: RateLimiterComponents
   readonly #machine: LeaseBucket
-  /** The creation time, which distinguishes this run from earlier ones without stored state. */
-  readonly #incarnation: number
+  #entry: RateEntry
   readonly #waiting = new Map<number, Waiting>()
   readonly #ready = Promise.withResolvers<void>()
   /** Non-waiting requests deferred until `ready`, which would otherwise be refused wrongly. Undefined afterwards. */
@@ -56,14 +57,14 @@ export class RateLimiter {
     this.ready = this.#ready.promise
     // Awaiting `ready` is optional.
     this.ready.catch(() => {})
-    const { id, distributed: shared } = definition
+    const { id, capacity, refillRate, burst, distributed: shared } = definition
     const { self, clock } = components
     const bounds = { keys: MAX_ENTRIES, waiting: MAX_ENTRIES, forgetAfter: FORGET_AFTER_MS }
-    this.#incarnation = Math.floor(clock.now())
-    this.#machine = new LeaseBucket(
-      { self, life: this.#incarnation, id, definition, shared, ...bounds },
-      clock.monotonic()
-    )
+    // The creation time distinguishes this run from earlier ones without stored state.
+    const life = Math.floor(clock.now())
+    const declared = { capacity, refillRate, burst }
+    this.#entry = { ...declared, life, declared }
+    this.#machine = new LeaseBucket({ self, life, id, definition: declared, shared, ...bounds }, clock.monotonic())
     this.#wakeup = new Wakeup(
       clock,
       () => this.#machine.wakeAt,
@@ -100,9 +101,18 @@ export class RateLimiter {
     this.#ready.resolve()
   }
 
-  #announce(pledged?: { among: number }): Promise<void> {
-    const { id, capacity, refillRate, burst } = this.definition
-    return this.#components.announce(id, { capacity, refillRate, burst, life: this.#incarnation, ...pledged })
+  /** Sets the quota that legacy nodes see in this node's entry. Returns true if it changed. */
+  showLegacy({ capacity, refillRate, burst }: Quota): boolean {
+    const quota = { capacity, refillRate, burst }
+    if (isSameQuota(quota, this.#entry)) return false
+    this.#announce(quota).catch(() => {})
+    return true
+  }
+
+  #announce(changes?: Partial<RateEntry>): Promise<void> {
+    const fields = Object.entries({ ...this.#entry, ...changes }).filter(([, value]) => value !== undefined)
+    this.#entry = Object.fromEntries(fields) as unknown as RateEntry
+    return this.#components.announce(this.definition.id, this.#entry)
   }
 
   acquire(tokens: number, { key = '', wait = false, signal, timeout }: AcquireOptions): Promise<Acquired> {
@@ -146,6 +156,7 @@ export class RateLimiter {
   }
 
   #apply(effect: LeaseEffect): void {
+    const { id } = this.definition
     switch (effect.kind) {
       case 'send':
         this.#components.send(effect.to, effect.message)
@@ -155,15 +166,30 @@ export class RateLimiter {
         break
       case 'full':
         this.#take(effect.ticket)?.reject(
-          new MeshError(
-            'ERR_QUEUE_FULL',
-            `Rate limit "${this.definition.id}" has too many waiting requests or active keys.`
-          )
+          new MeshError('ERR_QUEUE_FULL', `Rate limit "${id}" has too many waiting requests or active keys.`)
         )
         break
       case 'pledged':
         this.#announce({ among: effect.among }).catch(() => {})
         break
+      case 'announce':
+        this.#announce({ reserved: effect.reserved, reach: effect.reach }).catch(() => {})
+        break
+      case 'quota':
+        this.#components.emit({ kind: 'rate-limit-changed', id, ...effect.quota })
+        break
+      case 'stalled': {
+        const { count, reach: most } = effect
+        const message = `Requests for more than ${most} tokens are waiting. ${shortfall(id, most)}`
+        this.#components.emit({ kind: 'rate-limit-stalled', id, count, most, message })
+        break
+      }
+      case 'unreachable': {
+        const { tokens, reach: most } = effect
+        const message = `Gave up waiting for ${tokens} tokens. ${shortfall(id, most)}`
+        this.#take(effect.ticket)?.reject(new MeshError('ERR_LIMIT', message, { details: { id, most } }))
+        break
+      }
     }
   }
 
@@ -191,4 +217,11 @@ export class RateLimiter {
     for (const ticket of [...this.#waiting.keys()]) this.#take(ticket)?.reject(error)
     this.#ready.reject(error)
   }
+}
+
+function shortfall(id: string, most: number): string {
+  return (
+    `Rate limit "${id}" can grant at most ${most} at once, because nodes that share it are unreachable or declare ` +
+    'a lower quota. Request fewer tokens at a time.'
+  )
 }

@@ -1,6 +1,6 @@
 /** Public types of `node.rateLimits`. */
 
-/** All nodes that share a limit must pass the same options. */
+/** While nodes that share a limit pass different options, the lowest capacity, bucket size and rate apply. */
 export interface RateLimitOptions {
   /** The initial number of tokens. A positive integer. */
   capacity: number
@@ -8,11 +8,11 @@ export interface RateLimitOptions {
   refillRate: number
   /** Extra tokens that an idle bucket can collect above `capacity`. An integer; default 0. */
   burst?: number | undefined
-  /** Shares one budget among all nodes that create the limit with the same ID and options. Default false. */
+  /** Shares one budget among all nodes that create the limit with the same ID. Default false. */
   distributed?: boolean | undefined
 }
 
-/** A rate limit and its effective options. */
+/** A rate limit and the options that this node gave it, with defaults filled in. */
 export interface RateLimit
   extends Readonly<Required<{ [K in keyof RateLimitOptions]: NonNullable<RateLimitOptions[K]> }>> {
   readonly id: string
@@ -26,7 +26,10 @@ export interface RateLimit
 export interface AcquireOptions {
   /** Each key has its own bucket, created on first use. Up to 768 bytes. Default `''`. */
   key?: string | undefined
-  /** Waits for tokens in FIFO order instead of returning `granted: false`. Default false. */
+  /**
+   * Waits for tokens in FIFO order instead of returning `granted: false`. Smaller requests overtake one that exceeds
+   * the reachable share of a distributed limit. Default false.
+   */
   wait?: boolean | undefined
   signal?: AbortSignal | undefined
   /** In ms. No default. */
@@ -39,11 +42,18 @@ export interface Acquired {
   remaining: number
 }
 
+/** Events of distributed rate limits. */
+export type RateLimitEvent =
+  /** The quota in force has changed. It is the lowest that the nodes which share the limit declare. */
+  | { kind: 'rate-limit-changed'; id: string; capacity: number; refillRate: number; burst: number }
+  /** `count` more requests are waiting because they exceed `most`, the tokens that the reachable share can hold. */
+  | { kind: 'rate-limit-stalled'; id: string; count: number; most: number; message: string }
+
 /** Local and distributed token buckets. */
 export interface RateLimits {
   /**
    * Creates a limit, or returns the existing one with the same ID and options. Throws `ERR_CONFIG` if the options
-   * differ here or, for a distributed limit, on another node. Also throws `ERR_LIMIT` (1,000 exist) or `ERR_STOPPED`.
+   * differ from those of the existing one on this node. Also throws `ERR_LIMIT` (1,000 exist) or `ERR_STOPPED`.
    *
    * @example
    * node.rateLimits.create('tool-calls', { capacity: 100, refillRate: 50, distributed: true })
@@ -53,8 +63,9 @@ export interface RateLimits {
   /**
    * Takes all of `tokens` (default 1) or none. A distributed limit answers once it is `ready`.
    *
-   * Rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst), `ERR_QUEUE_FULL` (10,000 waiters or
-   * active keys), `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED` or `ERR_CONFIG`.
+   * Rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst, or more than the reachable share for
+   * 11 minutes), `ERR_QUEUE_FULL` (10,000 waiters or active keys), `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED` or
+   * `ERR_CONFIG`.
    */
   acquire(id: string, tokens?: number, options?: AcquireOptions): Promise<Acquired>
   get(id: string): RateLimit | undefined

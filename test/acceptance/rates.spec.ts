@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Node } from '../../src/index.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
+import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
 /** So slow that nothing is refilled while a test runs. */
@@ -131,11 +132,14 @@ describe('rate limit API', () => {
     await assert.rejects(late, { code: 'ERR_TIMEOUT' })
   })
 
-  it("rejects options that conflict with another node's", async () => {
+  it("applies another node's lower quota", async () => {
     const options = { capacity: 30, refillRate: 1, distributed: true }
     await nodes[0]!.rateLimits.create('differs', options).ready
-    const create = () => nodes[1]!.rateLimits.create('differs', { ...options, burst: 1 })
-    assert.throws(create, { code: 'ERR_CONFIG' })
+    const events = record(nodes[1]!.events())
+    const higher = nodes[1]!.rateLimits.create('differs', { ...options, refillRate: 2, burst: 1 })
+    assert.equal(higher.burst, 1)
+    const { at: _, ...event } = await events.first(({ kind }) => kind === 'rate-limit-changed')
+    assert.deepEqual(event, { kind: 'rate-limit-changed', id: 'differs', capacity: 30, refillRate: 1, burst: 0 })
   })
 
   it('ends every wait when the node stops', async () => {

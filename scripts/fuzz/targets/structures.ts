@@ -55,7 +55,16 @@ export const structures: readonly Target[] = [
     highWatermark: 4,
     stages: [stage]
   }),
-  structure('rate-limits announcement', readRateEntry, { capacity: 10, refillRate: 0.5, burst: 20, life: 1, among: 7 }),
+  structure('rate-limits announcement', readRateEntry, {
+    capacity: 10,
+    refillRate: 0.5,
+    burst: 20,
+    life: 1,
+    among: 7,
+    declared: { capacity: 5, refillRate: 1, burst: 0 },
+    reserved: 0.25,
+    reach: 3
+  }),
   structure('publish-subscribe interest', readInterest, {
     pattern: 'news.*',
     delivery: 'at-least-once',

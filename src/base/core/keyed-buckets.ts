@@ -11,11 +11,12 @@ const SOFT_MAX_KEYS = 64
  * `share` (0 to 1) scales both the refill rate and the capacity. A bucket can be evicted once it is as full as an
  * unused one, so eviction never creates tokens. If none can be evicted, a new key gets no tokens.
  *
- * Invariant: no bucket holds more than `share · (capacity + burst)`. Reducing the share discards the excess.
+ * Invariant: no bucket holds more than `full`. Reducing the share or the definition discards the excess.
  */
 export class KeyedBuckets {
-  readonly #definition: RateDefinition
+  #definition: RateDefinition
   readonly #maxKeys: number
+  readonly #minFull: number
   /** Least recently used first. */
   readonly #buckets = new Map<string, TokenBucket>()
   /** The level of a key that has never been used. */
@@ -24,8 +25,9 @@ export class KeyedBuckets {
   #inflow = 0
   #now: number
 
-  /** `keys` is the maximum number of buckets. */
-  constructor(definition: RateDefinition, keys: number, now: number) {
+  /** `keys` is the maximum number of buckets. A bucket can hold `minFull` tokens however small the share is. */
+  constructor(definition: RateDefinition, keys: number, now: number, minFull = 0) {
+    this.#minFull = minFull
     this.#definition = definition
     this.#maxKeys = keys
     this.#now = now
@@ -40,9 +42,9 @@ export class KeyedBuckets {
   }
 
   /** The maximum level at the current share. */
-  get #full(): number {
+  get full(): number {
     const { capacity, burst } = this.#definition
-    return this.#share * (capacity + burst)
+    return Math.max(this.#minFull, this.#share * (capacity + burst))
   }
 
   /** `now` must not decrease. */
@@ -55,10 +57,16 @@ export class KeyedBuckets {
   reshare(share: number, poured = 0): void {
     // Refill under the old share first. An increase applies only from now on, and a decrease is clamped at the next
     // read.
-    for (const bucket of this.#all()) bucket.level(this.#inflow, this.#full)
+    for (const bucket of this.#all()) bucket.level(this.#inflow, this.full)
     this.#share = share
     if (poured === 0) return
-    for (const bucket of this.#all()) bucket.addTokens(poured * this.#definition.capacity, this.#inflow, this.#full)
+    for (const bucket of this.#all()) bucket.addTokens(poured * this.#definition.capacity, this.#inflow, this.full)
+  }
+
+  /** Changes the definition from now on. */
+  redefine(definition: RateDefinition): void {
+    this.reshare(this.#share)
+    this.#definition = definition
   }
 
   *#all(): Iterable<TokenBucket> {
@@ -68,17 +76,17 @@ export class KeyedBuckets {
 
   level(key: string): number {
     const bucket = this.#buckets.get(key) ?? this.#untouched
-    return bucket.level(this.#inflow, this.#full)
+    return bucket.level(this.#inflow, this.full)
   }
 
   take(key: string, tokens: number): boolean {
     const bucket = this.#bucket(key)
-    return bucket?.take(tokens, this.#inflow, this.#full) === true
+    return bucket?.take(tokens, this.#inflow, this.full) === true
   }
 
   /** Takes tokens unconditionally. The level may become negative. */
   charge(key: string, tokens: number): void {
-    this.#bucket(key)?.addTokens(-tokens, this.#inflow, this.#full)
+    this.#bucket(key)?.addTokens(-tokens, this.#inflow, this.full)
   }
 
   /** Whether the key has a bucket, or may have one now. */
@@ -90,7 +98,7 @@ export class KeyedBuckets {
   wait(key: string, tokens: number): number {
     const missing = tokens - this.level(key)
     if (missing <= 0) return 0
-    if (tokens > this.#full * (1 + 1e-9)) return Number.POSITIVE_INFINITY
+    if (tokens > this.full * (1 + 1e-9)) return Number.POSITIVE_INFINITY
     return (missing / (this.#share * this.#definition.refillRate)) * 1_000
   }
 
@@ -103,16 +111,16 @@ export class KeyedBuckets {
     }
     if (this.#buckets.size >= Math.min(SOFT_MAX_KEYS, this.#maxKeys)) this.#evict()
     if (this.#buckets.size >= this.#maxKeys) return undefined
-    const fresh = new TokenBucket(this.#untouched.level(this.#inflow, this.#full), this.#inflow)
+    const fresh = new TokenBucket(this.#untouched.level(this.#inflow, this.full), this.#inflow)
     this.#buckets.set(key, fresh)
     return fresh
   }
 
   #evict(): boolean {
-    const untouched = this.#untouched.level(this.#inflow, this.#full)
+    const untouched = this.#untouched.level(this.#inflow, this.full)
     let left = EVICTION_SCAN
     for (const [key, bucket] of this.#buckets) {
-      if (bucket.level(this.#inflow, this.#full) >= untouched) return this.#buckets.delete(key)
+      if (bucket.level(this.#inflow, this.full) >= untouched) return this.#buckets.delete(key)
       if (--left === 0) break
     }
     return false

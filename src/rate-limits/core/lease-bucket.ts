@@ -1,4 +1,4 @@
-import { MAX_NEEDS, PROMISE, RETRY, TERM } from '../../../protocols/rate-limits/constants.ts'
+import { MAX_NEEDS, RETRY, TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Ask, Grant, RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
 import type { Machine, Sink } from '../../base/core/machine.ts'
@@ -8,15 +8,21 @@ import { OwnedLimit } from './owned-limit.ts'
 import { type Request, TokenDemand } from './token-demand.ts'
 import { type Granted, TokenRequests } from './token-requests.ts'
 
+/** How long a request is parked before that is reported, in ms. A routine join or leave parks it for less. */
+const REPORT_PARKED_MS = 3_000
+/** A parked request is given up this long after `forgetAfter`, so that it outlasts the effect of any one crash. */
+const PARKED_MARGIN_MS = 60_000
+
 /**
  * State machine of a distributed token bucket. One node, the owner, keeps the buckets, and the others lease tokens from
  * it (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", 1989).
  * An owner starts empty and controls only the shares that nodes pledge to it, so the sides of a partition together stay
  * within the limit.
  *
- * In any `w` seconds, all nodes together grant at most `S · (capacity + burst + refillRate · (w + TERM))`. `S` is 1
- * while every participant counts all other active ones. Otherwise it is at most the number of sides that are unaware of
- * each other. A local limit has `S` = 1 and no `TERM`.
+ * Every node's buckets can hold one token however small its share is, so a survivor is never stopped. In any `w`
+ * seconds, `n` nodes together therefore grant at most `S · (capacity + burst + refillRate · (w + TERM)) + n - 1` under
+ * the lowest quota. `S` is 1 while every participant counts all other active ones. Otherwise it is at most the number
+ * of groups that are unaware of each other. A local limit has `S` = `n` = 1 and no `TERM`.
  */
 export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   readonly #options: LeaseBucketOptions
@@ -34,10 +40,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   wakeAt = Number.POSITIVE_INFINITY
 
   constructor(options: LeaseBucketOptions, now: number) {
-    const { self, life, id, definition, keys, forgetAfter, shared } = options
+    const { self, id, definition, keys, shared } = options
     this.#options = options
-    this.#sharers = new LimitParticipants(self, life, id, forgetAfter, PROMISE)
-    this.#buckets = new KeyedBuckets(definition, keys, now)
+    this.#sharers = new LimitParticipants(options)
+    this.#buckets = new KeyedBuckets(definition, keys, now, 1)
     this.#limit = new OwnedLimit(self, id, this.#sharers, this.#buckets)
     this.#asks = new TokenRequests(this.#buckets, keys)
     this.#owner = self
@@ -51,6 +57,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
 
   handle(input: LeaseInput, now: number, sink: Sink<LeaseEffect>): void {
     this.#limit.advance(now)
+    if (this.#sharers.forget(now)) this.#changed(now, sink)
     switch (input.kind) {
       case 'acquire':
         this.#acquire(input, now, sink)
@@ -63,8 +70,9 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
         this.#changed(now, sink)
         break
       case 'sharer':
-        this.#sharers.up(input.peer, input.life, input.among)
-        this.#changed(now, sink)
+        if (input.peer === this.#options.self) break
+        if (this.#sharers.up(input.peer, input) || this.#owner !== this.#sharers.owner) this.#changed(now, sink)
+        else this.#serveAll(now, sink)
         break
       case 'gone':
         this.#sharers.down(input.peer, input.left, now)
@@ -92,8 +100,9 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     else if (!wait && line.some((other) => other.wait)) this.#end(request, demand, false, now, sink)
     else if (this.#waiting >= this.#options.waiting || this.#exceedsKeyLimit(key)) sink.push({ kind: 'full', ticket })
     else {
-      line.push(request)
+      demand.add(request, this.#asks.reach, now)
       this.#waiting++
+      if (demand.parked.length > 0) this.#wake(now + RETRY)
       this.#ask(key, demand, now, sink)
     }
     if (this.#limit.owned && demand.idle(now)) this.#demands.delete(key)
@@ -119,9 +128,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
 
   #cancel(ticket: number, key: string, now: number, sink: Sink<LeaseEffect>): void {
     const demand = this.#demands.get(key)
-    const at = demand?.line.findIndex((request) => request.ticket === ticket) ?? -1
-    if (demand === undefined || at < 0) return
-    demand.line.splice(at, 1)
+    if (!demand?.remove(ticket)) return
     this.#waiting--
     this.#replaceAsk(key, demand, now, sink)
   }
@@ -153,10 +160,16 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     const { self, id } = this.#options
     const to = this.#owner
     const stamp = Math.floor(now)
-    const needs = line.slice(0, MAX_NEEDS).map(({ tokens }) => tokens)
+    const covered = line.slice(0, MAX_NEEDS)
+    // The owner stops at a need above its reach. Later requests would be refused too, so they go in the next ask.
+    const excessive = covered.findIndex(({ tokens }) => tokens > this.#asks.reach)
+    if (excessive >= 0) covered.length = excessive + 1
+    const needs = covered.map(({ tokens }) => tokens)
+    const last = covered.reduce((most, { ticket }) => Math.max(most, ticket), 0)
     const ahead = to === self ? 0 : demand.ahead(now)
     const ask: Ask = { kind: 'ask', id, key, stamp, needs, ahead, patient: first.wait }
-    demand.asked = { at: stamp, of: to, last: line[needs.length - 1]!.ticket }
+    demand.asked = { at: stamp, of: to, last, patient: first.wait }
+    demand.firstAskedAt ??= stamp
     if (to === self) this.#asked(self, ask, now, sink)
     else {
       sink.push({ kind: 'send', to, message: ask })
@@ -167,7 +180,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   #granted(from: string, { key, stamp, tokens, remaining }: Grant, now: number, sink: Sink<LeaseEffect>): void {
     const demand = this.#demands.get(key)
     const asked = demand?.asked
-    if (demand === undefined || asked === undefined || asked.of !== from || asked.at !== stamp) return
+    if (demand === undefined || asked === undefined || asked.of !== from) return
+    // A grant can cross the repetition of its ask. At a low rate that may happen to every token, so the grant counts.
+    const crossed = tokens > 0 && stamp >= demand.firstAskedAt! && stamp < asked.at
+    if (stamp !== asked.at && !crossed) return
     demand.remaining = remaining
     // A remote lease runs from the time of the request, which precedes the grant.
     demand.lease(tokens, (from === this.#options.self ? now : stamp) + TERM)
@@ -176,9 +192,14 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       this.#waiting--
       this.#end(line.shift()!, demand, true, now, sink)
     }
+    if (crossed) {
+      // The answer to an impatient ask is already on its way.
+      if (asked.patient) this.#replaceAsk(key, demand, now, sink)
+      return
+    }
     this.#refuse(demand, asked.last, now, sink)
-    // An empty grant for a waiting request means that the owner's queue is full. The timer retries.
-    if (tokens === 0 && line.length > 0 && line[0]!.ticket <= asked.last) return
+    // An empty grant for a patient ask means that the owner's queue is full. The timer retries.
+    if (tokens === 0 && asked.patient) return
     demand.asked = undefined
     this.#ask(key, demand, now, sink)
     if (this.#limit.owned && demand.idle(now)) this.#demands.delete(key)
@@ -196,14 +217,22 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   #changed(now: number, sink: Sink<LeaseEffect>): void {
     if (!this.#options.shared) return
     this.#limit.review(now, sink)
-    if (this.#owner !== this.#sharers.owner) {
-      this.#owner = this.#sharers.owner
-      for (const [key, demand] of this.#demands) {
-        this.#replaceAsk(key, demand, now, sink)
-      }
-    }
     if (this.#limit.owned) this.#wake(this.#limit.callAt)
     this.#serveAll(now, sink)
+  }
+
+  /** Replaces the asks that a change of the owner or of its reach has outdated. */
+  #followOwner(now: number, sink: Sink<LeaseEffect>): void {
+    this.#limit.refresh(now, sink)
+    const { reach } = this.#limit
+    const moved = this.#owner !== this.#sharers.owner
+    if (!moved && reach === this.#asks.reach) return
+    this.#owner = this.#sharers.owner
+    this.#asks.reach = reach
+    for (const [key, demand] of this.#demands) {
+      if (demand.repark(reach, now) || moved) this.#replaceAsk(key, demand, now, sink)
+      if (demand.parked.length > 0) this.#wake(now + RETRY)
+    }
   }
 
   #message(from: string, message: RateMessage, now: number, sink: Sink<LeaseEffect>): void {
@@ -231,7 +260,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     const until = from === this.#options.self ? Number.POSITIVE_INFINITY : now + TERM
     const granted = this.#asks.add(from, ask, until)
     if (granted !== undefined) this.#give(granted, now, sink)
-    else this.#wakeFor(ask.key, now)
+    else this.#serve(ask.key, now, sink)
   }
 
   #give({ to, ask, tokens, remaining }: Granted, now: number, sink: Sink<LeaseEffect>): void {
@@ -243,15 +272,12 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
 
   #serve(key: string, now: number, sink: Sink<LeaseEffect>): void {
     for (const granted of this.#asks.serve(key, now)) this.#give(granted, now, sink)
-    this.#wakeFor(key, now)
-  }
-
-  /** A wait of 0 means that the key limit is blocking the request, so poll instead. */
-  #wakeFor(key: string, now: number): void {
+    // A wait of 0 means that the key limit is blocking the request, so poll instead.
     this.#wake(now + (this.#asks.wait(key) || RETRY))
   }
 
   #serveAll(now: number, sink: Sink<LeaseEffect>): void {
+    if (this.#options.shared) this.#followOwner(now, sink)
     if (this.#earlyAsks.length > 0 && !this.#limit.starting) {
       // After `RETRY` the requester has given up.
       for (const { from, ask, at } of this.#earlyAsks.splice(0)) if (now - at < RETRY) this.#asked(from, ask, now, sink)
@@ -271,6 +297,25 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     }
     this.#serveAll(now, sink)
     for (const [key, demand] of this.#demands) this.#retryAsk(key, demand, now, sink)
+    this.#ageParked(now, sink)
+  }
+
+  /** Reports each parked request once, and gives it up in the end. */
+  #ageParked(now: number, sink: Sink<LeaseEffect>): void {
+    const { reach } = this.#asks
+    let count = 0
+    for (const waiter of [...this.#demands.values()].flatMap(({ parked }) => parked)) {
+      const { ticket, key, tokens, parkedMs } = waiter
+      waiter.parkedMs += now - waiter.parkedAt
+      waiter.parkedAt = now
+      if (parkedMs < REPORT_PARKED_MS && waiter.parkedMs >= REPORT_PARKED_MS) count++
+      if (waiter.parkedMs < this.#options.forgetAfter + PARKED_MARGIN_MS) this.#wake(now + RETRY)
+      else {
+        sink.push({ kind: 'unreachable', ticket, tokens, reach })
+        this.#cancel(ticket, key, now, sink)
+      }
+    }
+    if (count > 0) sink.push({ kind: 'stalled', count, reach })
   }
 
   #retryAsk(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {

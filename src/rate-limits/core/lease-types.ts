@@ -1,6 +1,6 @@
 /** Options, inputs and effects of the rate-limit state machine. */
 
-import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
+import type { Quota, RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import type { RateDefinition } from '../../base/core/token-bucket.ts'
 import type { Request } from './token-demand.ts'
 
@@ -20,14 +20,26 @@ export interface LeaseBucketOptions {
   forgetAfter: number
 }
 
+/** What another node announces about its part in the limit. `RateEntry` describes the fields. */
+export interface Participation {
+  life: number
+  among?: number | undefined
+  /** The quota that it declares. Default: this node's. */
+  quota?: Quota | undefined
+  /** It runs a release that announces neither `reserved` nor `reach`. */
+  legacy?: boolean | undefined
+  reserved?: number | undefined
+  reach?: number | undefined
+}
+
 export type LeaseInput =
   /** Tickets must increase, and `tokens` must not exceed capacity + burst. */
   | ({ kind: 'acquire' } & Request)
   | { kind: 'cancel'; ticket: number; key: string }
   /** All live members know that this node has joined, and the pledges of its previous run have expired. */
   | { kind: 'settle' }
-  /** Another node has joined the limit. */
-  | { kind: 'sharer'; peer: string; life: number; among?: number | undefined }
+  /** Another node has joined the limit or changed its announcement. */
+  | ({ kind: 'sharer'; peer: string } & Participation)
   /** A node has left the limit or, if `left` is false, failed. */
   | { kind: 'gone'; peer: string; left: boolean }
   | { kind: 'message'; from: string; message: RateMessage }
@@ -43,3 +55,11 @@ export type LeaseEffect =
    * unused.
    */
   | { kind: 'pledged'; among: number }
+  /** These fields of this node's announcement have changed. */
+  | { kind: 'announce'; reserved: number | undefined; reach: number | undefined }
+  /** The lowest declared quota has changed. */
+  | { kind: 'quota'; quota: Quota }
+  /** `count` more requests have been waiting for some seconds because they exceed `reach`. */
+  | { kind: 'stalled'; count: number; reach: number }
+  /** The request has exceeded the reachable share for too long, and is given up. */
+  | { kind: 'unreachable'; ticket: number; tokens: number; reach: number }

@@ -1,10 +1,14 @@
 import { PROMISE, RETRY, TERM } from '../../../protocols/rate-limits/constants.ts'
-import type { Call, Pledge } from '../../../protocols/rate-limits/messages.ts'
+import type { Call, Pledge, Quota } from '../../../protocols/rate-limits/messages.ts'
 import type { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import type { LeaseEffect } from './lease-types.ts'
 import type { LimitParticipants } from './limit-participants.ts'
 import { Pledges } from './pledges.ts'
+import { isSameQuota, sizeOf } from './quotas.ts'
+
+/** How long a smaller share must last to lower the reach, in ms. A new owner collects its pledges within this time. */
+const SHORTFALL_MS = 2 * RETRY
 
 /**
  * Pledge protocol of a distributed rate limit. Each node pledges its share to the node that it considers the owner. An
@@ -25,6 +29,14 @@ export class OwnedLimit {
   #drawn = false
   /** This node's share has never been used, so its first pledge includes the initial tokens. */
   #fresh = false
+  /** The size of a bucket under this node's own quota. */
+  readonly #size: number
+  /** The quota that the buckets follow. */
+  #quota: Quota
+  #reach: number
+  /** Since when the buckets have been smaller than `#reach`. */
+  #shortSince: number | undefined
+  #announced: { reserved: number; reach: number }
   /** When the owner next renews the pledges. */
   callAt = Number.POSITIVE_INFINITY
 
@@ -33,6 +45,15 @@ export class OwnedLimit {
     this.#id = id
     this.#sharers = sharers
     this.#buckets = buckets
+    this.#quota = sharers.quota
+    this.#size = sizeOf(sharers.quota)
+    this.#reach = this.#size
+    this.#announced = { reserved: 0, reach: this.#size }
+  }
+
+  /** The largest request that the current owner can grant. */
+  get reach(): number {
+    return this.owned ? this.#reach : this.#sharers.reach
   }
 
   get owned(): boolean {
@@ -58,7 +79,30 @@ export class OwnedLimit {
       this.#buckets.reshare(this.#pledges.share)
     }
     this.#buckets.advance(now)
-    this.#sharers.forget(now)
+  }
+
+  /** Applies the lowest quota, updates the reach, and announces what peers need to know. Call it after any change. */
+  refresh(now: number, sink: Sink<LeaseEffect>): void {
+    const { quota, reserved } = this.#sharers
+    if (!isSameQuota(quota, this.#quota)) {
+      this.#quota = quota
+      this.#buckets.redefine(quota)
+      sink.push({ kind: 'quota', quota })
+    }
+    const reach = this.#measureReach(now)
+    if (reserved === this.#announced.reserved && reach === this.#announced.reach) return
+    this.#announced = { reserved, reach }
+    sink.push({ kind: 'announce', reserved: reserved || undefined, reach: reach < this.#size ? reach : undefined })
+  }
+
+  #measureReach(now: number): number {
+    const size = this.owned && !this.starting ? Math.floor(this.#buckets.full + 1e-6) : this.#size
+    this.#shortSince ??= now
+    if (size >= this.#reach || now - this.#shortSince >= SHORTFALL_MS) {
+      this.#reach = size
+      this.#shortSince = undefined
+    }
+    return this.#reach
   }
 
   settle(now: number, sink: Sink<LeaseEffect>): void {
@@ -87,10 +131,10 @@ export class OwnedLimit {
 
   #pledgeToItself(now: number, sink: Sink<LeaseEffect>): void {
     if (!this.#mayPledge(this.#self, now)) return
-    const { count } = this.#sharers
+    const { parts } = this.#sharers
     this.#promise = { to: this.#self, until: Number.POSITIVE_INFINITY }
-    this.#pledges.set(this.#self, count, Number.POSITIVE_INFINITY)
-    this.#buckets.reshare(this.#pledges.share, this.#fresh ? 1 / count : 0)
+    this.#pledges.set(this.#self, parts, Number.POSITIVE_INFINITY)
+    this.#buckets.reshare(this.#pledges.share, this.#fresh ? 1 / parts : 0)
     this.#drawnOn(sink)
   }
 
@@ -122,7 +166,7 @@ export class OwnedLimit {
   pledged(from: string, { stamp, sharers, fresh }: Pledge, now: number): void {
     const until = stamp + TERM
     if (!this.#sharers.has(from) || stamp > now || until <= now) return
-    const parts = Math.max(sharers, this.#sharers.count)
+    const parts = Math.max(sharers, this.#sharers.parts)
     this.#pledges.set(from, parts, until)
     this.#buckets.reshare(this.#pledges.share, fresh ? 1 / parts : 0)
   }

@@ -41,7 +41,8 @@ export class Pledges {
       share += 1 / sharers
       next = Math.min(next, until)
     }
-    this.#share = Math.min(1, share)
+    // The sum of n shares of 1/n can fall just short of 1.
+    this.#share = share > 1 - 1e-9 ? 1 : share
     this.#next = next
   }
 }

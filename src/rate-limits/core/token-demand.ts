@@ -9,15 +9,29 @@ export interface Request {
   readonly wait: boolean
 }
 
+/** A request that was not granted at once. */
+interface Waiter extends Request {
+  /** The total time that it has been parked, in ms, as of `parkedAt`. */
+  parkedMs: number
+  parkedAt: number
+}
+
 /** Demand decays with this time constant. The prefetch is a fraction of it: about 100 ms of tokens. */
 const DECAY_MS = 1_000
 const PREFETCH_FRACTION = 0.1
 
-/** Requests are served in FIFO order, so small ones cannot starve a large one. */
+/**
+ * Requests are served in FIFO order, so small ones cannot starve a large one. A waiting request above the owner's reach
+ * is parked outside the queue, and returns to its position when the reach covers it.
+ */
 export class TokenDemand {
-  readonly line: Request[] = []
+  /** Non-waiting requests come first. */
+  line: Waiter[] = []
+  parked: Waiter[] = []
   /** The unanswered request to the owner: its timestamp, its recipient and the last ticket that it covers. */
-  asked: { at: number; of: string; last: number } | undefined
+  asked: { at: number; of: string; last: number; patient: boolean } | undefined
+  /** The timestamp of the first request to an owner. */
+  firstAskedAt: number | undefined
   /** The owner's remaining tokens at its last answer. */
   remaining = 0
   #leases: { tokens: number; until: number }[] = []
@@ -26,7 +40,36 @@ export class TokenDemand {
 
   /** Whether there are no waiters and no leased tokens. */
   idle(now: number): boolean {
-    return this.line.length === 0 && this.held(now) === 0
+    return this.line.length === 0 && this.parked.length === 0 && this.held(now) === 0
+  }
+
+  add({ ticket, key, tokens, wait }: Request, reach: number, now: number): void {
+    const waiter = { ticket, key, tokens, wait, parkedMs: 0, parkedAt: now }
+    if (mustPark(waiter, reach)) this.parked.push(waiter)
+    else this.line.push(waiter)
+  }
+
+  /** Parks and resumes requests for a new reach. Returns true if the queue changed. */
+  repark(reach: number, now: number): boolean {
+    const parking = this.line.filter((waiter) => mustPark(waiter, reach))
+    const resuming = this.parked.filter((waiter) => !mustPark(waiter, reach))
+    if (parking.length + resuming.length === 0) return false
+    for (const waiter of parking) waiter.parkedAt = now
+    this.parked = [...this.parked.filter((waiter) => mustPark(waiter, reach)), ...parking]
+    this.line = [...this.line.filter((waiter) => !mustPark(waiter, reach)), ...resuming]
+    this.line.sort((a, b) => Number(a.wait) - Number(b.wait) || a.ticket - b.ticket)
+    return true
+  }
+
+  /** Returns false if there is no such request. */
+  remove(ticket: number): boolean {
+    for (const waiters of [this.line, this.parked]) {
+      const at = waiters.findIndex((waiter) => waiter.ticket === ticket)
+      if (at < 0) continue
+      waiters.splice(at, 1)
+      return true
+    }
+    return false
   }
 
   lease(tokens: number, until: number): void {
@@ -59,4 +102,8 @@ export class TokenDemand {
   ahead(now: number): number {
     return Math.floor(this.#spent * Math.exp((this.#spentAt - now) / DECAY_MS) * PREFETCH_FRACTION)
   }
+}
+
+function mustPark({ tokens, wait }: Request, reach: number): boolean {
+  return wait && tokens > reach
 }

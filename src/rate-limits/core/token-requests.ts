@@ -19,7 +19,7 @@ export interface Granted {
 
 /**
  * Each key has a FIFO queue with one entry per node, so nodes are served in rotation. Grants cover whole requests, so
- * that leased tokens are usable.
+ * that leased tokens are usable. An entry whose first need exceeds `reach` keeps its position but is passed over.
  */
 export class TokenRequests {
   readonly #buckets: KeyedBuckets
@@ -27,6 +27,8 @@ export class TokenRequests {
   readonly #waiting = new Map<string, Waiting[]>()
   readonly #keysPerPeer: number
   readonly #keys = new Map<string, number>()
+  /** The largest request that the buckets can cover. */
+  reach = Number.POSITIVE_INFINITY
 
   constructor(buckets: KeyedBuckets, keysPerPeer: number) {
     this.#buckets = buckets
@@ -45,7 +47,7 @@ export class TokenRequests {
     if (former !== undefined) this.remove(from, key)
     if (needs.length === 0) return undefined
     const line = this.#waiting.get(key)
-    const granted = line === undefined ? this.#grant(from, ask, 1) : undefined
+    const granted = this.#eligible(key).length === 0 ? this.#grant(from, ask, 1) : undefined
     if (granted !== undefined) return granted
     const keys = this.#keys.get(from) ?? 0
     if (!patient || keys >= this.#keysPerPeer) return { to: from, ask, tokens: 0, remaining: this.#remaining(key) }
@@ -63,17 +65,18 @@ export class TokenRequests {
 
   /** Serves the key's queue until the tokens run out. */
   *serve(key: string, now: number): Iterable<Granted> {
-    for (let line = this.#waiting.get(key); line !== undefined; line = this.#waiting.get(key)) {
-      const { from, ask, until } = line[0]!
-      if (until <= now) {
-        this.#take(key, line, 0)
-        continue
-      }
+    for (const { from, until } of [...(this.#waiting.get(key) ?? [])]) if (until <= now) this.remove(from, key)
+    for (let line = this.#eligible(key); line.length > 0; line = this.#eligible(key)) {
+      const { from, ask } = line[0]!
       const granted = this.#grant(from, ask, line.length)
       if (granted === undefined) return
-      this.#take(key, line, 0)
+      this.remove(from, key)
       yield granted
     }
+  }
+
+  #eligible(key: string): Waiting[] {
+    return this.#waiting.get(key)?.filter(({ ask }) => ask.needs[0]! <= this.reach) ?? []
   }
 
   keys(): Iterable<string> {
@@ -82,7 +85,7 @@ export class TokenRequests {
 
   /** The time in ms until the first request can be served. Infinity if there is none or the share is too small. */
   wait(key: string): number {
-    const first = this.#waiting.get(key)?.[0]
+    const [first] = this.#eligible(key)
     return first === undefined ? Number.POSITIVE_INFINITY : this.#buckets.wait(key, first.ask.needs[0]!)
   }
 

@@ -46,7 +46,9 @@ function play(seed: number, sides: number, trouble: (world: LeaseWorld) => void)
   world.after(0, look)
   world.run(60_000)
   const rate = refillRate * (1 + DRIFT)
-  const bound = sides * (most + (rate * TERM * (1 + 3 * DRIFT)) / 1_000) * 1.001
+  // A node whose share is less than one token may still collect one.
+  const rounding = most < world.nodes.length ? world.nodes.length - 1 : 0
+  const bound = sides * (most + (rate * TERM * (1 + 3 * DRIFT)) / 1_000) * 1.001 + rounding
   for (const key of KEYS) {
     const over = excess(world.ended, key, sides * rate)
     assert.ok(over <= bound, `seed ${seed}, key '${key}': ${over} tokens where ${bound} may be`)
@@ -262,6 +264,28 @@ describe('core/flow/lease-bucket', () => {
       const { grant } = ofAnother()
       assert.deepEqual(grant('c', 1_000, 1_100), [])
       assert.deepEqual(grant('b', 999, 1_100), [])
+    })
+
+    it('spends a grant that crosses the repetition of its ask', () => {
+      const { tell, grant } = ofAnother()
+      tell({ kind: 'tick' }, 1_500)
+      const [end, cancel] = grant('b', 1_000, 1_501, 2)
+      assert.deepEqual(end, { kind: 'end', ticket: 1, granted: true, remaining: 1 })
+      assert.ok(cancel?.kind === 'send' && cancel.message.kind === 'ask' && cancel.message.needs.length === 0)
+    })
+
+    it('serves a waiter behind a non-waiting request after it has taken over from the owner', () => {
+      const { tell } = ofAnother()
+      tell({ kind: 'settle' }, 1_010)
+      tell({ kind: 'cancel', ticket: 1, key: '' }, 1_050)
+      tell({ kind: 'acquire', ticket: 2, key: '', tokens: 1, wait: false }, 1_100)
+      tell({ kind: 'acquire', ticket: 3, key: '', tokens: 1, wait: true }, 1_100)
+      const effects = [...tell({ kind: 'gone', peer: 'b', left: false }, 1_200), ...tell({ kind: 'tick' }, 1_700)]
+      const ends = effects.flatMap((effect) => (effect.kind === 'end' ? [[effect.ticket, effect.granted]] : []))
+      assert.deepEqual(ends, [
+        [2, false],
+        [3, true]
+      ])
     })
 
     it('limits the number of waiters', () => {

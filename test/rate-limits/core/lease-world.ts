@@ -2,7 +2,7 @@ import { PROMISE } from '../../../protocols/rate-limits/constants.ts'
 import { DeadlineHeap, type Due } from '../../../src/base/core/deadline-heap.ts'
 import type { RateDefinition } from '../../../src/base/core/token-bucket.ts'
 import { LeaseBucket } from '../../../src/rate-limits/core/lease-bucket.ts'
-import type { LeaseEffect, LeaseInput } from '../../../src/rate-limits/core/lease-types.ts'
+import type { LeaseEffect, LeaseInput, Participation } from '../../../src/rate-limits/core/lease-types.ts'
 
 export interface Node {
   peer: string
@@ -14,6 +14,7 @@ export interface Node {
   up: boolean
   settled: boolean
   among: number | undefined
+  announced: Pick<Participation, 'reserved' | 'reach'>
   /** The peers that it considers alive. */
   view: Set<string>
 }
@@ -151,7 +152,18 @@ export class LeaseWorld {
       { ...options, keys: 100, waiting: 1_000, forgetAfter: 600_000 },
       offset + this.now * (1 + drift)
     )
-    return { peer, machine, offset, drift, life, up: true, settled: false, among: undefined, view: new Set() }
+    return {
+      peer,
+      machine,
+      offset,
+      drift,
+      life,
+      up: true,
+      settled: false,
+      among: undefined,
+      announced: {},
+      view: new Set()
+    }
   }
 
   #hears(a: Node, b: Node): boolean {
@@ -162,7 +174,7 @@ export class LeaseWorld {
     this.after(this.between(0, within), () => {
       if (!this.#hears(node, other)) return
       node.view.add(other.peer)
-      this.#handle(node, { kind: 'sharer', peer: other.peer, life: other.life, among: other.among })
+      this.#handle(node, { kind: 'sharer', peer: other.peer, life: other.life, among: other.among, ...other.announced })
     })
   }
 
@@ -193,8 +205,9 @@ export class LeaseWorld {
 
   #apply(node: Node, effect: LeaseEffect): void {
     if (effect.kind === 'full') this.full++
-    if (effect.kind === 'pledged') {
-      node.among = effect.among
+    if (effect.kind === 'pledged' || effect.kind === 'announce') {
+      if (effect.kind === 'pledged') node.among = effect.among
+      else node.announced = { reserved: effect.reserved, reach: effect.reach }
       for (const other of this.nodes) if (other.view.has(node.peer)) this.#meet(other, node, 100)
     }
     if (effect.kind === 'end') {

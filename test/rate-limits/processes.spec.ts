@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { createNode, type Node } from '../../src/index.ts'
+import { hostProcess } from '../kit/host-process.ts'
+import { record } from '../kit/record.ts'
+import { share } from './scripts.ts'
+
+type Scripts = typeof import('./scripts.ts')
+
+const script = new URL('./scripts.ts', import.meta.url)
+
+/** Waits for `count` single tokens and returns the seconds that this took. */
+async function timeTokens(node: Node, id: string, count: number): Promise<number> {
+  const start = performance.now()
+  for (let i = 0; i < count; i++) await node.rateLimits.acquire(id, 1, { wait: true, timeout: 30_000 })
+  return (performance.now() - start) / 1_000
+}
+
+describe('rate limits shared between processes', () => {
+  it('keep serving the survivor of a kill at its share, past a request that the share cannot cover', async () => {
+    await using node = await createNode()
+    await using host = await hostProcess<Scripts>(script, { bootstrap: node.multiaddrs.map(String) })
+    const events = record(node.events())
+    const limits = { tiny: { capacity: 1, refillRate: 10 }, wide: { capacity: 10, refillRate: 10 } }
+    await Promise.all([share(node, limits), host.call('share', limits)])
+    await timeTokens(node, 'tiny', 2)
+    await host.kill()
+    await events.first(({ kind }) => kind === 'peer-left')
+    // The dead node's last pledge may still cover some requests for the whole bucket, but not four.
+    const large = Promise.all([10, 10, 10, 10].map((tokens) => node.rateLimits.acquire('wide', tokens, { wait: true })))
+    const removed = assert.rejects(large, { code: 'ERR_NO_SUCH_BUCKET' })
+    await timeTokens(node, 'wide', 3)
+    await events.first((event) => event.kind === 'rate-limit-stalled' && event.id === 'wide' && event.most === 5)
+    const seconds = await timeTokens(node, 'tiny', 11)
+    assert.ok(seconds >= 1.95, `11 tokens in ${seconds} s exceed half of the rate`)
+    node.rateLimits.remove('wide')
+    await removed
+  })
+
+  it('apply the lower quota until its node has stopped', async () => {
+    await using node = await createNode()
+    await using lower = await createNode({ bootstrap: node.multiaddrs })
+    await lower.ready()
+    await share(node, { api: { capacity: 100, refillRate: 100 } })
+    await share(lower, { api: { capacity: 1, refillRate: 5 } })
+    const large = node.rateLimits.acquire('api', 100, { wait: true, timeout: 60_000 })
+    const seconds = await timeTokens(node, 'api', 11)
+    assert.ok(seconds >= 1.75, `11 tokens in ${seconds} s exceed the lower quota`)
+    await lower.stop()
+    assert.equal((await large).granted, true)
+  })
+})
