@@ -1,4 +1,4 @@
-import { TERM } from '../../../protocols/rate-limits/constants.ts'
+import { MAX_RESERVED, TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Acquired } from '../../../src/index.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
@@ -15,50 +15,179 @@ interface Definition {
   burst: number
 }
 
+/** Node indexes by role. */
+interface Fleet {
+  living: number[]
+  spare: number[]
+  /** Running, but cut off from all others. */
+  isolated: number[]
+  /** The number of nodes whose share may be withheld. */
+  failed: number
+  lossy: boolean
+}
+
 interface Call {
+  node: number
   key: string
   tokens: number
   watched: TrackedPromise<Acquired>
 }
 
+/** Time for the nodes to detect a failure and for the pledges to the failed node to expire, in ms. */
+const RECOVERY_MS = 5_000
+/** How long the survivors' rate is measured, in ms. */
+const MEASURE_MS = 20_000
+/** The fraction of their rate that survivors must reach. Packet loss stalls links and expires some pledges. */
+const EFFICIENCY = 0.6
+
 /**
- * Checks a shared rate limit under loss, partitions and a crash. The nodes together never exceed it, every call
- * settles, and waiters get their tokens after the faults end.
+ * Checks a shared rate limit under loss, partitions, crashes and replacements with new identities. The nodes together
+ * never exceed the lowest quota, every call settles, and the survivors keep their part of the rate.
  */
 export const rateLimits: Scenario = {
   name: 'rate-limits',
   async play(sim) {
     const { chance } = sim
-    const nodes = 2 + chance.below(4)
-    const mesh = await sim.mesh({ nodes, ...sim.network() })
-    const capacity = 10 + chance.below(90)
-    const definition = { capacity, refillRate: capacity / chance.between(1, 10), burst: chance.below(10) }
-    const create = (i: number) => mesh.nodes[i]!.rateLimits.create(ID, { ...definition, distributed: true }).ready
-    const all = Array.from({ length: nodes }, (_, i) => i)
-    await mesh.run(Promise.all(all.map(create)))
+    const sharers = 2 + chance.below(4)
+    const nodes = sharers + chance.below(4)
+    const network = sim.network()
+    const mesh = await sim.mesh({ nodes, ...network })
+    const definition = anyDefinition(sim)
+    const indexes = Array.from({ length: nodes }, (_, i) => i)
+    // Node 0 declares the lowest quota and never stops. The spare nodes join the limit as replacements.
+    const fleet: Fleet = {
+      living: indexes.slice(0, sharers),
+      spare: indexes.slice(sharers),
+      isolated: [],
+      failed: 0,
+      lossy: network.loss !== 0
+    }
+    const raised = chance.happens(0.3)
+    const create = (i: number): Promise<void> => {
+      const factor = raised && i > 0 ? 1 + chance.below(3) : 1
+      const { capacity, refillRate, burst } = definition
+      const options = { capacity: capacity * factor, refillRate: refillRate * factor, burst, distributed: true }
+      return mesh.nodes[i]!.rateLimits.create(ID, options).ready
+    }
+    await mesh.run(Promise.all(fleet.living.map(create)))
 
-    // No node crashes, because one restarted behind a partition would count as a separate side.
+    // No node restarts, because one restarted behind a partition would count as a separate side.
     const storm = new FaultInjector(sim, mesh, { nodes, victims: [], together: [], revive: async () => undefined })
-    const victim = chance.happens(0.5) ? chance.below(nodes) : -1
-    const living = all.filter((i) => i !== victim)
+    const idle = chance.happens(0.3) ? 0 : -1
     const calls: Call[] = []
     const work = (): void => {
-      for (const i of living) if (chance.happens(0.7)) calls.push(...anyCalls(sim, mesh, i, capacity))
+      for (const i of [...fleet.living, ...fleet.isolated]) {
+        if (i !== idle && chance.happens(0.7)) calls.push(...anyCalls(sim, mesh, i, definition.capacity))
+      }
     }
     await storm.rage(chance.between(5_000, 15_000), work)
-    if (victim >= 0) storm.crash(victim)
+    if (chance.happens(0.3)) {
+      storm.crash(fleet.living.pop()!)
+      fleet.failed++
+    }
     await storm.rage(chance.between(5_000, 15_000), work)
-    for (const i of living) calls.push(call(sim, mesh, i, { key: '', tokens: 1, wait: true }))
-    const lasting = calls.slice(-living.length)
-    await sim.ended(
-      mesh,
-      calls.map(({ watched }) => watched),
-      'every token request settles'
-    )
+    const lasting = fleet.living.map((i) => call(sim, mesh, i, { key: '', tokens: 1, wait: true }))
+    calls.push(...lasting)
+    await sim.ended(mesh, watchedOn(calls, fleet.living), 'every token request settles')
     const without = lasting.find(({ watched }) => watched.value?.granted !== true)
     sim.must(without === undefined, 'a waiting caller gets its tokens', { what: without?.watched.what })
-    bounded(sim, calls, definition)
+
+    await churn(sim, mesh, fleet, create, work)
+    await sim.ended(mesh, watchedOn(calls, fleet.living), 'every token request settles')
+    const replaced = fleet.spare.length < nodes - sharers
+    const share = fleet.failed === 0 ? 1 : Math.min(fleet.living.length / sharers, replaced ? 1 - MAX_RESERVED : 1)
+    calls.push(...(await survive(sim, mesh, fleet, definition, share)))
+    bounded(sim, calls, definition, nodes - fleet.spare.length)
   }
+}
+
+/** Half of the limits have fewer tokens than there may be nodes. */
+function anyDefinition({ chance }: SimulationRun): Definition {
+  if (chance.happens(0.5)) return { capacity: 1 + chance.below(3), refillRate: chance.between(1, 5), burst: 0 }
+  const capacity = 10 + chance.below(90)
+  return { capacity, refillRate: capacity / chance.between(1, 10), burst: chance.below(10) }
+}
+
+function watchedOn(calls: readonly Call[], nodes: readonly number[]): TrackedPromise<Acquired>[] {
+  return calls.filter(({ node }) => nodes.includes(node)).map(({ watched }) => watched)
+}
+
+/** Removes nodes in turn by a crash, a graceful stop or a lasting partition, and replaces them while spares last. */
+async function churn(
+  sim: SimulationRun,
+  mesh: Mesh,
+  fleet: Fleet,
+  create: (i: number) => Promise<void>,
+  work: () => void
+): Promise<void> {
+  const { chance } = sim
+  const { living, spare, isolated } = fleet
+  const lists = (i: number, other: number): boolean =>
+    mesh.nodes[i]!.peers().some(({ peerId }) => String(peerId) === String(mesh.nodes[other]!.peerId))
+  const healed = (): boolean => living.every((i) => living.every((other) => i === other || lists(i, other)))
+  await sim.until(mesh, 'the partitions heal', healed)
+  await mesh.advance(RECOVERY_MS)
+  for (let round = 0, rounds = chance.below(6); round < rounds && living.length > 1; round++) {
+    const victim = living.splice(1 + chance.below(living.length - 1), 1)[0]!
+    const how = chance.pick(round === 0 && fleet.failed === 0 ? ['crash', 'stop', 'isolate'] : ['crash', 'stop'])
+    sim.note(mesh, `${how} node-${victim}`)
+    sim.faults++
+    if (how === 'crash') mesh.crash(victim, { silent: chance.happens(0.4) })
+    else if (how === 'stop') await mesh.run(mesh.nodes[victim]!.stop({ drain: false }))
+    else {
+      mesh.partition([victim], [...living, ...spare])
+      isolated.push(victim)
+    }
+    // A leave notice that is lost makes a graceful stop look like a crash.
+    if (how !== 'stop' || fleet.lossy) fleet.failed++
+    await sim.until(mesh, 'the loss of a node is detected', () => {
+      if (chance.happens(0.1)) work()
+      return ![...living, ...spare].some((i) => lists(i, victim))
+    })
+    if (spare.length === 0 || chance.happens(0.2)) continue
+    living.push(spare.shift()!)
+    await mesh.run(create(living.at(-1)!))
+  }
+  await mesh.advance(RECOVERY_MS)
+}
+
+/** Saturates the limit behind a request for the whole bucket, and checks that the survivors get `share` of the rate. */
+async function survive(
+  sim: SimulationRun,
+  mesh: Mesh,
+  { living, isolated }: Fleet,
+  { capacity, refillRate, burst }: Definition,
+  share: number
+): Promise<Call[]> {
+  const end = mesh.now + MEASURE_MS
+  const asker = sim.chance.pick(living)
+  const large = call(sim, mesh, asker, { key: '', tokens: capacity + burst, wait: true })
+  let reported = false
+  const listen = async (): Promise<void> => {
+    for await (const { kind } of mesh.nodes[asker]!.events()) reported ||= kind === 'rate-limit-stalled'
+  }
+  listen().catch(() => {})
+  const calls = [large]
+  const pending = new Map<number, Call[]>()
+  while (mesh.now < end) {
+    for (const i of [...living, ...isolated]) {
+      const open = (pending.get(i) ?? []).filter(({ watched }) => watched.ended === undefined)
+      while (open.length <= refillRate / 2) {
+        open.push(call(sim, mesh, i, { key: '', tokens: 1, wait: true }))
+        calls.push(open.at(-1)!)
+      }
+      pending.set(i, open)
+    }
+    await mesh.advance(50)
+  }
+  const grantedOn = (nodes: readonly number[]): number =>
+    calls.reduce((sum, one) => sum + (nodes.includes(one.node) && one.watched.value?.granted ? one.tokens : 0), 0)
+  const expected = (share * refillRate * MEASURE_MS) / 1_000
+  const granted = grantedOn(living)
+  sim.must(granted >= Math.floor(EFFICIENCY * expected), 'survivors keep their rate', { granted, expected, share })
+  for (const i of [...living, ...isolated]) sim.must(grantedOn([i]) > 0, 'every survivor gets a token', { node: i })
+  sim.must(large.watched.resolved || reported, 'a request above the reachable share is reported')
+  return calls
 }
 
 /** Makes a few concurrent, mostly small requests for one key. */
@@ -81,12 +210,17 @@ interface TokenRequest {
 
 function call(sim: SimulationRun, mesh: Mesh, i: number, { key, tokens, ...options }: TokenRequest): Call {
   const acquired = mesh.nodes[i]!.rateLimits.acquire(ID, tokens, { key, ...options })
-  return { key, tokens, watched: sim.watch(mesh, `node-${i} wants ${tokens} of '${key}'`, acquired) }
+  return { node: i, key, tokens, watched: sim.watch(mesh, `node-${i} wants ${tokens} of '${key}'`, acquired) }
 }
 
 /** Checks that no key exceeded its limit in any time window. */
-function bounded(sim: SimulationRun, calls: readonly Call[], { capacity, refillRate, burst }: Definition): void {
-  const bound = capacity + burst + (refillRate * TERM) / 1_000 + 1e-3
+function bounded(
+  sim: SimulationRun,
+  calls: readonly Call[],
+  { capacity, refillRate, burst }: Definition,
+  sharers: number
+): void {
+  const bound = capacity + burst + (refillRate * TERM) / 1_000 + (sharers - 1) + 1e-3
   for (const key of KEYS) {
     const granted = calls
       .filter((one) => one.key === key && one.watched.value?.granted === true)
