@@ -20,6 +20,7 @@ import { ENTRY_PREFIX as RATE_PREFIX, Kind as RateLimits } from '../protocols/ra
 import { Kind as RequestResponse } from '../protocols/request-response/constants.ts'
 import { Kind as Sealed } from '../protocols/sealed/constants.ts'
 import { Kind as SecureChannel } from '../protocols/secure-channel/constants.ts'
+import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { candidateKey } from '../src/consensus/placement-record.ts'
 import { groupEntry } from '../src/consensus/total-order/sequences.ts'
 import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../src/pubsub/interest.ts'
@@ -91,7 +92,8 @@ describe('the documents', () => {
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,
       DATAGRAM,
-      groupEntry('<name>')
+      groupEntry('<name>'),
+      WAITS_KEY
     ])
   })
 

@@ -1,15 +1,18 @@
 /** Tracks a node's running asynchronous handlers, so they can be aborted and monitored. */
 
+import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { IntrusiveSet, type IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { ReceiveContext } from './context.ts'
+import type { SendingRun } from './cycles/send-tracker.ts'
 import type { RunOwner } from './job.ts'
 
 /** The answer to a cancelled message. The code is final, so a total order moves on. */
 export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender cancelled the message.')
 
 /** A run of a request handler. */
-export interface ActiveCall extends IntrusiveSetMember {
+export interface ActiveCall extends IntrusiveSetMember, SendingRun {
+  readonly message: Message
   readonly owner: RunOwner
   /** Monotonic ms. Set once the run continues asynchronously. */
   startedAt: number | undefined
@@ -31,6 +34,11 @@ export class ActiveHandlers {
 
   delete(context: ReceiveContext): void {
     this.#contexts.delete(context)
+  }
+
+  /** Every run that has not ended. */
+  all(): (ReceiveContext | ActiveCall)[] {
+    return [...this.#contexts.values(), ...this.calls.values()]
   }
 
   /** The handlers that have not returned. Streams are left out, because they may be endless. */

@@ -7,6 +7,7 @@ import { checkMessage, checkSendOptions, isDuration } from '../messaging/options
 import type { Template, Templates } from '../messaging/templates.ts'
 import type { Receipt, SendOptions, Target } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
+import { awaitedTogether } from './cycles/send-tracker.ts'
 import { fanOut } from './fan-out.ts'
 import { orderedOverrides, overridesOf } from './overrides.ts'
 
@@ -49,7 +50,8 @@ export class AgentSender {
     checkMessage(options)
     const template = this.#templates.for(target, rest)
     if (template.group === undefined) {
-      return fanOut(this.#node, target, template, options, (member) => this.one(member, data, rest))
+      const send = (member: Target): Promise<Receipt> => this.one(member, data, rest)
+      return awaitedTogether(() => fanOut(this.#node, target, template, options, send))
     }
     const kept = cloneData(data)
     const place = (): Promise<number> => this.#placeForAll(template, options)

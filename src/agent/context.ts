@@ -9,6 +9,7 @@ import { checkDelay } from '../messaging/options.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { agentOf } from '../messaging/source.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
+import type { SendingRun } from './cycles/send-tracker.ts'
 import type { RunOwner } from './job.ts'
 import type { AgentStateStore } from './state.ts'
 import { Transaction } from './transaction.ts'
@@ -26,7 +27,7 @@ export interface ReceiveHost extends ContextHost {
 }
 
 /** The context of a `receive` handler. The message is settled once, either explicitly or when the handler ends. */
-export class ReceiveContext implements Context, IntrusiveSetMember {
+export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   readonly inbound: Inbound
   readonly attempt: number
   readonly #host: ReceiveHost
@@ -38,7 +39,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember {
   at = Number.POSITIVE_INFINITY
   slot = -1
   place = -1
-  /** The handler and its start in monotonic ms. Set once the run continues asynchronously. */
+  /** The handler, and its start in monotonic ms. The start is set once the run continues asynchronously. */
   owner: RunOwner | undefined
   startedAt: number | undefined
   /** `renew` is called by `working()`, and `late` when the deadline passes. */
@@ -48,6 +49,8 @@ export class ReceiveContext implements Context, IntrusiveSetMember {
   aborted: ((reason: MeshError) => void) | undefined
   /** Called once the handler's commit is visible to later handlers. */
   committed: (() => void) | undefined
+  watched: SendingRun['watched']
+  unwatched: SendingRun['unwatched']
 
   constructor(inbound: Inbound, host: ReceiveHost) {
     this.inbound = inbound

@@ -32,10 +32,12 @@ import type { AgentMetrics } from '../telemetry/agent-metrics.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { ActiveHandlers } from './active-handlers.ts'
 import type { ReceiveContext } from './context.ts'
+import { CycleMonitor } from './cycles/cycle-monitor.ts'
 import type { AgentEvent } from './events.ts'
 import { AgentManager } from './host/agent-manager.ts'
 import { agentNode, type ReportTopics } from './host/agent-node.ts'
 import { LoadShedder } from './host/load-shedder.ts'
+import { LocalStateMonitor } from './host/local-state-monitor.ts'
 import { Mailboxes } from './host/mailboxes.ts'
 import { AgentRegistry } from './host/registry.ts'
 import { HandlerRecorder } from './recorder.ts'
@@ -114,8 +116,14 @@ interface AgentsComponents extends Components, RegistryServices, SealingServices
   spills: () => SpillFolders | undefined
 }
 
-/** Creates the manager that registers agents and connects them to the messaging patterns. */
-export function createAgents({ limits }: { limits: Limits }, components: AgentsComponents): AgentManager {
+interface AgentServices {
+  agents: AgentManager
+  cycles: CycleMonitor
+  localState: LocalStateMonitor
+}
+
+/** Creates the manager that registers agents and connects them to the messaging patterns, and its monitors. */
+export function createAgents({ limits }: { limits: Limits }, components: AgentsComponents): AgentServices {
   const { host, identity, clock, rng, tracer, counters, coalescer, emit, work, state, spills } = components
   const { membership, directory, registry, routeSync, messageBuilder, timerQueue, handling, shedder, offers } =
     components
@@ -147,7 +155,10 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     keyOf: (agent) => keys.own(agent).certificate.id,
     requestTimeout: limits.requestTimeout
   })
-  return new AgentManager({
+  const monitoring = { self: peer, instancesOf: node.members, emit }
+  const cycles = new CycleMonitor({ ...monitoring, clock, membership, handling, registry })
+  const localState = new LocalStateMonitor(monitoring)
+  const agents = new AgentManager({
     self: peer,
     clock,
     rng,
@@ -171,6 +182,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     shedder,
     offers,
     stateBackend: state,
+    localState,
     mailboxes: new Mailboxes({
       counters,
       coalescer,
@@ -178,7 +190,8 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
       spills,
       forwarder: () => forwarder
     }),
-    node: tracedSends(node, tracer, sent.transportTo),
+    node: cycles.sends.wrap(tracedSends(node, tracer, sent.transportTo)),
     recorder: (agent) => new HandlerRecorder(tracer, agent, clock)
   })
+  return { agents, cycles, localState }
 }

@@ -53,7 +53,8 @@ export function gather(
     const arrivals = members.map(() => Promise.withResolvers<GatherResult>())
     let arrived = 0
     for (const { peer, instance } of members) {
-      request({ name, peer, instance }, signal).then(
+      // `Promise.resolve` shows the cycle detector that the request is awaited.
+      Promise.resolve(request({ name, peer, instance }, signal)).then(
         (reply) => arrivals[arrived++]!.resolve({ peer, instance, reply }),
         (error: MeshError) => arrivals[arrived++]!.resolve({ peer, instance, error })
       )

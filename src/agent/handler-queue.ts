@@ -71,6 +71,8 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   protected readonly scope: AsyncScope
   /** No job starts while this is above zero. */
   protected pauses = 0
+  /** A handler that is not `async` may still return a promise. This many of its calls are run in `withinRun`. */
+  protected trialCalls = 100
   /** False if an overflow strategy decides what happens to queued jobs. */
   protected returnsJobs = true
   readonly #host: HandlerQueueHost
@@ -109,6 +111,10 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
 
   get capacity(): number {
     return this.#freeSlots + this.prefetch.limit - (this.length - this.blocked) - this.offered
+  }
+
+  get saturated(): boolean {
+    return this.running >= this.concurrency
   }
 
   get takesReservations(): boolean {

@@ -98,6 +98,19 @@ export class Inbox {
     this.#open()
   }
 
+  /** `type` is undefined for a catch-all handler. */
+  handlers(): { request: boolean; type: string | undefined; queue: ReceiverQueue | ResponderQueue }[] {
+    return [
+      ...Array.from(this.#receivers, ([type, queue]) => ({ request: false, type, queue })),
+      ...(this.#receiver === undefined ? [] : [{ request: false, type: undefined, queue: this.#receiver }]),
+      ...Array.from(this.#responders, ([type, queue]) => ({
+        request: true,
+        type: type === '*' ? undefined : type,
+        queue
+      }))
+    ]
+  }
+
   /** The contract, extended by the handlers that it does not declare. */
   describe(): AgentDescription {
     const declared = this.contract?.description ?? { name: this.#host.name, tags: [], operations: [], instances: 1 }

@@ -34,7 +34,7 @@ export function overridesOf(node: Sender, template: Template, options: SendOptio
   const extra = plain ? undefined : { key, deadline, extensions }
   const { peer, instance } = template
   const constraints = key === undefined && !pinned && !urgent ? undefined : { key, peer, instance, urgent }
-  return { id, time, parent, extra, key, constraints, ttl, timeout, signal }
+  return { id, time, parent, extra, key, constraints, ttl, timeout, signal, stamped: undefined }
 }
 
 /**

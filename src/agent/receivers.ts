@@ -11,7 +11,7 @@ import type { TimerQueue } from '../base/timer-queue.ts'
 import { isRejection, validating } from '../contracts/validate.ts'
 import { KeyedSerialQueue } from '../delivery/core/keyed-serial-queue.ts'
 import type { Inbound } from '../messaging/inbound.ts'
-import { enter, isAsynchronous, isThenable, leave, within } from '../messaging/trace-context.ts'
+import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../messaging/trace-context.ts'
 import type { OperationStats } from '../telemetry/core/operation-stats.ts'
 import { CANCELLED } from './active-handlers.ts'
 import { ReceiveContext, type ReceiveHost } from './context.ts'
@@ -263,11 +263,14 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   #call(context: ReceiveContext): Promise<unknown> | undefined {
     const { message } = context
-    const before = enter(message)
+    context.owner = this
+    const before = enter(context)
     try {
       const result = this.#asynchronous
-        ? within(message, () => this.#handler(message, context))
-        : this.#handler(message, context)
+        ? within(context, () => this.#handler(message, context))
+        : this.trialCalls > 0 && this.trialCalls-- > 0
+          ? withinRun(context, () => this.#handler(message, context))
+          : this.#handler(message, context)
       // A thenable that is not a promise may throw when it is followed.
       return isThenable(result) ? Promise.resolve(result) : undefined
     } finally {
@@ -322,7 +325,6 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         this.advance()
       }
     }
-    context.owner = this
     context.startedAt = startedAt
     this.#host.handling.add(context)
     this.#limit(context, startedAt)

@@ -12,7 +12,7 @@ import type { MailboxLimits } from '../base/limits.ts'
 import type { Timer } from '../base/ports.ts'
 import { isRejection, validating } from '../contracts/validate.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
-import { enter, isAsynchronous, isThenable, leave, within } from '../messaging/trace-context.ts'
+import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../messaging/trace-context.ts'
 import type { OperationStats } from '../telemetry/core/operation-stats.ts'
 import type { ActiveCall } from './active-handlers.ts'
 import { CallContext, type ContextHost } from './context.ts'
@@ -170,16 +170,28 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   /** Generators and continuations run in here too, so that what they send continues the request's trace. */
   #enter(call: ServedCall): void {
-    const before = enter(call.message)
-    if (this.#asynchronous) within(call.message, () => this.#answer(call))
-    else this.#answer(call)
+    const run: Run = {
+      call,
+      message: call.message,
+      phase: 'handler',
+      stopStream: undefined,
+      owner: this,
+      startedAt: undefined,
+      place: -1,
+      watched: undefined,
+      unwatched: undefined
+    }
+    const before = enter(run)
+    if (this.#asynchronous) within(run, () => this.#answer(run))
+    else if (this.trialCalls > 0 && this.trialCalls-- > 0) withinRun(run, () => this.#answer(run))
+    else this.#answer(run)
     leave(before)
   }
 
-  #answer(call: ServedCall): void {
+  #answer(run: Run): void {
+    const { call } = run
     const began = this.#stats.begin()
     const calledAt = this.beforeCall()
-    const run: Run = { call, phase: 'handler', stopStream: undefined, owner: this, startedAt: undefined, place: -1 }
     let work: PromiseLike<void> | undefined
     try {
       const result = this.#handler(call.message, new CallContext(call, this.#host))

@@ -18,6 +18,8 @@ export class AgentStateStore implements AgentState {
   readonly stateBackend: StateBackend
   /** The prefix is also the key of an empty marker, whose version changes whenever keys are added or removed. */
   readonly prefix: string
+  /** Called when the agent reads or changes its state. */
+  onUse: (() => void) | undefined
 
   constructor(agent: string, stateBackend: StateBackend) {
     this.stateBackend = stateBackend
@@ -34,6 +36,7 @@ export class AgentStateStore implements AgentState {
 
   async *entries(): AsyncGenerator<readonly [key: string, value: Payload]> {
     const { stateBackend } = this
+    this.onUse?.()
     if (stateBackend.ordered) {
       for await (const key of this.keys(stateBackend)) {
         const value = await this.get(key)
@@ -84,6 +87,7 @@ export class AgentStateStore implements AgentState {
     if (typeof key !== 'string' || key === '' || !key.isWellFormed() || Buffer.byteLength(key) > MAX_KEY_BYTES) {
       throw invalidOption('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
     }
+    this.onUse?.()
     return this.prefix + key
   }
 

@@ -45,6 +45,7 @@ export class Transaction implements AgentState {
   async *entries(): AsyncGenerator<readonly [key: string, value: Payload]> {
     const stateBackend = this.#stateBackend
     const { prefix } = this.#space
+    this.#space.onUse?.()
     if (stateBackend.ordered) {
       this.#note(prefix, stateBackend.version(prefix))
       for await (const key of this.#space.keys(stateBackend)) {

@@ -4,7 +4,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { isThenable, within } from '../messaging/trace-context.ts'
+import { currentRun, isThenable, within } from '../messaging/trace-context.ts'
 
 const MAX_ISSUES = 5
 const MAX_TEXT = 80
@@ -28,8 +28,9 @@ export function validating<Context>(
     return handler(message, context)
   }
   const later = async (result: PromiseLike<unknown>, message: Message, context: Context): Promise<unknown> => {
+    const outer = currentRun()
     const settled = (await result) as StandardSchemaV1.Result<unknown>
-    return within(message, () => proceed(settled, message, context))
+    return within({ message, outer }, () => proceed(settled, message, context))
   }
   return (message, context) => {
     const result = standard.validate(message.data)

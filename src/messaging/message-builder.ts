@@ -31,6 +31,8 @@ export interface MessageOverrides {
   /** The parent trace context. */
   parent: TraceContext | undefined
   extra: Extra | undefined
+  /** Receives the draft of each attempt. The sender learns the message's id from it. */
+  stamped?: { draft: Draft | undefined } | undefined
 }
 
 /** Wall-clock ms. */
@@ -143,6 +145,7 @@ export class MessageBuilder {
         ? parent
         : nextSpan(parent, formatId(draft.ms, draft.counter, this.#ids.lineage), true)
     draft.extra = overrides.extra
+    if (overrides.stamped !== undefined) overrides.stamped.draft = draft
   }
 
   /** Defaults to the format that most peers use. `fit` converts it if necessary. */

@@ -113,7 +113,9 @@ export class SettledReceipt implements Receipt {
 
 /** The receipt of a message that is on disk or scheduled: `settled` gives its final outcome. */
 export class StoredReceipt extends SettledReceipt {
-  readonly #end: Promise<Receipt>
+  #end: Promise<Receipt>
+  /** Called at the first read of `settled`. It may replace the promise with an equivalent one. */
+  onSettledRead: ((end: Promise<Receipt>) => Promise<Receipt>) | undefined
 
   /** `peer` is the intended node, or `''`. */
   constructor(
@@ -138,6 +140,8 @@ export class StoredReceipt extends SettledReceipt {
   }
 
   override get settled(): Promise<Receipt> {
+    this.#end = this.onSettledRead?.(this.#end) ?? this.#end
+    this.onSettledRead = undefined
     return this.#end
   }
 }

@@ -8,11 +8,18 @@ import { checkAttributes } from '../../protocols/envelope/validate.ts'
  * Costs about 0.3 µs per call, so it is used only for asynchronous handlers. A handler that has never returned a
  * promise uses just `enter` and `leave`.
  */
-const storage = new AsyncLocalStorage<Followed>()
-let running: Followed | undefined
+const storage = new AsyncLocalStorage<Handling>()
+let running: Handling | undefined
+/** Before Node.js 24, the first use of `storage` slows down every promise of the process. */
+let storageIsFree = Number.parseInt(process.versions.node, 10) >= 24
 
-/** The parent of messages sent in the current context. */
-type Followed = Pick<Message, 'trace' | 'routing'>
+/** The run of a handler, or a span within one. */
+export interface Handling {
+  /** The parent of messages sent in this context. */
+  readonly message: Pick<Message, 'trace' | 'routing'>
+  /** The run that this context is part of, unless it is the run itself. */
+  readonly outer?: Handling | undefined
+}
 
 /** The process's OpenTelemetry context, in which a handler may open its own spans. */
 export interface AmbientContext {
@@ -32,28 +39,40 @@ export function hasAmbientContext(): boolean {
 }
 
 /** Returns what `leave` restores. */
-export function enter(message: Followed): Followed | undefined {
+export function enter(handling: Handling): Handling | undefined {
   const before = running
-  running = message
+  running = handling
   return before
 }
 
-export function leave(before: Followed | undefined): void {
+export function leave(before: Handling | undefined): void {
   running = before
 }
 
-export function within<T>(message: Message, run: () => T): T {
-  return storage.run(message, run)
+export function within<T>(handling: Handling, run: () => T): T {
+  storageIsFree = true
+  return storage.run(handling, run)
+}
+
+/** For a handler that may turn out to be asynchronous. Its continuations keep `currentRun`, but not the trace. */
+export function withinRun<T>(outer: Handling, run: () => T): T {
+  return storageIsFree ? storage.run({ message: {}, outer }, run) : run()
+}
+
+/** The run of the handler that this code belongs to. The handler may have returned since. */
+export function currentRun(): Handling | undefined {
+  const current = running ?? storage.getStore()
+  return current?.outer ?? current
 }
 
 /** Makes `trace` the parent of everything that `run` sends, including after awaits. */
 export function following<T>(trace: TraceContext, run: () => T): T {
-  const from = { trace, routing: (running ?? storage.getStore())?.routing }
+  const from = { message: { trace, routing: (running ?? storage.getStore())?.message.routing }, outer: currentRun() }
   if (ambient !== undefined) return ambient.within(trace, () => followed(from, run))
   return followed(from, run)
 }
 
-function followed<T>(from: Followed, run: () => T): T {
+function followed<T>(from: Handling, run: () => T): T {
   const before = enter(from)
   try {
     return storage.run(from, run)
@@ -64,12 +83,12 @@ function followed<T>(from: Followed, run: () => T): T {
 
 /** The name of the agent whose handler is running this code. */
 export function currentAgent(): string | undefined {
-  return (running ?? storage.getStore())?.routing?.target
+  return (running ?? storage.getStore())?.message.routing?.target
 }
 
 /** The trace of the message being handled, or of a span that was opened since; undefined outside any handler. */
 export function currentTrace(): TraceContext | undefined {
-  return ambient?.active() ?? (running ?? storage.getStore())?.trace
+  return ambient?.active() ?? (running ?? storage.getStore())?.message.trace
 }
 
 /**

@@ -125,6 +125,7 @@ export class Lifecycle {
     services.authority.stop()
     const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
     services.handling.stop(stopped)
+    services.cycles.stop()
     services.sequencer.stop()
     await Promise.allSettled((services.platform.gateways ?? []).map((gateway) => gateway.stop()))
     await services.pipelines.close({ drain: false }).catch(() => {})

@@ -72,6 +72,14 @@ export function messageOf(event: NodeEvent): string {
         `${Math.round(event.runningMs)} ms, although its signal was aborted (${event.reason}). ` +
         'The handler keeps its slot until it returns. Pass ctx.signal to the calls that it awaits.'
       )
+    case 'send-cycle':
+      return cycleMessage(event)
+    case 'state-split':
+      return (
+        `state-split: agent "${event.agent}" uses state that is local to this node, but ${event.peer} hosts the agent ` +
+        'too. Each host has its own copy, so the state splits, and a new host starts without it. Register the agent ' +
+        'with "coordinated" or "placed" on every host, keep the state in a database, or run the agent on one node only.'
+      )
     case 'event-loop-blocked':
       return (
         `event-loop-blocked: the event loop was blocked for ${event.blockedMs} ms, longer than ` +
@@ -102,6 +110,21 @@ export function messageOf(event: NodeEvent): string {
     default:
       return genericMessage(event)
   }
+}
+
+function cycleMessage({ agents, keyed }: Extract<NodeEvent, { kind: 'send-cycle' }>): string {
+  const names = agents.map((agent) => `"${agent}"`).join(', ')
+  const cycle =
+    agents.length === 1
+      ? `a handler of agent ${names} awaits a send or request to its own agent`
+      : `handlers of the agents ${names} await each other's sends or requests`
+  const cause = keyed ? 'the "key" that the next message needs' : 'every slot that the next message could use'
+  return (
+    `send-cycle: ${cycle}. This is a deadlock until a timeout ends it, because the waiting handlers hold ${cause}. ` +
+    'Do not await one send of the cycle (attach .catch() instead), reply by returning a value to request(), or ' +
+    `${keyed ? 'use another "key"' : 'raise the handler option "concurrency"'}. ` +
+    'If a handler only awaits its send in a background task, the cycle ends when that handler returns.'
+  )
 }
 
 function genericMessage(event: NodeEvent): string {

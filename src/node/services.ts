@@ -1,8 +1,10 @@
 import type { ActiveHandlers } from '../agent/active-handlers.ts'
 import type { ReceiveContext } from '../agent/context.ts'
 import { createAgents, createRegistry } from '../agent/create.ts'
+import type { CycleMonitor } from '../agent/cycles/cycle-monitor.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { LoadShedder } from '../agent/host/load-shedder.ts'
+import type { LocalStateMonitor } from '../agent/host/local-state-monitor.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
 import { EventHub } from '../base/event-hub.ts'
 import type { Clock, Gatekeeper, Host } from '../base/ports.ts'
@@ -94,6 +96,8 @@ export class Services {
   readonly registry: AgentRegistry
   readonly messageBuilder: MessageBuilder
   readonly agents: AgentManager
+  readonly cycles: CycleMonitor
+  readonly localState: LocalStateMonitor
   readonly pubsub: PubSub
   readonly gossip: GossipDriver
   readonly keys: KeysDriver
@@ -240,13 +244,16 @@ export class Services {
       source: new NodeReports(this),
       observing: platform.observing
     })
-    this.agents = createAgents(config, {
+    const hosting = createAgents(config, {
       ...deliveryTier,
       ...sealed,
       pubsub: this.pubsub,
       discovery: this.discovery,
       reports: reportTopics(this.monitoring, deliveryTier)
     })
+    this.agents = hosting.agents
+    this.cycles = hosting.cycles
+    this.localState = hosting.localState
     this.load = platform.busy && new LoadReporter(membership, clock, platform.busy, () => rng.random())
     this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
 
@@ -314,6 +321,7 @@ export class Services {
     if (event.kind === 'agent-up') {
       this.delivery.wake(event.name)
       this.registry.rebalance(event.name)
+      this.localState.check(event.name)
     }
   }
 }

@@ -58,10 +58,11 @@ export function watchNode(node: Node, waits: Waits): Node {
 }
 
 function watchAgent(agent: Agent, follow: Follow): Agent {
-  const send = async (...given: Parameters<Agent['send']>): Promise<Receipt | Receipt[]> => {
-    const receipts = await follow('call', agent.send(...given) as Promise<Receipt | Receipt[]>)
-    return Array.isArray(receipts) ? receipts.map((one) => watchReceipt(one, follow)) : watchReceipt(receipts, follow)
-  }
+  // With `await`, the cycle detector would take every send for an awaited one.
+  const send = (...given: Parameters<Agent['send']>): Promise<Receipt | Receipt[]> =>
+    follow('call', agent.send(...given) as Promise<Receipt | Receipt[]>).then((receipts) =>
+      Array.isArray(receipts) ? receipts.map((one) => watchReceipt(one, follow)) : watchReceipt(receipts, follow)
+    )
   const watched: Agent = watch(agent, follow, {
     client: (contract) => createClient(watched, contract),
     send: send as Agent['send'],

@@ -10,6 +10,7 @@ import { security } from './security.ts'
 import { storage } from './storage.ts'
 import { structures } from './structures.ts'
 import type { Target } from './target.ts'
+import { waits } from './waits.ts'
 
 /** All fuzz targets. Every decoder of remote input must have one. */
 export const targets: readonly Target[] = [
@@ -23,5 +24,6 @@ export const targets: readonly Target[] = [
   ...storage,
   ...gateways,
   ...connections,
-  ...monitoring
+  ...monitoring,
+  ...waits
 ]

@@ -43,6 +43,7 @@ import type { ExternalSlots } from '../handler-queue.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
 import { checkHandlers, checkName, groupOf, installHandlers, isEnabled } from './handlers.ts'
 import type { LoadShedder } from './load-shedder.ts'
+import type { LocalStateMonitor } from './local-state-monitor.ts'
 import type { Mailboxes } from './mailboxes.ts'
 import type { AgentRegistry, LocalAgent } from './registry.ts'
 
@@ -71,6 +72,7 @@ export interface AgentManagerComponents {
   protectProxy: Protect
   mailboxes: Mailboxes
   shedder: LoadShedder
+  localState: LocalStateMonitor
   work: AgentMetrics
   node: Omit<AgentNode, 'closeAgent'>
   emit: (event: AgentChange | AgentEvent | DeliveryEvent) => void
@@ -84,6 +86,7 @@ interface Hosted extends LocalAgent {
   readonly coordinated: string | undefined
   /** Set for a placed agent, which is active only while it is assigned to this node. */
   placed: PlacedAgent | undefined
+  unwatchState?: () => void
 }
 
 /** Keeps the local registry, the membership record and the directory in step with the node's agents. */
@@ -129,6 +132,7 @@ export class AgentManager {
     if (isEnabled(placed)) local.placed = this.#placed(local, shared!.parts)
     else registry.add(local)
     this.#local.set(agent, local)
+    local.unwatchState = this.#components.localState.watch(name, state)
     try {
       if (local.placed === undefined) await this.#announce(local, options)
       else await withDeadline(this.#offered(name, local.placed), clock, options)
@@ -253,6 +257,7 @@ export class AgentManager {
     const local = this.#local.get(agent)
     if (local === undefined) return
     this.#local.delete(agent)
+    local.unwatchState?.()
     if (local.placed === undefined) return this.#withdraw(local)
     local.placed.close()
     const version = this.#components.membership.delete(candidateKey(local.name))

@@ -1,0 +1,5 @@
+/** Exports of wait reports. */
+
+export * from './codec.ts'
+export * from './constants.ts'
+export type * from './messages.ts'
