@@ -219,7 +219,7 @@ export type {
   /** @deprecated Use `ProposeResult`. */
   ProposeResult as Proposed
 } from './consensus/types.ts'
-export type { DeliveryEvent, SchedulerEvent, SequenceResetEvent } from './delivery/events.ts'
+export type { DeliveryEvent, JobsWaitingEvent, SchedulerEvent, SequenceResetEvent } from './delivery/events.ts'
 export type { WriteFailedEvent } from './delivery/receiver/idempotent-receiver.ts'
 export type {
   /** @deprecated Use `DeadLetter`. */
@@ -270,7 +270,7 @@ export type {
 } from './pubsub/types.ts'
 export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
-export type { PeerEvent } from './routing/events.ts'
+export type { EjectionEvent, PeerEvent } from './routing/events.ts'
 export type {
   /** @deprecated Use `AccessPolicy`. */
   AccessPolicy as RulesInForce

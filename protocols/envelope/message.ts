@@ -41,6 +41,9 @@ export interface DeliveryGuarantee {
   timeout?: number | undefined
   retryStrategy?: RetryStrategy | undefined
   maxRetries?: number | undefined
+  /** The delay before the first retry, and the longest delay, in ms. */
+  retryDelay?: number | undefined
+  maxRetryDelay?: number | undefined
   ordering?: Ordering | undefined
   /** The consensus group that assigns the total order. */
   group?: string | undefined

@@ -92,6 +92,8 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
     timeout: DURATION,
     retryStrategy: oneOf('fixed', 'linear', 'exponential'),
     maxRetries: COUNT,
+    retryDelay: DURATION,
+    maxRetryDelay: DURATION,
     ordering: oneOf(...CHARACTERISTICS.ordering),
     group: TEXT,
     acknowledgmentRequired: FLAG,

@@ -1,3 +1,5 @@
 /** Exports of the jobs protocol. */
 
+export * from './operations.ts'
+export * from './outcomes.ts'
 export * from './reservation.ts'

@@ -3,9 +3,11 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { IntrusiveSet, type IntrusiveSetMember } from '../base/core/intrusive-set.ts'
+import type { ServedCall } from '../messaging/served-call.ts'
 import type { ReceiveContext } from './context.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
-import type { RunOwner } from './job.ts'
+import { INTERRUPTED, type RunOwner } from './job.ts'
+import { RunHistory } from './run-history.ts'
 
 /** The answer to a cancelled message. The code is final, so a total order moves on. */
 export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender cancelled the message.')
@@ -18,18 +20,25 @@ export interface ActiveCall extends IntrusiveSetMember, SendingRun {
   startedAt: number | undefined
   /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
   phase: 'handler' | 'stream' | 'reply'
-  readonly call: { readonly streamed?: boolean | undefined }
+  readonly call: Pick<ServedCall, 'streamed' | 'interrupt'>
 }
 
 export class ActiveHandlers {
   readonly calls: IntrusiveSet<ActiveCall> = new IntrusiveSet()
   readonly #contexts = new IntrusiveSet<ReceiveContext>()
+  readonly history: RunHistory = new RunHistory(() => this.#contexts.values())
   /** A message that is suspected of crashing workers is running. A node runs one at a time. */
   runsSuspect = false
-  stopped = false
+  /** Set once the node is stopping. No message starts any more. */
+  stopReason: MeshError | undefined
+
+  get stopped(): boolean {
+    return this.stopReason !== undefined
+  }
 
   add(context: ReceiveContext): void {
     this.#contexts.add(context)
+    this.history.started(context)
   }
 
   delete(context: ReceiveContext): void {
@@ -49,15 +58,19 @@ export class ActiveHandlers {
     }
   }
 
-  /** Aborts the handlers whose sender's link has closed. The sender either retries or is gone. */
+  /**
+   * Aborts the handlers whose sender's link has closed. The sender either retries or is gone. A handler that has not
+   * asked for its signal is left alone, so that the retry can adopt its run.
+   */
   orphaned(reason: MeshError): void {
-    for (const context of this.#contexts.values()) if (context.inbound.orphaned) context.abort(reason)
+    for (const context of this.#contexts.values())
+      if (context.current.orphaned && context.hasSignal) context.abort(reason)
   }
 
   /** Aborts the handlers whose messages were cancelled by their senders. */
   abortCancelled(): void {
     for (const context of this.#contexts.values()) {
-      if (context.inbound.lease?.cancelled !== true) continue
+      if (context.current.lease?.cancelled !== true) continue
       context.refuse(CANCELLED)
       context.abort(new MeshError('ERR_ABORTED', CANCELLED.message))
     }
@@ -65,15 +78,16 @@ export class ActiveHandlers {
 
   /** Aborts all handlers because the node is stopping. */
   stop(reason: MeshError): void {
-    this.stopped = true
+    this.stopReason = reason
     for (const context of this.#contexts.values()) {
-      context.inbound.lease?.stop()
+      context.current.lease?.stop()
       context.abort(reason)
     }
   }
 
-  /** Rejects unsettled messages after the node has stopped. Local senders have no closing link to tell them. */
+  /** Settles the jobs that are still running, so that none can commit after its sender has moved it. */
   end(reason: MeshError): void {
-    for (const context of this.#contexts.values()) context.refuse(reason)
+    for (const context of this.#contexts.values()) context.interrupt(reason)
+    for (const { call } of this.calls.values()) call.interrupt?.(INTERRUPTED, reason)
   }
 }

@@ -10,7 +10,7 @@ import type { ServedCall } from '../messaging/served-call.ts'
 import { agentOf } from '../messaging/source.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
-import type { RunOwner } from './job.ts'
+import { INTERRUPTED, RETURNED, type RunOwner } from './job.ts'
 import type { AgentStateStore } from './state.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, Context, StateChange } from './types.ts'
@@ -34,7 +34,13 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   #transaction: Transaction | undefined
   #abort: AbortController | undefined
   #reason: MeshError | undefined
+  /** A later copy of the message that shares the outcome of this run. */
+  #adopter: Inbound | undefined
   settled = false
+  /** The message was acknowledged or committed, and no aborted signal can have cut the handler short. */
+  handled = false
+  /** The message was refused because its handler failed. */
+  failed = false
   /** The handler's deadline in monotonic ms. `slot` is its index in the deadline heap. */
   at = Number.POSITIVE_INFINITY
   slot = -1
@@ -62,11 +68,36 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return this.inbound.message
   }
 
+  /** The copy of the message whose sender is waiting for this run. */
+  get current(): Inbound {
+    return this.#adopter ?? this.inbound
+  }
+
+  get hasSignal(): boolean {
+    return this.#abort !== undefined
+  }
+
+  /** Lets a later copy of the message share this run. Returns false if the run can no longer answer it. */
+  adopt(inbound: Inbound): boolean {
+    if (this.settled || this.#reason !== undefined) return false
+    this.#adopter?.refuse(RETURNED)
+    this.#adopter = inbound
+    inbound.detach()
+    inbound.release()
+    void inbound.lease?.start()
+    return true
+  }
+
+  #succeeded(): void {
+    this.handled = this.#abort?.signal.aborted !== true
+    this.#adopter?.done()
+  }
+
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      // The sender may have disconnected while the message was queued.
-      if (this.inbound.orphaned) this.#reason ??= new MeshError('ERR_LINK_CLOSED', 'The link to the sender closed.')
+      // The sender may have disconnected before the handler asked.
+      if (this.current.orphaned) this.#reason ??= new MeshError('ERR_LINK_CLOSED', 'The link to the sender closed.')
       if (this.#reason !== undefined) this.#abort.abort(this.#reason)
     }
     return this.#abort.signal
@@ -88,6 +119,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     if (this.settled) return
     this.settled = true
     this.inbound.done()
+    this.#succeeded()
   }
 
   /** Acknowledges the message as a duplicate that another node has handled. */
@@ -96,11 +128,36 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     this.settled = true
     if (this.inbound.place === undefined) this.inbound.done()
     else this.inbound.again()
+    this.#succeeded()
   }
 
   nak(delay?: number): void {
     checkDelay(delay)
-    this.refuse(new MeshError('ERR_HANDLER', 'the handler asked for redelivery'), delay)
+    this.fail(new MeshError('ERR_HANDLER', 'the handler asked for redelivery'), delay, false)
+  }
+
+  postpone(ms: number): void {
+    checkDelay(ms ?? Number.NaN, 'ms')
+    if (this.inbound.timeout === undefined) {
+      const message = 'An at-most-once message cannot be postponed. Send it with delivery: "at-least-once".'
+      throw new MeshError('ERR_UNSUPPORTED', message)
+    }
+    this.#reject(new MeshError('ERR_POSTPONED', `The handler postponed the message by ${ms} ms.`), ms, false)
+  }
+
+  /** Reports a failure of the handler. After a stop has aborted its signal, the stop is to blame. */
+  fail(error: unknown, delay: number | undefined, thrown: boolean): void {
+    if (this.#reason?.code === 'ERR_STOPPED') this.interrupt(error)
+    else {
+      this.failed ||= !this.settled
+      this.refuse(error, delay, thrown)
+    }
+  }
+
+  /** The node is stopping. An at-most-once message is lost with `cause`, and any other runs again elsewhere. */
+  interrupt(cause: unknown): void {
+    if (this.inbound.timeout === undefined) this.refuse(cause)
+    else this.#reject(INTERRUPTED, undefined, false)
   }
 
   term(reason = 'the handler terminated the message'): void {
@@ -133,6 +190,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
       const stored = transaction.commit(changes, this.inbound)
       if (transaction.ordered) this.committed?.()
       await stored
+      this.#succeeded()
     } catch (error) {
       this.#commitFailed(transaction, error as MeshError)
       throw error
@@ -146,16 +204,23 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     else {
       this.#host.work.messages.failed++
       this.inbound.refuse(this.#reason ?? error)
+      this.#adopter?.refuse(error)
     }
   }
 
   refuse(error: unknown, delay?: number, thrown = false): void {
     if (this.settled) return
-    this.settled = true
     this.#host.work.messages.failed++
     // An at-most-once sender gets no answer, so the loss must be reported here.
     if (this.inbound.timeout === undefined) this.#host.dropped(this.inbound, error)
+    this.#reject(error, delay, thrown)
+  }
+
+  #reject(error: unknown, delay: number | undefined, thrown: boolean): void {
+    if (this.settled) return
+    this.settled = true
     this.inbound.refuse(error, delay, thrown)
+    this.#adopter?.refuse(error, delay, thrown)
   }
 
   /** Aborts `signal` because the result is no longer wanted. */
@@ -202,6 +267,9 @@ export class CallContext implements Context {
   nak(): void {
     throw onlyReceive()
   }
+  postpone(): void {
+    throw onlyReceive()
+  }
   term(): void {
     throw onlyReceive()
   }
@@ -240,6 +308,6 @@ function settledAlready(): MeshError {
 function onlyReceive(): MeshError {
   return new MeshError(
     'ERR_UNSUPPORTED',
-    '`ack()`, `nak()`, `term()` and `working()` are only for `receive` handlers. Answer a request by returning or throwing.'
+    '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for `receive` handlers. Answer a request by returning or throwing.'
   )
 }

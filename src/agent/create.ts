@@ -28,6 +28,7 @@ import type { KeysDriver } from '../security/keys/driver.ts'
 import type { HostKey } from '../security/keys/host-key.ts'
 import { noProtection, type ProtectionEvent, ProtectionGate, protectBy } from '../security/protection-gate.ts'
 import type { SpillFolders } from '../storage/spill-folders.ts'
+import type { Store } from '../storage/types.ts'
 import type { AgentMetrics } from '../telemetry/agent-metrics.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { ActiveHandlers } from './active-handlers.ts'
@@ -63,13 +64,14 @@ interface RegistryServices {
 /** Creates the registry of local agents, with its admission checks and the state that all handlers share. */
 export function createRegistry(
   { limits }: { limits: Limits },
-  components: Components & { keys: () => KeysDriver }
+  components: Components & { keys: () => KeysDriver; membership: MembershipDriver }
 ): RegistryServices {
   const { host, clock, counters, coalescer, emit, router, authority, policy, keys } = components
   const reporting = { counters, coalescer, emit }
   const shedder = new LoadShedder({ clock, failureTimeout: limits.failureTimeout, ...reporting })
   const offers = new SlotOffers({
     clock,
+    crowded: () => components.membership.crowded,
     instances: (agent) => {
       const group = router.group(agent)
       const local = group?.targets.get(host.peer)?.members.length ?? 0
@@ -79,6 +81,7 @@ export function createRegistry(
   const keyOf = (agent: string) => keys().own(agent).certificate.id
   const protection = new ProtectionGate({ self: host.peer, policy, keyOf, ...reporting })
   const gate = new InboundAuthorizer(authority, clock)
+  const handling = new ActiveHandlers()
   const registry = new AgentRegistry(
     host.peer,
     limits.agents,
@@ -89,10 +92,11 @@ export function createRegistry(
       refusal: (action, message) => protection.refusal(message) ?? gate.refusal(action, message),
       permits: (action, message, type) => gate.permits(action, message, type)
     },
-    offers
+    offers,
+    handling.history
   )
   const timerQueue = new TimerQueue<ReceiveContext>(clock, (context) => context.late?.(), true)
-  return { registry, shedder, offers, handling: new ActiveHandlers(), timerQueue }
+  return { registry, shedder, offers, handling, timerQueue }
 }
 
 interface AgentsComponents extends Components, RegistryServices, SealingServices {
@@ -113,6 +117,7 @@ interface AgentsComponents extends Components, RegistryServices, SealingServices
   work: AgentMetrics
   reports: ReportTopics
   state: () => LocalStateBackend
+  store: () => Store
   spills: () => SpillFolders | undefined
 }
 
@@ -183,6 +188,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     offers,
     stateBackend: state,
     localState,
+    ephemeral: () => !components.store().durable,
     mailboxes: new Mailboxes({
       counters,
       coalescer,

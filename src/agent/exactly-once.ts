@@ -150,6 +150,10 @@ class Run implements Context {
     if (!this.#over) this.#context.nak(delay)
   }
 
+  postpone(ms: number): void {
+    if (!this.#over) this.#context.postpone(ms)
+  }
+
   term(reason?: string): void {
     if (!this.#over) this.#context.term(reason)
   }

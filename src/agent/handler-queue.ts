@@ -8,7 +8,18 @@ import { scopeOf } from '../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
 import { Prefetch } from '../delivery/core/prefetch.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
-import { isAddressed, isCall, isCausal, isKeyed, isMovable, isReturnable, type Job, refuse } from './job.ts'
+import {
+  INTERRUPTED,
+  isAddressed,
+  isCall,
+  isCausal,
+  isKeyed,
+  isMovable,
+  isReturnable,
+  type Job,
+  needsConfirmation,
+  refuse
+} from './job.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
 /** The default of the handler option `maxDuration`. */
@@ -186,7 +197,8 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   /** The instance is closed. Returns the queued jobs that another instance can take. */
   protected returnQueued(): void {
     this.#refuseReservations()
-    const { offers, name } = this.#host
+    const { offers, name, handling } = this.#host
+    if (handling.stopped) for (const job of this.extractAll(needsConfirmation)) refuse(job, INTERRUPTED)
     const { local, remote } = offers.instances(name)
     if (local + remote === 0) return
     for (const job of this.extractAll((job) => isReturnable(job) && !isAddressed(job))) offers.giveBack(job)
@@ -209,14 +221,18 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     return this.#untimedCalls-- > 0 ? -1 : this.#host.clock.monotonic()
   }
 
-  /** Call when the handler call has returned. `finished` is false if the run continues asynchronously. */
-  protected afterCall(calledAt: number, finished: boolean): void {
-    if (calledAt < 0) return
+  /**
+   * Call when the handler call has returned. `finished` is false if the run continues asynchronously. Returns the call's
+   * duration in ms, or 0 if it was not timed.
+   */
+  protected afterCall(calledAt: number, finished: boolean): number {
+    if (calledAt < 0) return 0
     const ms = this.#host.clock.monotonic() - calledAt
     if (finished) this.prefetch.ran(ms)
     this.#blocking = ms >= BLOCKING_MS
     this.#untimedCalls = ms < 1 ? TIMING_INTERVAL : 0
     if (this.#blocking) this.#pause(0)
+    return ms
   }
 
   /** Call when an asynchronous run has ended, before `advance`. */
@@ -325,7 +341,8 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   }
 
   #sendElsewhere(job: J): void {
-    if (isReturnable(job)) this.#host.offers.giveBack(job)
+    if (needsConfirmation(job) && job.message.guarantee?.durable === true) refuse(job, INTERRUPTED)
+    else if (isReturnable(job)) this.#host.offers.giveBack(job)
     else refuse(job, new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#host.name}" is draining on this node.`))
   }
 }

@@ -1,6 +1,7 @@
 /** Dispatches the messages and requests of one agent instance to its handlers, by type. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { operationId } from '../../protocols/jobs/operations.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import type { CompiledContract } from '../contracts/define.ts'
@@ -9,7 +10,7 @@ import type { Inbound } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { DEFAULT_TYPE } from '../messaging/templates.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
-import type { Job } from './job.ts'
+import { isCall, isMovable, type Job } from './job.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from './types.ts'
@@ -123,6 +124,13 @@ export class Inbox {
     return { ...declared, operations: [...declared.operations, ...handled.filter(({ type }) => !types.has(type))] }
   }
 
+  /** The ids of the operations that have a handler. */
+  get operations(): number[] {
+    const messages = [...this.#receivers.keys(), ...(this.#receiver === undefined ? [] : ['*'])]
+    const requests = Array.from(this.#responders.keys(), (type) => operationId('handle', type))
+    return [...messages.map((type) => operationId('receive', type)), ...requests]
+  }
+
   /** Throws `ERR_CONFIG` if an operation has no handler. A catch-all handler does not count for a validated type. */
   checkContract(): void {
     const { contract } = this
@@ -187,14 +195,24 @@ export class Inbox {
     const { type } = job.message
     const usable = [...types].filter((other) => this.#host.permits(job, other)).map((other) => `"${other}"`)
     const asked = type === DEFAULT_TYPE ? 'the default type' : `type "${type}"`
-    const remedy = usable.length === 0 ? '' : ` Pass "type": one of ${usable.join(', ')}.`
+    const others = usable.length === 0 ? '' : ` Pass "type": one of ${usable.join(', ')}.`
+    const remedy = this.#otherCall(job) ?? others
     return new MeshError('ERR_NO_HANDLER', `Agent "${job.target}" has no ${kind} handler for ${asked}.${remedy}`)
   }
 
-  /** The queue that would take the jobs of a reservation. */
-  queueFor({ message: { type, routing } }: ServedCall): ReceiverQueue | ResponderQueue | undefined {
+  /** The remedy for a job whose type has only a handler of the other kind. */
+  #otherCall(job: Job): string | undefined {
+    const { type } = job.message
+    if (isCall(job)) return this.#receivers.has(type) ? ' It has a `receive` handler for it: use send().' : undefined
+    const responder = this.#responders.get(type)
+    return responder && ` It has a \`handle\` handler for it: use ${responder.kind}().`
+  }
+
+  /** The queue that would take the job, or the jobs of a reservation. */
+  queueFor(job: Job): ReceiverQueue | ResponderQueue | undefined {
+    const { type, routing } = job.message
     if (this.#state !== 'open') return undefined
-    if (routing?.pattern === 'point-to-point') return this.#receivers.get(type) ?? this.#receiver
+    if (!isCall(job) || routing?.pattern === 'point-to-point') return this.#receivers.get(type) ?? this.#receiver
     return this.#responders.get(type) ?? this.#responders.get('*')
   }
 
@@ -224,6 +242,8 @@ export class Inbox {
   /** Another instance of the agent has joined. */
   rebalance(): void {
     for (const queue of this.#queues()) queue.rebalance()
+    for (const job of [...this.#early.extract(isMovable), ...this.#earlyCalls.extract(isMovable)])
+      this.#host.offers.giveBack(job)
   }
 
   /** The node is draining. */

@@ -47,6 +47,22 @@ export function refuse(job: Job, error: MeshError): void {
 /** Shared by all returned jobs, because a stack trace costs more than the return itself. */
 export const RETURNED: MeshError = new MeshError('ERR_RETURNED', 'The worker returned the job without starting it.')
 
+/** Confirms that a job has committed nothing on this node and never will. */
+export const INTERRUPTED: MeshError = new MeshError('ERR_INTERRUPTED', 'The worker stopped before it finished the job.')
+
+/**
+ * Whether the sender of an exactly-once message may be in doubt about an earlier copy. Only `INTERRUPTED` then frees
+ * the message from this node.
+ */
+export function needsConfirmation(job: Job): boolean {
+  return (
+    !isCall(job) &&
+    job.attempt > 1 &&
+    job.message.guarantee?.mode === 'exactly-once' &&
+    job.lease?.interruptible === true
+  )
+}
+
 /** The handler that a run belongs to. */
 export interface RunOwner {
   readonly agent: string

@@ -57,6 +57,11 @@ export class Mailbox {
     return this.#queue.length + this.#excess.length === 0 && this.#spill?.active !== true
   }
 
+  /** Whether the message would enter the queue without exceeding a limit. */
+  fits({ bytes }: Inbound): boolean {
+    return this.#admits && this.#queue.fits(bytes)
+  }
+
   push(inbound: Inbound): void {
     inbound.detach()
     if (this.#admits && this.#queue.push(inbound, inbound.bytes)) inbound.release()

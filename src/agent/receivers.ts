@@ -3,6 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { BATCH_BYTES } from '../../protocols/framing/constants.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { RETRY_MAX } from '../base/core/retry.ts'
 import { UrgencyQueue } from '../base/core/urgency-queue.ts'
@@ -18,6 +19,7 @@ import { ReceiveContext, type ReceiveHost } from './context.ts'
 import { type ExactlyOnceHost, exactlyOnce } from './exactly-once.ts'
 import { concurrencyOf, isExactlyOnce, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
+import { isReturnable } from './job.ts'
 import { Mailbox, type MailboxHost } from './mailbox.ts'
 import { type MailboxPlan, mailboxOf, withoutMailbox } from './mailbox-options.ts'
 import type { HandlerRecorder } from './recorder.ts'
@@ -101,9 +103,15 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#start(inbound)
       return
     }
-    this.#host.recorder?.queued(inbound.message)
     const urgency = urgencyOf(inbound.message)
-    this.#mailboxes.for(urgency).push(inbound)
+    const mailbox = this.#mailboxes.for(urgency)
+    // Beyond the limit it would keep its credit, and so hold up the large messages of every other handler.
+    if (inbound.bytes > BATCH_BYTES && this.returnsJobs && isReturnable(inbound) && !mailbox.fits(inbound)) {
+      this.#host.offers.giveBack(inbound)
+      return
+    }
+    this.#host.recorder?.queued(inbound.message)
+    mailbox.push(inbound)
     // A slot may be free while normal messages wait for the disk.
     if (urgency !== undefined) this.advance()
     this.watchQueue()
@@ -116,7 +124,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   }
 
   get #hasSlot(): boolean {
-    return this.unusedSlots > 0 && this.pauses === 0 && !this.#held && this.#exclusive === undefined
+    const open = this.pauses === 0 && !this.#held && !this.#host.handling.stopped
+    return open && this.unusedSlots > 0 && this.#exclusive === undefined
   }
 
   get #mayTake(): boolean {
@@ -194,6 +203,14 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       inbound.refuse(CANCELLED)
       return true
     }
+    if (this.#host.handling.history.adopt(inbound)) return true
+    // Its sender takes it for unstarted and sends it again, and this message must not run twice.
+    if (inbound.orphaned && inbound.message.guarantee?.maxRetries === 0) {
+      const error = new MeshError('ERR_LINK_CLOSED', 'The link to the sender closed before the message started.')
+      this.#host.dropped(inbound, error)
+      inbound.refuse(error)
+      return true
+    }
     const reported = lease.suspect ? undefined : lease.start()
     if (reported === undefined && !lease.suspect) return this.#invoke(inbound, key)
     void this.#startLater(inbound, key, reported)
@@ -238,10 +255,11 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     } catch (error) {
       this.#threw(context, error)
     }
-    this.afterCall(calledAt, later === undefined)
+    const ms = this.afterCall(calledAt, later === undefined)
     if (later === undefined) {
       this.#stats.end(began)
       context.ack()
+      this.#remember(context, ms)
       return true
     }
     this.#asynchronous = true
@@ -252,7 +270,14 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #threw(context: ReceiveContext, error: unknown): void {
     const thrown = !isRejection(error, context.message)
     if (thrown) this.reportFailure(context.message, context.attempt, error, context.signal)
-    context.refuse(error, undefined, thrown)
+    context.fail(error, undefined, thrown)
+  }
+
+  /** Records a run that has ended after `ms`, in case its message arrives again. */
+  #remember(context: ReceiveContext, ms: number): void {
+    const { handling, offers, name } = this.#host
+    handling.history.ended(context, ms)
+    if (context.failed && offers.instances(name).local > 1) handling.history.failed(context.inbound, this)
   }
 
   /** Rejects an unstarted message, and reports its loss if it is at-most-once. */
@@ -288,6 +313,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     ended: (() => void) | undefined
   ): void {
     this.running++
+    // The slot now bounds the message, so the sender can use its credit for others.
+    if (context.inbound.lease !== undefined) context.inbound.release()
     let over = false
     let tail = false
     let returned: (() => void) | undefined
@@ -297,6 +324,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#stats.end(began)
       this.#host.timerQueue.remove(context)
       this.#host.handling.delete(context)
+      this.#remember(context, this.#host.clock.monotonic() - startedAt)
       if (returned === undefined) ended?.()
       else returned()
       if (tail) this.#committing--
@@ -369,7 +397,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   /** Fails the attempt. While the handler keeps running, retries that wait behind it time out as well. */
   #expire(context: ReceiveContext, limit: number, error: MeshError): void {
-    context.refuse(error)
+    context.fail(error, undefined, false)
     context.abort(error)
     const { id, source, guarantee } = context.message
     let retries = (guarantee?.maxRetries ?? 0) + 1 - context.attempt

@@ -18,6 +18,7 @@ import type { ActiveCall } from './active-handlers.ts'
 import { CallContext, type ContextHost } from './context.ts'
 import { concurrencyOf, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
+import { INTERRUPTED } from './job.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
 import type { HandlerOptions, RequestHandler } from './types.ts'
@@ -264,6 +265,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   }
 
   #fail(call: ServedCall, error: unknown): void {
+    const { stopReason } = this.#host.handling
+    if (stopReason !== undefined) call.interrupt?.(INTERRUPTED, stopReason)
     this.#stats.failed++
     const thrown = !isRejection(error, call.message)
     if (thrown) this.reportFailure(call.message, new CallContext(call, this.#host).attempt, error, call.signal)

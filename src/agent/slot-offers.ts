@@ -57,6 +57,8 @@ interface Offer {
 
 export interface SlotOffersComponents {
   readonly clock: Clock
+  /** Whether the mesh may have nodes that this one does not know. */
+  crowded(): boolean
   /** How many instances of the agent this node knows, here and on other nodes. */
   instances(agent: string): { local: number; remote: number }
 }
@@ -71,19 +73,21 @@ export interface SlotOffersComponents {
 export class SlotOffers {
   readonly instances: SlotOffersComponents['instances']
   readonly #clock: Clock
+  readonly #crowded: () => boolean
   /** By flow, oldest first. */
   readonly #offers = new Map<string, Offer[]>()
   readonly #blocked = new Map<string, Timer>()
 
-  constructor({ clock, instances }: SlotOffersComponents) {
+  constructor({ clock, instances, crowded }: SlotOffersComponents) {
+    this.#crowded = crowded
     this.#clock = clock
     this.instances = instances
   }
 
-  /** Whether the agent has more than one instance. */
+  /** Whether the agent may have more than one instance. */
   isPool(agent: string): boolean {
     const { local, remote } = this.instances(agent)
-    return local + remote > 1
+    return local + remote > 1 || this.#crowded()
   }
 
   /** Deals with an arriving job that answers an offer or follows a returned job. Returns false for any other job. */

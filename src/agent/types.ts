@@ -26,9 +26,15 @@ export interface Context {
   ack(): void
   /**
    * Requests redelivery after `delay` ms, or by default according to the sender's retry strategy. Throws `ERR_CONFIG`
-   * if `delay` exceeds one day. Only for `receive`.
+   * if `delay` exceeds one day. It costs a retry. Only for `receive`.
    */
   nak(delay?: number): void
+  /**
+   * Hands the message back to its sender, which delivers it again after `ms`. It costs no retry, and other messages can
+   * use the slot once the handler returns. Throws `ERR_CONFIG` if `ms` exceeds one day, and `ERR_UNSUPPORTED` for an
+   * at-most-once message. Only for `receive`.
+   */
+  postpone(ms: number): void
   /** Rejects the message permanently. The send fails with `ERR_TERMINATED` and is not retried. Only for `receive`. */
   term(reason?: string): void
   /** Restarts `maxDuration` and an explicit attempt timeout. Only for `receive`. */

@@ -17,6 +17,7 @@ import type { Serve } from '../messaging/served-call.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import type { Resolver } from '../routing/resolver.ts'
+import type { RouteSync } from '../routing/route-sync.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
 import { protectBy } from '../security/protection-gate.ts'
 import type { PathMonitor } from '../selection/path-monitor.ts'
@@ -30,6 +31,7 @@ import { DeliveryService, type DeliveryServiceComponents } from './sender/delive
 import { Forwarder } from './sender/forwarder.ts'
 import { JobPools } from './sender/job-pools.ts'
 import { lossesOf, lost } from './sender/losses.ts'
+import { StalledJobs } from './sender/stalled-jobs.ts'
 
 interface Components extends FeatureContext<DeliveryEvent | SequencerEvent | WriteFailedEvent> {
   links: LinkTable
@@ -84,6 +86,7 @@ interface SenderComponents extends Components, ReceivingServices {
   datagrams: DatagramDriver | undefined
   router: Router
   resolver: Resolver
+  routeSync: Pick<RouteSync, 'vacatedAt'>
   foreign: ForeignTable
   paths: PathMonitor
   consensus: OrderingGroups
@@ -98,6 +101,7 @@ interface SendingServices {
   caller: Caller
   forwarder: Forwarder
   pools: JobPools
+  stalls: StalledJobs
   sent: SentLog
 }
 
@@ -113,8 +117,15 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
     clock,
     router,
     resolver,
+    emit,
     reserve: (peer, template, reservation) => caller.reserve(peer, template, reservation)
   })
+  const stalls = new StalledJobs({ clock, router, resolver, emit })
+  router.onChange = (agent, peer) => {
+    pools.changed(agent, peer)
+    stalls.changed(agent)
+    pointToPoint.paused.changed(agent)
+  }
   const shared = {
     self: host.peer,
     clock,
@@ -130,15 +141,17 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
     pointToPoint,
     pools,
     sent,
-    maxCrashes: limits.maxCrashes,
+    stalls,
+    limits,
+    random: () => rng.random(),
     bus: new LocalBus(clock),
     lost: (inbound: Inbound, error: unknown) => lost(components, inbound.target, inbound, error)
   }
-  const caller: Caller = new Caller({ ...shared, requests, asked: work.asked, serve: registry.serve })
+  const vacatedAt = (agent: string): number | undefined => components.routeSync.vacatedAt(agent)
+  const caller: Caller = new Caller({ ...shared, requests, asked: work.asked, vacatedAt, serve: registry.serve })
   const forwarder = new Forwarder({ ...shared, deliver: registry.accept, protect })
   const delivery = new DeliveryService({
     ...shared,
-    limits,
     emit,
     store,
     groups: consensus,
@@ -148,8 +161,7 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
       if (inbound.place === undefined) registry.deliver(inbound)
       else receiver.receive(inbound)
     },
-    random: () => rng.random(),
     nonce: () => Buffer.from(rng.bytes(16)).toString('base64url')
   })
-  return { delivery, caller, forwarder, pools, sent }
+  return { delivery, caller, forwarder, pools, stalls, sent }
 }

@@ -10,6 +10,7 @@ export type DeliveryEvent =
   | { kind: 'ids-forgotten'; count: number }
   /** A stored message cannot be decoded. It remains in the store. */
   | { kind: 'record-unreadable'; record: string; code: string; message: string }
+  | JobsWaitingEvent
   | SequenceResetEvent
   | SchedulerEvent
 
@@ -24,4 +25,36 @@ export interface SequenceResetEvent {
   kind: 'sequence-reset'
   peer: string
   message: string
+}
+
+/** Why jobs wait at their sender. */
+export type WaitReason = 'busy' | 'delay' | 'no-worker' | 'no-handler' | 'unreachable' | 'worker-lost'
+
+/** Jobs have waited for a second without a worker that could take them, or for a minute behind busy workers. */
+export interface JobsWaitingEvent {
+  kind: 'jobs-waiting'
+  agent: string
+  type: string
+  reason: Exclude<WaitReason, 'delay'>
+  count: number
+  /** The only node that may take them, if there is one. */
+  peer: string | undefined
+  message: string
+}
+
+const WAIT_MESSAGES: Readonly<Record<JobsWaitingEvent['reason'], string>> = {
+  busy: 'All workers are busy. Add workers or raise their concurrency.',
+  'no-worker': 'No matching instance of the agent is running. The jobs continue when one starts.',
+  'no-handler': 'No instance of the agent handles this type. Check the type, or deploy a worker that handles it.',
+  unreachable: 'The workers cannot be reached or take no jobs. The jobs continue when one recovers.',
+  'worker-lost': 'The worker of an exactly-once message is gone and may have handled it, so no other worker gets it.'
+}
+
+export function jobsWaiting(
+  { name: agent, operation: { type } }: { name: string; operation: { type: string } },
+  reason: JobsWaitingEvent['reason'],
+  count: number,
+  peer?: string
+): JobsWaitingEvent {
+  return { kind: 'jobs-waiting', agent, type, reason, count, peer, message: WAIT_MESSAGES[reason] }
 }

@@ -40,8 +40,6 @@ export interface GatewayComponents {
   register(agent: string | AgentContract, handlers: AgentHandlers, slots?: ExternalSlots): Promise<Agent>
   /** The error if the access rules forbid an external caller to host this agent. */
   hostRefusal(caller: string, name: string): MeshError | undefined
-  /** `limits.maxCrashes`. */
-  readonly maxCrashes: number
   readonly departures: Departures
   readonly actions: IdempotentActions
   /** The agents that external callers can reach. Excludes agents on external hosts. */

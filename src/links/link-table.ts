@@ -6,6 +6,7 @@ import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/typed-arrays.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
+import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
@@ -88,7 +89,7 @@ export class LinkTable implements Links, LinkOwner {
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
-      features: [JOBS_FEATURE, TYPED_ARRAYS_FEATURE, RUNS_FEATURE]
+      features: [JOBS_FEATURE, INTERRUPTIONS_FEATURE, TYPED_ARRAYS_FEATURE, RUNS_FEATURE]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
     this.#rounds.start()

@@ -1,7 +1,6 @@
 /** Acknowledgement timeouts: receivers send `hold` heartbeats, and senders fail attempts that get none. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
 import { Kind } from '../../protocols/point-to-point/constants.ts'
 import type { Clock, Timer } from '../base/ports.ts'
@@ -73,15 +72,14 @@ export class AckDeadlines {
     const now = this.#clock.monotonic()
     if (now - this.#sweepAt > STALL_MS) this.#extendDeadlines(now - this.#sweepAt, now)
     for (const link of this.#links) {
-      const { sent, heldUpTo, heldAt } = link.state as LinkState
-      if (sent.size === 0) continue
+      const state = link.state as LinkState
+      if (state.sent.size === 0) continue
       this.awaited()
-      for (const [sequence, { entry, at }] of [...sent]) {
-        const heard = sequence <= heldUpTo ? Math.max(at, heldAt) : at
-        if (now - heard <= entry.timeout) continue
-        entry.unstarted ||= !entry.running && sequence <= heldUpTo && supportsJobs(link.remote)
-        sent.settle(sequence)
-        entry.failed(new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`), undefined)
+      for (const [sequence, { entry, at }] of [...state.sent]) {
+        // A heartbeat also vouches for later messages, which wait for credit or are still on their way.
+        const heard = sequence <= state.heldUpTo ? state.heldAt : Math.max(at, state.heldAt)
+        if (now - heard <= entry.timeout || (entry.exclusive && !link.attached)) continue
+        state.lose(sequence, new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`), true, false)
       }
     }
   }
@@ -91,7 +89,7 @@ export class AckDeadlines {
     for (const link of this.#links) {
       const state = link.state as LinkState
       state.heldAt = Math.min(now, state.heldAt + ms)
-      for (const [, sent] of state.sent) sent.at = Math.min(now, sent.at + ms)
+      for (const [, sent] of state.sent) sent.at = Math.max(sent.at, Math.min(now, sent.at + ms))
     }
   }
 

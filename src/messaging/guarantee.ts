@@ -1,7 +1,7 @@
 import type { Delivery, DeliveryGuarantee, RetryStrategy } from '../../protocols/envelope/message.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import type { RetryPolicy } from '../base/core/retry.ts'
-import { isCount, isDuration } from './options.ts'
+import { checkDelay, isCount, isDuration } from './options.ts'
 import type { GuaranteeOptions, SendOptions } from './types.ts'
 
 /** A message's delivery guarantee, resolved from its send options and validated. */
@@ -28,7 +28,15 @@ export interface GuaranteeDefaults {
 
 const DELIVERIES: readonly Delivery[] = ['at-most-once', 'at-least-once', 'exactly-once']
 const STRATEGIES: readonly RetryStrategy[] = ['fixed', 'linear', 'exponential']
-const MEMBERS = new Set(['timeout', 'retryStrategy', 'maxRetries', 'acknowledgmentRequired', 'duplicateDetection'])
+const MEMBERS = new Set([
+  'timeout',
+  'retryStrategy',
+  'maxRetries',
+  'retryDelay',
+  'maxRetryDelay',
+  'acknowledgmentRequired',
+  'duplicateDetection'
+])
 
 /** Top-level options take precedence over those in `guarantee`. Throws `ERR_CONFIG`. */
 export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: GuaranteeDefaults): Guarantee {
@@ -45,12 +53,31 @@ export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: G
     throw invalidOption(keyOf(options, 'retryStrategy'), `one of ${STRATEGIES.join(', ')}`)
   const maxRetries = memberOf(options, 'maxRetries') ?? defaults.maxRetries
   if (!isCount(maxRetries)) throw invalidOption(keyOf(options, 'maxRetries'), 'a non-negative integer')
+  const [retryDelay, maxRetryDelay] = (['retryDelay', 'maxRetryDelay'] as const).map((name) => {
+    checkDelay(memberOf(options, name), keyOf(options, name))
+    return memberOf(options, name)
+  })
+  if (retryDelay !== undefined && maxRetryDelay !== undefined && maxRetryDelay < retryDelay)
+    throw invalidOption(keyOf(options, 'maxRetryDelay'), `at least retryDelay, which is ${retryDelay}`)
+  const policy = {
+    strategy,
+    maxRetries,
+    ...((retryDelay ?? maxRetryDelay) !== undefined && { retryDelay, maxRetryDelay })
+  }
   const acknowledged = flag(options, 'acknowledgmentRequired') ?? delivery !== 'at-most-once'
   const detected = flag(options, 'duplicateDetection') ?? false
   checkTogether(options, delivery, durable, acknowledged, detected)
   const numbered = acknowledged && (delivery === 'exactly-once' || durable || detected)
   const lease = guarantee.timeout === undefined && defaults.deliveryLease === true
-  return { delivery, timeout, lease, policy: { strategy, maxRetries }, acknowledged, numbered, durable }
+  return {
+    delivery,
+    timeout,
+    lease,
+    policy,
+    acknowledged,
+    numbered,
+    durable
+  }
 }
 
 /** Rebuilds the guarantee of a stored message. */
@@ -65,7 +92,12 @@ export function storedGuarantee(
     delivery,
     timeout: requested?.timeout ?? deliveryTimeout,
     lease: requested?.lease === true,
-    policy: { strategy: requested?.retryStrategy ?? 'exponential', maxRetries: requested?.maxRetries ?? maxRetries },
+    policy: {
+      strategy: requested?.retryStrategy ?? 'exponential',
+      maxRetries: requested?.maxRetries ?? maxRetries,
+      retryDelay: requested?.retryDelay,
+      maxRetryDelay: requested?.maxRetryDelay
+    },
     acknowledged,
     numbered: acknowledged && (delivery === 'exactly-once' || durable || requested?.duplicateDetection === true),
     durable
@@ -74,7 +106,7 @@ export function storedGuarantee(
 
 const MAX_TIMER = 2 ** 31 - 1
 
-type Shared = 'retryStrategy' | 'maxRetries' | 'acknowledgmentRequired' | 'duplicateDetection'
+type Shared = Exclude<keyof GuaranteeOptions, 'timeout'>
 
 function memberOf<K extends Shared>(options: SendOptions, name: K): SendOptions[K] {
   return options[name] ?? options.guarantee?.[name]

@@ -9,6 +9,10 @@ import type { PausedSenders } from './paused-senders.ts'
 export interface Lease {
   /** The sender takes the message back unstarted without counting an attempt. */
   readonly returnable: boolean
+  /** The sender understands `ERR_INTERRUPTED`. */
+  readonly interruptible: boolean
+  /** `start` has been called. */
+  readonly started: boolean
   /** The message may have crashed earlier workers and must run alone. */
   readonly suspect: boolean
   readonly cancelled: boolean

@@ -1,5 +1,7 @@
 /** The point-to-point protocol's state for one link, as both sender and receiver. */
 
+import type { MeshError } from '../../protocols/errors.ts'
+import type { RunState } from '../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { Kind } from '../../protocols/point-to-point/constants.ts'
 import type { FlushScheduler } from '../links/flush-scheduler.ts'
@@ -26,12 +28,15 @@ export interface Tracked {
   readonly running?: boolean
   readonly suspect?: boolean
   readonly cancelled?: boolean
-  /** Set before `failed` if the receiver was lost while the message only waited in its queue. */
-  unstarted?: boolean
+  /** Once sent, it cannot go to another worker. It waits for its link to open or fail, so that its fate is known. */
+  readonly exclusive?: boolean
+  /** Replaces `failed` if no answer came. The receiver was `silent` unless the link closed while it was in use. */
+  lost?(error: unknown, run: RunState, silent: boolean): void
 }
 
 export interface Sent {
   entry: Tracked
+  /** When it should have reached the receiver, in monotonic ms. */
   at: number
 }
 
@@ -62,12 +67,19 @@ export class LinkState {
     this.acks = new AckBatch(link, turn)
   }
 
-  /** The receiver is lost. Marks the messages that are known to have only waited there. */
-  markUnstarted(): void {
-    if (!supportsJobs(this.#link.remote)) return
-    const open = [...this.sent]
-    const wasBusy = open.some(([, { entry }]) => entry.running)
-    for (const [sequence, { entry }] of open) entry.unstarted = !entry.running && (wasBusy || sequence <= this.heldUpTo)
+  /** Fails a message that has had no answer. `busy` says that another message of the link was running. */
+  lose(sequence: number, error: MeshError, silent: boolean, busy: boolean): void {
+    const entry = this.sent.settle(sequence)?.entry
+    if (entry?.lost === undefined) entry?.failed(error, undefined)
+    else entry.lost(error, this.#runOf(sequence, busy), silent)
+  }
+
+  /** What is known about a message whose start was not reported. */
+  #runOf(sequence: number, busy: boolean): RunState {
+    const { attached, closed, reader, greeted } = this.#link
+    if (closed && !attached) return 'unsent'
+    if (reader !== undefined && !supportsJobs(reader)) return 'unreported'
+    return greeted && (busy || sequence <= this.heldUpTo) ? 'queued' : 'sent'
   }
 
   /** Acknowledgements of duplicates. Allocated lazily because they are rare. */

@@ -69,6 +69,12 @@ export class LocalInbound implements Inbound, Lease {
   get returnable(): boolean {
     return true
   }
+  get interruptible(): boolean {
+    return true
+  }
+  get started(): boolean {
+    return this.#tracked?.running === true
+  }
   get suspect(): boolean {
     return this.#tracked?.suspect === true
   }

@@ -55,6 +55,8 @@ export function sameOptions(a: SendOptions, b: SendOptions): boolean {
     a.latency === b.latency &&
     a.maxRetries === b.maxRetries &&
     a.retryStrategy === b.retryStrategy &&
+    a.retryDelay === b.retryDelay &&
+    a.maxRetryDelay === b.maxRetryDelay &&
     a.datacontenttype === b.datacontenttype &&
     a.dataschema === b.dataschema &&
     a.durable === b.durable &&

@@ -46,9 +46,9 @@ export function checkMessage(options: MessageOptions & { key?: string | undefine
 }
 
 /** Throws `ERR_CONFIG`. */
-export function checkDelay(delay: unknown): void {
+export function checkDelay(delay: unknown, key = 'delay'): void {
   if (delay !== undefined && !(isDuration(delay) && delay <= MAX_RETRY_AFTER))
-    throw invalidOption('delay', `a number of ms from 0 to ${MAX_RETRY_AFTER} (one day)`)
+    throw invalidOption(key, `a number of ms from 0 to ${MAX_RETRY_AFTER} (one day)`)
 }
 
 const PROTECTION = ['sign', 'authenticate', 'encrypt'] as const
@@ -58,7 +58,8 @@ const SEND_OPTIONS = new Set([
   ...MESSAGE_OPTIONS,
   ...PROTECTION,
   ...['delivery', 'key', 'durable', 'to', 'delay', 'at'],
-  ...['maxRetries', 'retryStrategy', 'acknowledgmentRequired', 'duplicateDetection', 'guarantee', 'signal', 'timeout']
+  ...['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay'],
+  ...['acknowledgmentRequired', 'duplicateDetection', 'guarantee', 'signal', 'timeout']
 ])
 /** The members of `RequestOptions`, plus `delivery` so that callers can spread a type's characteristics. */
 const REQUEST_OPTIONS = new Set([

@@ -43,9 +43,9 @@ export class PausedFlows {
     return true
   }
 
-  /** Wakes the agent's waiting sends, because a new instance may have capacity. */
-  joined(agent: string): void {
-    for (const flow of this.#waiting.keys()) if (flow.startsWith(flowOf(agent, ''))) this.#wake(flow)
+  /** Wakes the agent's waiting sends, because its instances have changed. */
+  changed(agent: string): void {
+    for (const flow of [...this.#waiting.keys()]) if (flow.startsWith(flowOf(agent, ''))) this.#wake(flow)
   }
 
   /** Runs synchronously, so that new sends cannot overtake waiting ones. */

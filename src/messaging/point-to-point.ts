@@ -4,7 +4,7 @@ import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError } from '../../protocols/errors.ts'
-import { COUNTED, LANES } from '../../protocols/framing/constants.ts'
+import { BATCH_BYTES, COUNTED, LANES } from '../../protocols/framing/constants.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import {
   decodeAck,
@@ -26,11 +26,13 @@ import type { StreamLink } from '../links/link.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import { AckDeadlines } from './ack-deadlines.ts'
 import type { Deliver } from './inbound.ts'
-import { LinkState, type Sent, type Tracked } from './link-state.ts'
+import { HOLD_INTERVAL_MS, LinkState, type Sent, type Tracked } from './link-state.ts'
 import { PausedFlows } from './paused-flows.ts'
 import { type Forwarding, RemoteInbound } from './remote-inbound.ts'
 
 const MAX_CANCELLED = 16_384
+/** The receiver cannot confirm a large message before all of it has arrived. Its timeout allows for 4 Mbit/s. */
+const SLOW_BYTES_PER_MS = 500
 
 export interface PointToPointOptions {
   clock: Clock
@@ -93,7 +95,7 @@ export class PointToPoint implements LinkHandler {
     let at = link.begin(Kind.tracked | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
     const writable = link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, state, entry)
+    this.#follow(link, state, entry, bound)
     return writable
   }
 
@@ -106,7 +108,7 @@ export class PointToPoint implements LinkHandler {
     at = writeVarint(link.buffer, at, attempt)
     at = writeProducerSequence(link.buffer, at, place)
     link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, state, entry)
+    this.#follow(link, state, entry, bound)
   }
 
   /** Tells the receiver, on this node or another, that `entry` is now `cancelled`. */
@@ -130,11 +132,12 @@ export class PointToPoint implements LinkHandler {
     if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
-  #follow(link: StreamLink, state: LinkState, entry: Tracked): void {
+  #follow(link: StreamLink, state: LinkState, entry: Tracked, bytes: number): void {
     if (state.sent.size === EARLY_FLUSH_MESSAGES - 1) link.flush()
     // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
-    state.sent.push({ entry, at: this.#options.turn.monotonic })
+    const transfer = bytes > BATCH_BYTES ? Math.max(bytes, link.queued) / SLOW_BYTES_PER_MS : 0
+    state.sent.push({ entry, at: this.#options.turn.monotonic + transfer })
     this.#deadlines.awaited()
   }
 
@@ -224,11 +227,10 @@ export class PointToPoint implements LinkHandler {
     const cause = new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed before an acknowledgement`, {
       cause: error
     })
-    state.markUnstarted()
-    for (const [sequence, { entry }] of [...state.sent]) {
-      state.sent.settle(sequence)
-      entry.failed(cause, undefined)
-    }
+    const open = [...state.sent]
+    const busy = open.some(([, { entry }]) => entry.running)
+    const silent = this.#options.clock.monotonic() - link.heardAt > 2 * HOLD_INTERVAL_MS
+    for (const [sequence] of open) state.lose(sequence, cause, silent, busy)
     if (state.open > 0) this.#options.orphaned(cause)
   }
 

@@ -4,6 +4,7 @@ import { MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { COUNTED } from '../../protocols/framing/constants.ts'
+import { supportsInterruptions } from '../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
 import { encodeFail } from '../../protocols/request-response/codec.ts'
@@ -150,6 +151,12 @@ export class RemoteCall implements ServedCall, Due, HasId {
     this.fail(reason, true)
     this.#abort?.abort(reason)
     this.onCancel?.()
+  }
+
+  interrupt(answer: MeshError, reason: MeshError): void {
+    if (this.over || !supportsInterruptions(this.link.remote)) return
+    this.link.sendInOrder(Kind.fail, encodeFail(this.number, { ...toRemoteShape(answer), thrown: false }))
+    this.cancel(reason)
   }
 
   /** Ends the call without a reply, and aborts its handler. */

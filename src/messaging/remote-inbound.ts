@@ -2,6 +2,7 @@
 
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { toRemoteShape } from '../../protocols/errors.ts'
+import { supportsInterruptions } from '../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import {
   encodeFlow,
@@ -37,6 +38,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   /** Undefined for an unacknowledged message. */
   readonly #linkState: LinkState | undefined
   readonly #sequence: number
+  started = false
   #holdsCredit = true
   #settled = false
   #reported = false
@@ -93,6 +95,10 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     return supportsJobs(this.#link.remote)
   }
 
+  get interruptible(): boolean {
+    return supportsInterruptions(this.#link.remote)
+  }
+
   get cancelled(): boolean {
     return this.#linkState!.cancelled?.has(this.#sequence) === true
   }
@@ -100,6 +106,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   /** The report is written before the handler runs, because the handler may end the process at once. */
   start(): Promise<unknown> | undefined {
     const linkState = this.#linkState!
+    this.started = true
     if ((this.attempt === 1 && linkState.startReports <= 0) || !this.returnable) return undefined
     linkState.startReports--
     this.#reported = true
@@ -170,6 +177,8 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     this.#linkState.open--
     if (this.#link.closed) return
     const shape = { ...toRemoteShape(error), thrown }
+    // An older sender would charge a retry for this answer. It learns of the stop when the link closes.
+    if (shape.code === 'ERR_INTERRUPTED' && !thrown && !this.interruptible) return
     this.#link.send(Kind.nak, encodeNak({ sequence: this.#sequence, error: shape, delay }), false)
   }
 

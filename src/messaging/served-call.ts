@@ -43,6 +43,8 @@ export interface ServedCall {
   fail(error: unknown, thrown?: boolean): void
   /** Fails the call while its handler runs, and aborts the handler's signal. */
   abort(reason: MeshError): void
+  /** Ends the call with `answer` because the node stops, if the client understands that. `reason` aborts the signal. */
+  interrupt?(answer: MeshError, reason: MeshError): void
 }
 
 /** Accepts an incoming request. */

@@ -15,6 +15,7 @@ import { characteristicsOf } from '../../protocols/envelope/taxonomy.ts'
 import { validateMessage } from '../../protocols/envelope/validate.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Lane } from '../../protocols/framing/constants.ts'
+import { type Operation, operationOf } from '../../protocols/jobs/operations.ts'
 import { flowOf } from '../../protocols/point-to-point/codec.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
@@ -33,8 +34,7 @@ import type { MessageOptions, SendOptions, Target } from './types.ts'
 export interface Template extends Guarantee {
   readonly attributes: AttributeSet
   readonly name: string
-  /** The default destination key. An individual message may narrow it. */
-  readonly destination: string
+  readonly operation: Operation
   /** The flow that the receiver can pause. */
   readonly flow: string
   readonly peer: string | undefined
@@ -164,7 +164,7 @@ export class Templates {
     return {
       attributes,
       name,
-      destination: destinationOf(name),
+      operation: operationOf(this.#pattern === 'point-to-point' ? 'receive' : 'handle', type),
       flow,
       peer,
       instance,
@@ -192,10 +192,6 @@ function securityOf(
   return delegation === undefined ? marks : { ...marks, delegation }
 }
 
-export function destinationOf(agent: string, peer = '', instance = ''): string {
-  return `${agent}\0${peer}\0${instance}`
-}
-
 /** Rebuilds the template of a stored message. */
 export function storedTemplate(
   attributes: AttributeSet,
@@ -209,7 +205,7 @@ export function storedTemplate(
     ...storedGuarantee(attributes.guarantee, durable, defaults),
     attributes,
     name,
-    destination: destinationOf(name),
+    operation: operationOf('receive', type),
     flow: flowOf(name, type, urgencyOf(attributes)),
     peer: routing?.peer,
     instance: routing?.instance,
@@ -223,11 +219,18 @@ export function storedTemplate(
 
 function wireGuarantee(guarantee: Guarantee, { ordering, group }: Order): DeliveryGuarantee {
   const { delivery: mode, timeout, policy, acknowledged, numbered } = guarantee
-  const { strategy: retryStrategy, maxRetries } = policy
+  const { strategy: retryStrategy, maxRetries, retryDelay, maxRetryDelay } = policy
   const order = group === undefined ? { ordering } : { ordering, group }
   const all = { mode, ...order, timeout, retryStrategy, maxRetries, acknowledgmentRequired: acknowledged }
   const { lease, durable } = guarantee
-  return { ...all, ...(numbered && { duplicateDetection: true }), ...(lease && { lease }), ...(durable && { durable }) }
+  return {
+    ...all,
+    ...(retryDelay !== undefined && { retryDelay }),
+    ...(maxRetryDelay !== undefined && { maxRetryDelay }),
+    ...(numbered && { duplicateDetection: true }),
+    ...(lease && { lease }),
+    ...(durable && { durable })
+  }
 }
 
 /** Throws `ERR_CONFIG`. */

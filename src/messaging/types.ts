@@ -147,6 +147,13 @@ export interface SendOptions extends MessageOptions {
   maxRetries?: number | undefined
   /** How the delay between retries grows. Default `'exponential'`, with full jitter. */
   retryStrategy?: RetryStrategy | undefined
+  /**
+   * The delay in ms before the first retry after a handler has failed. Later delays grow from it. By default the first
+   * delay is random and at most 100 ms.
+   */
+  retryDelay?: number | undefined
+  /** The longest delay between retries, in ms. Default: 50 times `retryDelay`, and at least 5,000. */
+  maxRetryDelay?: number | undefined
   /** If false, the message is retried only until a link accepts it, and then settles as `'sent'`. Default true. */
   acknowledgmentRequired?: boolean | undefined
   /**
@@ -164,6 +171,8 @@ export interface GuaranteeOptions {
   timeout?: number | undefined
   retryStrategy?: RetryStrategy | undefined
   maxRetries?: number | undefined
+  retryDelay?: number | undefined
+  maxRetryDelay?: number | undefined
   acknowledgmentRequired?: boolean | undefined
   duplicateDetection?: boolean | undefined
 }

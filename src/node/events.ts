@@ -16,7 +16,7 @@ import type { PipelineEvent } from '../pipeline/port.ts'
 import type { PubSubEvent } from '../pubsub/types.ts'
 import type { RateLimitEvent } from '../rate-limits/types.ts'
 import type { CircuitEvent } from '../routing/core/circuit-breaker.ts'
-import type { AgentChange, PeerEvent } from '../routing/events.ts'
+import type { AgentChange, EjectionEvent, PeerEvent } from '../routing/events.ts'
 import type { AuthorityEvent } from '../security/authorization/events.ts'
 import type { KeyEvent } from '../security/keys/events.ts'
 import type { ProtectionEvent } from '../security/protection-gate.ts'
@@ -47,6 +47,7 @@ export type NodeEventBody =
   | CausalEvent
   | SequencerEvent
   | CircuitEvent
+  | EjectionEvent
   | PathChange
   | PubSubEvent
   | GossipEvent

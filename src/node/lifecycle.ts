@@ -60,7 +60,6 @@ export class Lifecycle {
       register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
       hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
-      maxCrashes: services.config.limits.maxCrashes,
       departures: new Departures(services.membership, clock),
       actions: services.delivery.actions,
       agents: (name) => routeSync.locations(name, registry),
@@ -148,7 +147,11 @@ export class Lifecycle {
     services.work.stop()
     services.delivery.stop()
     services.caller.stop()
+    // While the links are open, tell the senders which jobs were interrupted and which were handled.
+    services.handling.end(stopped)
+    await services.receiver.quiet()
     services.pools.stop(stopped)
+    services.stalls.stop()
     services.requests.stop()
     services.pointToPoint.stop()
     services.order.stop()
@@ -159,7 +162,6 @@ export class Lifecycle {
     services.refusals.stop()
     await services.links.stop()
     await services.datagrams?.stop()
-    services.handling.end(stopped)
     // Record the handled messages, even though their acknowledgements can no longer be sent.
     await services.receiver.quiet()
     await services.host.stop()

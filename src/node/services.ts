@@ -22,6 +22,7 @@ import type { IdempotentReceiver } from '../delivery/receiver/idempotent-receive
 import type { Caller } from '../delivery/requests/caller.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
 import type { JobPools } from '../delivery/sender/job-pools.ts'
+import type { StalledJobs } from '../delivery/sender/stalled-jobs.ts'
 import { whenNeeded } from '../directory/activation.ts'
 import { createDirectory } from '../directory/directory.ts'
 import type { Directory } from '../directory/types.ts'
@@ -119,6 +120,7 @@ export class Services {
   readonly delivery: DeliveryService
   readonly caller: Caller
   readonly pools: JobPools
+  readonly stalls: StalledJobs
   readonly timerQueue: TimerQueue<ReceiveContext>
   readonly handling: ActiveHandlers
   readonly persistence: NodeStorage
@@ -225,6 +227,7 @@ export class Services {
     this.delivery = sending.delivery
     this.caller = sending.caller
     this.pools = sending.pools
+    this.stalls = sending.stalls
     this.sent = sending.sent
     const deliveryTier = { ...routingTier, ...sending }
 
@@ -317,9 +320,7 @@ export class Services {
     if (event.kind === 'refused' && ('code' in event ? event.code === 'ERR_UNTRUSTED' : event.reason === 'stale')) {
       this.keys.checkClock(event.peer)
     }
-    if (event.kind === 'agent-up' || event.kind === 'agent-down') this.pools.changed(event.name, event.peer)
     if (event.kind === 'agent-up') {
-      this.delivery.wake(event.name)
       this.registry.rebalance(event.name)
       this.localState.check(event.name)
     }

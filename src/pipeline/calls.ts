@@ -3,6 +3,8 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { Limits } from '../base/limits.ts'
+import type { Clock } from '../base/ports.ts'
+import { acquitSurvivors } from '../delivery/core/worker-loss.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
 import { sourceOf } from '../messaging/source.ts'
@@ -14,7 +16,8 @@ export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
-  router: Pick<Router, 'has'>
+  router: Pick<Router, 'has' | 'group'>
+  clock: Clock
   agents: Pick<AgentManager, 'register'>
   caller: Pick<Caller, 'request'>
   protect: Protect
@@ -31,6 +34,7 @@ export function pipelineCalls({
   lineage,
   limits,
   router,
+  clock,
   agents,
   caller,
   protect
@@ -48,16 +52,18 @@ export function pipelineCalls({
     return own
   }
   return {
-    request: (agent, data, { type, routing, trace, attempt = 1, timeout = limits.requestTimeout, signal }) => {
+    request: (agent, data, { type, routing, trace, attempt = 1, timeout = limits.requestTimeout, signal, stage }) => {
       const { pipeline = '', correlation } = routing
       return caller.request(templatesOf(pipeline).for(agent, { type }), data, {
         overrides: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
         constraints: undefined,
         timeout,
         signal,
-        idempotent: false
+        idempotent: false,
+        stage
       })
     },
+    acquit: (agent, charges) => acquitSurvivors(charges, router.group(agent), clock.monotonic(), limits.failureTimeout),
     host: async (name, handlers, wait = {}) => {
       if (router.has(name)) {
         throw new MeshError(

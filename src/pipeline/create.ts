@@ -35,6 +35,7 @@ export function createPipelines({ limits }: { limits: Limits }, components: Comp
     lineage,
     limits,
     router,
+    clock,
     agents,
     protect: protectBy(policy),
     caller: { request: tracedRequest(request, tracer, sent.transportTo, (call, item) => items.startCall(call, item)) }

@@ -6,6 +6,10 @@ import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
 import type { Clock, RandomSource, Timer } from '../base/ports.ts'
+import type { Outcome } from '../delivery/core/failure-policy.ts'
+import { lossOf } from '../delivery/core/worker-loss.ts'
+import { outcomeOfRequest } from '../delivery/requests/failover.ts'
+import type { Member } from '../routing/core/target-group.ts'
 import { AdmissionQueue } from './admission-queue.ts'
 import { PipelineMachine } from './core/machine.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan } from './core/types.ts'
@@ -195,12 +199,24 @@ export class PipelineDriver {
     }
   }
 
-  async #call({ sequence, attempt, stage, value }: PipelineEffect & { kind: 'call' }): Promise<void> {
+  async #call({
+    sequence,
+    attempt,
+    stage,
+    value,
+    charges,
+    established
+  }: PipelineEffect & { kind: 'call' }): Promise<void> {
     const cancellation = new Cancellation()
     this.#calls.set(sequence, cancellation)
     const began = this.#clock.monotonic()
     const correlation = `${this.#run}/${sequence}`
     let input: PipelineInput
+    let member: Member | undefined
+    const sentTo = (chosen: Member): void => {
+      member = chosen
+      if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
+    }
     try {
       const { data } = await this.#port.request(stage.agent, value, {
         type: stage.name,
@@ -208,11 +224,17 @@ export class PipelineDriver {
         trace: this.#owners.get(sequence)?.trace ?? rootTrace(correlation, false),
         attempt,
         signal: cancellation,
-        timeout: stage.timeout
+        timeout: stage.timeout,
+        stage: { failedOn: charges?.failedOn ?? [], established, sentTo }
       })
       input = { kind: 'succeeded', sequence, attempt, value: data }
     } catch (error) {
-      input = { kind: 'failed', sequence, attempt, error, crashed: isWorkerLoss(error) }
+      const outcome = outcomeOfStage(error)
+      if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
+      // A gateway that reports a lost worker is alive itself, so each report counts.
+      const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)
+      const worker = outcome === 'crashed' ? process : member?.target.place.peer
+      input = { kind: 'failed', sequence, attempt, error, outcome, worker }
     }
     this.#flushWithdrawals()
     if (this.#calls.get(sequence) !== cancellation) return
@@ -266,10 +288,10 @@ export class PipelineDriver {
   }
 }
 
-/** Whether the connection to the worker broke while the handler may have been running. */
-function isWorkerLoss(error: unknown): boolean {
-  if (!(error instanceof MeshError) || error instanceof RemoteError) return false
-  return error.code === 'ERR_LINK_CLOSED' && error.details?.['started'] !== false
+/** The request has already waited for a worker as long as it may, so a further wait costs one of the stage's retries. */
+function outcomeOfStage(error: unknown): Outcome {
+  const outcome = outcomeOfRequest(error)
+  return outcome === 'not-started' || outcome === 'postponed' ? 'shed' : outcome
 }
 
 /** The error for a failed item. It names the stage, the attempts and the other items in flight. */

@@ -91,6 +91,7 @@ const stage = v.pipe(
     (given): StagePlan => ({
       ...given,
       maxCrashes: given.maxCrashes ?? Math.max(3, (given.retries ?? 0) + 1),
+      repeatable: given.retries !== 0,
       timeout: given.timeout ?? Number.POSITIVE_INFINITY,
       retries: given.retries ?? (given.onError === 'retry' ? 3 : 0)
     })

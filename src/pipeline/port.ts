@@ -2,6 +2,8 @@
 
 import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message.ts'
 import type { Cancellable } from '../base/cancellation.ts'
+import type { Charges } from '../delivery/core/failure-policy.ts'
+import type { StageCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
 import type { WaitOptions } from './wait.ts'
 
@@ -16,6 +18,7 @@ export interface StageCall {
   signal?: Cancellable | undefined
   /** In ms. */
   timeout?: number | undefined
+  stage?: StageCallOptions | undefined
 }
 
 /** A handler of a pipeline's internal agent. The signal aborts when the caller gives up. */
@@ -24,6 +27,8 @@ export type PipelineHandler = (message: Message, ctx: { readonly signal: AbortSi
 export interface PipelinePort {
   /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
   request(agent: string, data: unknown, call: StageCall): Promise<Message>
+  /** Takes back the crashes that were charged for workers of the agent that are alive. */
+  acquit?(agent: string, charges: Charges): void
   /** Registers an agent; resolves once the mesh can find it. */
   host(
     agent: string,

@@ -6,7 +6,7 @@ import type { MembershipDriver } from '../membership/types.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import type { CircuitEvent } from './core/circuit-breaker.ts'
 import { Router } from './core/router.ts'
-import type { AgentChange, PeerEvent } from './events.ts'
+import type { AgentChange, EjectionEvent, PeerEvent } from './events.ts'
 import { ForeignTable } from './foreign-hosts.ts'
 import { Resolver } from './resolver.ts'
 import { type Claims, RouteSync } from './route-sync.ts'
@@ -17,7 +17,7 @@ interface Config {
   limits: Limits
 }
 
-interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent> {
+interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent | EjectionEvent> {
   membership: MembershipDriver
   directory: Directory
   /** Decides which hosts may offer an agent name. */

@@ -8,7 +8,7 @@ import type { Directory } from '../directory/types.ts'
 import type { Membership } from '../membership/types.ts'
 import { fits, type RouteConstraints } from './core/route-constraints.ts'
 import type { Router } from './core/router.ts'
-import type { Member } from './core/target-group.ts'
+import { ANY_INSTANCE, type Member } from './core/target-group.ts'
 import { noAgentError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
 import type { Claims } from './route-sync.ts'
@@ -29,8 +29,6 @@ export interface ResolverComponents {
   throttled: () => void
 }
 
-/** The placeholder instance of a node found through the directory. That node picks the real one. */
-export const ANY_INSTANCE = '*'
 /** How long a directory result is used. */
 const ROUTE_TTL_MS = 30_000
 /** How long a stale directory result is ignored, about the time of a restart. */
@@ -38,6 +36,8 @@ const NEGATIVE_TTL_MS = 2_000
 const MAX_REFUSED = 4_096
 /** Nodes taken from one lookup, in case one is gone. */
 const MAX_RESULTS = 3
+/** How often the directory is asked for further instances of one name. */
+const WIDEN_INTERVAL_MS = 2_000
 
 /**
  * With a complete view, an unknown name does not exist. If membership spreads indirectly, the resolver waits for an
@@ -48,6 +48,8 @@ export class Resolver {
   readonly #lookups = new Map<string, Promise<void>>()
   /** Temporary routes that have not expired. */
   readonly #temporaryRoutes = new Set<{ name: string; peer: string }>()
+  /** The latest search for further instances of each name. */
+  readonly #widenings = new ExpiringCache<Promise<void>>(MAX_REFUSED)
   readonly #refused = new ExpiringCache<true>(MAX_REFUSED)
 
   constructor(components: ResolverComponents) {
@@ -86,6 +88,31 @@ export class Resolver {
     } else this.#found(name, constraints).then(found, failed)
   }
 
+  /** Whether a name without a known instance certainly has none. */
+  get complete(): boolean {
+    return !this.#components.membership.partial
+  }
+
+  /**
+   * Adds the instances beyond the membership view to the router. Call it when the known ones are busy or unfit. Never
+   * rejects, and returns undefined if the view has room for the whole mesh.
+   */
+  widen(name: string): Promise<void> | undefined {
+    const { membership, clock, resolveTimeout } = this.#components
+    if (!membership.crowded) return undefined
+    const now = clock.monotonic()
+    let search = this.#widenings.get(name, now)
+    if (search === undefined) {
+      const deadline = new AbortController()
+      const timer = clock.after(resolveTimeout, () => deadline.abort())
+      search = this.#queryDirectory(name, undefined, deadline.signal, () => false)
+        .catch(() => {})
+        .finally(() => timer.cancel())
+      this.#widenings.set(name, search, now + WIDEN_INTERVAL_MS)
+    }
+    return search
+  }
+
   #found(name: string, constraints: RouteConstraints | undefined): Promise<void> {
     const { router, membership, foreign } = this.#components
     if (
@@ -105,7 +132,7 @@ export class Resolver {
     let asking = this.#lookups.get(key)
     if (asking === undefined) {
       const found = membership.crowded
-        ? this.#lookUp(name, constraints?.peer, otherwise)
+        ? this.#lookUp(name, constraints, otherwise)
         : this.#awaitAnnouncement(name, constraints?.peer, otherwise)
       asking = found.finally(() => this.#lookups.delete(key))
       this.#lookups.set(key, asking)
@@ -192,12 +219,17 @@ export class Resolver {
   }
 
   /** Resolves at the directory's first result, and collects a few more in the background. */
-  #lookUp(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
+  #lookUp(name: string, constraints: RouteConstraints | undefined, otherwise: MeshError): Promise<void> {
     const { clock, resolveTimeout } = this.#components
     const found = Promise.withResolvers<void>()
     const deadline = new AbortController()
     const timer = clock.after(resolveTimeout, () => deadline.abort(otherwise))
-    void this.#queryDirectory(name, wanted, deadline.signal, found.resolve)
+    let count = 0
+    const onResult = (): boolean => {
+      found.resolve()
+      return ++count >= MAX_RESULTS
+    }
+    void this.#queryDirectory(name, constraints, deadline.signal, onResult)
       .catch(() => {})
       .finally(() => {
         timer.cancel()
@@ -206,33 +238,28 @@ export class Resolver {
     return found.promise
   }
 
+  /** `onResult` is called for each usable host, and ends the search by returning true. */
   async #queryDirectory(
     name: string,
-    wanted: string | undefined,
+    constraints: RouteConstraints | undefined,
     signal: AbortSignal,
-    found: () => void
+    onResult: () => boolean
   ): Promise<void> {
-    const { host, directory } = this.#components
-    let count = 0
+    const { host, directory, router, clock } = this.#components
     for await (const { peer, addresses } of directory.find(name, { signal })) {
-      if (peer === host.peer || (wanted !== undefined && peer !== wanted) || !this.#takes(name, peer)) continue
+      if (peer === host.peer || (constraints?.peer ?? peer) !== peer || !this.#mayUse(name, peer)) continue
       host.learn(peer, addresses)
-      found()
-      if (++count >= MAX_RESULTS) return
+      if (!router.group(name)?.targets.has(peer)) {
+        router.add(name, peer, ANY_INSTANCE)
+        this.#expireLater(name, peer)
+      }
+      if (router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()) return
     }
   }
 
-  /** Adds a directory result to the router. Returns false if it is known to be unusable. */
-  #takes(name: string, peer: string): boolean {
-    const { clock, router, claims } = this.#components
-    const now = clock.monotonic()
-    if (!claims.mayHost(name, peer)) return false
-    if (this.#refused.get(`${peer}/${name}`, now)) return false
-    const target = router.group(name)?.targets.get(peer)
-    if (target !== undefined) return target.circuit?.admits(now) !== false
-    router.add(name, peer, ANY_INSTANCE)
-    this.#expireLater(name, peer)
-    return true
+  #mayUse(name: string, peer: string): boolean {
+    const { clock, claims } = this.#components
+    return claims.mayHost(name, peer) && !this.#refused.get(`${peer}/${name}`, clock.monotonic())
   }
 }
 

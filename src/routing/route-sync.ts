@@ -1,5 +1,6 @@
 /** Keeps the router in step with the membership view, and emits peer and agent events. */
 
+import { parseOperations } from '../../protocols/jobs/operations.ts'
 import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
@@ -45,8 +46,8 @@ export class RouteSync {
   readonly #clock: Clock
   readonly #emit: (event: AgentChange | PeerEvent) => void
   readonly #claims: Claims
-  /** The last node of each name that has no instance, for `agent-moved` events. */
-  readonly #lastPeers = new BoundedMap<string, string>(MAX_LAST_PEERS)
+  /** The last node of each name that has no instance, and when it lost that instance in monotonic ms. */
+  readonly #lastPeers = new BoundedMap<string, { peer: string; at: number }>(MAX_LAST_PEERS)
   #timer: Timer | undefined
 
   constructor(
@@ -69,10 +70,14 @@ export class RouteSync {
     this.#timer?.cancel()
   }
 
-  localUp(name: string, instance: string, coordinated: string | undefined): void {
-    const { peer } = this.#membership.self
-    this.#router.add(name, peer, instance, coordinated)
-    this.#up(name, instance, peer)
+  /** Adds or updates a local instance. `announcement` is the value of its membership entry. */
+  localUp(name: string, instance: string, announcement: unknown): void {
+    this.#add(name, instance, this.#membership.self.peer, announcement)
+  }
+
+  /** When a name that has no instance lost its last one, in monotonic ms. Undefined if it never had one. */
+  vacatedAt(name: string): number | undefined {
+    return this.#lastPeers.get(name)?.at
   }
 
   localDown(name: string, instance: string): void {
@@ -161,15 +166,20 @@ export class RouteSync {
       this.#router.remove(name, peer, instance)
       if (known) this.#down(name, instance, peer)
     } else {
-      this.#router.place(record)
-      this.#router.add(name, peer, instance, coordinatedBy(value))
-      if (!known) this.#up(name, instance, peer)
+      this.#router.place(record).ephemeral = (value as { ephemeral?: unknown } | null)?.ephemeral === true
+      this.#add(name, instance, peer, value)
     }
+  }
+
+  #add(name: string, instance: string, peer: string, announcement: unknown): void {
+    const known = this.#router.group(name)?.member(peer, instance) !== undefined
+    this.#router.add(name, peer, instance, coordinatedBy(announcement), true, parseOperations(announcement))
+    if (!known) this.#up(name, instance, peer)
   }
 
   #up(name: string, instance: string, peer: string): void {
     this.#emit({ kind: 'agent-up', name, instance, peer })
-    const from = this.#lastPeers.get(name)
+    const from = this.#lastPeers.get(name)?.peer
     if (from === undefined) return
     this.#lastPeers.delete(name)
     if (from !== peer) this.#emit({ kind: 'agent-moved', name, instance, peer, from })
@@ -178,7 +188,7 @@ export class RouteSync {
   #down(name: string, instance: string, peer: string): void {
     this.#emit({ kind: 'agent-down', name, instance, peer })
     if (this.#router.has(name)) return
-    this.#lastPeers.set(name, peer)
+    this.#lastPeers.set(name, { peer, at: this.#clock.monotonic() })
   }
 
   #refresh(): void {

@@ -2,6 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_ANNOUNCED_OPERATIONS } from '../../../protocols/jobs/operations.ts'
 import { pipelineOf } from '../../../protocols/pipeline/constants.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import { Agent } from '../../agent/agent.ts'
@@ -63,6 +64,8 @@ export interface AgentManagerComponents {
   offers: SlotOffers
   /** The state backend of agents that are not coordinated. */
   stateBackend: () => StateBackend
+  /** Whether this node has no data folder. */
+  ephemeral: () => boolean
   /** The coordinator of a group, by default the control plane. Throws `ERR_NO_CONSENSUS` or `ERR_CONFIG`. */
   coordinator: (group: unknown) => { coordinator: Coordinator; parts: GroupComponents }
   limits: Limits
@@ -161,13 +164,11 @@ export class AgentManager {
 
   /** Announces an agent that is already in the registry. */
   async #announce(local: Hosted, options: WaitOptions): Promise<void> {
-    const { routeSync, membership, directory, clock } = this.#components
-    const { name, instance, coordinated } = local
-    routeSync.localUp(name, instance, coordinated)
+    const { membership, directory, clock } = this.#components
+    const { name, instance, inbox } = local
+    inbox.onHandler = () => void this.#publish(local)
+    const version = this.#publish(local)
     directory.provide(name)
-    // The digest is set first, so that `version` covers it.
-    this.#list(local)
-    const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
     await withDeadline(membership.announced(version), clock, options)
     // Nodes outside the membership view can find it only through the directory.
     if (!membership.crowded) return
@@ -175,11 +176,19 @@ export class AgentManager {
     await withDeadline(Promise.all([directory.provided(name), capabilities]), clock, options)
   }
 
-  /** Makes an instance discoverable, unless it is the internal agent of a pipeline. */
-  #list({ name, instance, inbox }: LocalAgent): void {
-    if (pipelineOf(name) !== undefined) return
-    inbox.onHandler = () => this.#components.catalog.set(instance, inbox.describe())
-    inbox.onHandler()
+  /** Tells the router and the mesh which types an instance handles. Returns the version of its membership entry. */
+  #publish({ name, instance, inbox, coordinated }: Hosted): number {
+    const { routeSync, membership, catalog, ephemeral } = this.#components
+    const { operations } = inbox
+    const announcement = {
+      ...(coordinated !== undefined && { coordinated }),
+      ...(operations.length <= MAX_ANNOUNCED_OPERATIONS && { types: operations }),
+      ...(ephemeral() && { ephemeral: true })
+    }
+    routeSync.localUp(name, instance, announcement)
+    // The catalog's digest is set first, so that the version covers it. A pipeline's internal agent is not listed.
+    if (pipelineOf(name) === undefined) catalog.set(instance, inbox.describe())
+    return membership.set(agentKey(name, instance), announcement)
   }
 
   #unlist(instance: string, inbox: Inbox): void {

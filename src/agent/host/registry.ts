@@ -1,10 +1,10 @@
 /** The table of local agent instances. It authorizes incoming messages and requests and picks an instance for each. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
 import type { Inbox } from '../../agent/inbox.ts'
-import { isCall, type Job } from '../../agent/job.ts'
+import { isCall, isMovable, type Job } from '../../agent/job.ts'
+import type { RunHistory } from '../../agent/run-history.ts'
 import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
@@ -44,6 +44,7 @@ export class AgentRegistry {
   readonly #lost: (inbound: Inbound, error: MeshError) => void
   readonly #gate: Pick<InboundAuthorizer, 'refusal' | 'permits'>
   readonly #offers: SlotOffers | undefined
+  readonly #history: RunHistory | undefined
   #size = 0
   #turn = 0
 
@@ -54,8 +55,10 @@ export class AgentRegistry {
     shedder: Pick<LoadShedder, 'level' | 'refuses'> = NEVER_OVERLOADED,
     lost: (inbound: Inbound, error: MeshError) => void = () => {},
     gate: Pick<InboundAuthorizer, 'refusal' | 'permits'> = OPEN,
-    offers?: SlotOffers
+    offers?: SlotOffers,
+    history?: RunHistory
   ) {
+    this.#history = history
     this.#offers = offers
     this.#gate = gate
     this.#shedder = shedder
@@ -112,8 +115,9 @@ export class AgentRegistry {
 
   /** Delivers a message that has already passed the gate, such as a redirected one. */
   readonly accept = (inbound: Inbound): void => {
+    if (inbound.attempt > 1 && (this.#history?.adopt(inbound) || this.#retryElsewhere(inbound))) return
     if (this.#offers?.intercept(inbound)) return
-    const agent = this.#pick(inbound.target, inbound.instance, inbound.message)
+    const agent = this.#pick(inbound)
     if (agent === undefined) {
       if (this.#offers?.giveBackFromClosed(inbound)) return
       const gone = noAgentError(inbound.target)
@@ -124,6 +128,21 @@ export class AgentRegistry {
     const error = this.#shedder.level > 0 ? this.#refuses(inbound) : undefined
     if (error === undefined) agent.inbox.deliver(inbound)
     else inbound.refuse(error)
+  }
+
+  /** Gives a message that one local instance has failed to another, even a busy one. */
+  #retryElsewhere(inbound: Inbound): boolean {
+    const failedBy = this.#history?.failedBy(inbound) ?? []
+    if (failedBy.length === 0 || !isMovable(inbound)) return false
+    const [queue] = this.#queuesFor(inbound)
+      .filter((one) => one.takesReservations && one.hung === undefined && !failedBy.includes(one))
+      .sort((a, b) => b.capacity - a.capacity)
+    queue?.pushOffered(inbound, true)
+    return queue !== undefined
+  }
+
+  #queuesFor(job: Job): NonNullable<ReturnType<Inbox['queueFor']>>[] {
+    return (this.#groups.get(job.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(job) ?? [])
   }
 
   readonly serve = (call: ServedCall): void => {
@@ -150,15 +169,14 @@ export class AgentRegistry {
   }
 
   #reserve(call: ServedCall): void {
-    const all = (this.#groups.get(call.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(call) ?? [])
-    const open = all.filter((queue) => queue.takesReservations)
+    const open = this.#queuesFor(call).filter((queue) => queue.takesReservations)
     const working = open.filter((queue) => queue.hung === undefined)
     if (working.length === 0 && open.length > 0) call.fail(open[0]!.hung)
     else this.#offers?.reserve(call, working)
   }
 
   #serve(call: ServedCall): void {
-    const agent = this.#pick(call.target, call.instance, call.message)
+    const agent = this.#pick(call)
     if (agent === undefined) {
       if (!this.#offers?.giveBackFromClosed(call)) call.fail(noAgentError(call.target))
       return
@@ -172,12 +190,20 @@ export class AgentRegistry {
     return this.#shedder.refuses(target, peer, message.routing?.priority)
   }
 
-  #pick(name: string, instance: string | undefined, message: Message): LocalAgent | undefined {
-    const group = this.#groups.get(name)
+  #pick(job: Job): LocalAgent | undefined {
+    const { target, instance, message } = job
+    const group = this.#groups.get(target)
     if (group === undefined) return undefined
     if (instance !== undefined) return group.find(({ agent }) => agent.instance === instance)?.agent
     if (group.length === 1) return group[0]?.agent
-    const key = message.routing?.key
+    const agent = this.#among(group, message.routing?.key)
+    // A total order stays with one instance, whatever the types of its messages.
+    if (agent?.inbox.queueFor(job) !== undefined || message.guarantee?.ordering === 'total') return agent
+    const capable = group.filter((entry) => entry.agent.inbox.queueFor(job) !== undefined)
+    return this.#among(capable, message.routing?.key) ?? agent
+  }
+
+  #among(group: readonly Entry[], key: string | undefined): LocalAgent | undefined {
     return key === undefined ? this.#idlest(group) : ownerOf(key, group)
   }
 

@@ -46,6 +46,10 @@ export class BoundedQueue<T> {
     return this.#marks.pressed
   }
 
+  fits(bytes: number): boolean {
+    return this.#marks.fits(bytes)
+  }
+
   /** Returns false if the item was not queued. */
   push(item: T, bytes: number): boolean {
     if (!this.#marks.fits(bytes)) {

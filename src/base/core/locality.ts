@@ -21,6 +21,8 @@ export interface Locality extends Location {
   rtt: number | undefined
   /** Self-reported load, from 0 (idle) to 1 (saturated). */
   load: number
+  /** The node has announced that it has no data folder. */
+  ephemeral?: boolean
 }
 
 /** An unset zone or region matches nothing, not even another unset one. */

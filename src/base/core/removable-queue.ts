@@ -33,6 +33,14 @@ export class RemovableQueue<T extends QueueMember> {
     }
   }
 
+  peek(): T | undefined {
+    while (this.#items[this.#head]?.gone) {
+      this.#items[this.#head++] = undefined
+      this.#gone--
+    }
+    return this.#items[this.#head]
+  }
+
   shift(): T | undefined {
     while (this.#head < this.#items.length) {
       const item = this.#items[this.#head]!

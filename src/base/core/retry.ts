@@ -15,6 +15,9 @@ export function backoff(base: number, retries: number, max = Number.POSITIVE_INF
 export interface RetryPolicy {
   strategy: RetryStrategy
   maxRetries: number
+  /** The first and the longest delay in ms, if the caller has set them. */
+  retryDelay?: number | undefined
+  maxRetryDelay?: number | undefined
 }
 
 /** The first and the longest retry delay, in ms. The first is enough for a reset link to reopen. */
@@ -38,3 +41,16 @@ export function retryDelay(strategy: RetryStrategy, attempts: number, random: Ra
 
 /** The longest retry delay that a handler may request, in ms. */
 export const MAX_RETRY_AFTER = 86_400_000
+
+/**
+ * The delay in ms after a job's handler has failed it `failures` times. A `retryDelay` that the caller has set is a lower
+ * bound, because it usually answers a rate limit. Jitter then adds up to a quarter.
+ */
+export function failureDelay(policy: RetryPolicy, failures: number, random: Random): number {
+  const { strategy, retryDelay: first, maxRetryDelay } = policy
+  const base = first ?? RETRY_BASE
+  const max = maxRetryDelay ?? Math.min(MAX_RETRY_AFTER, Math.max(RETRY_MAX, (base * RETRY_MAX) / RETRY_BASE))
+  if (strategy !== 'exponential') return Math.min(max, strategy === 'fixed' ? base : base * failures)
+  const delay = backoff(base, failures - 1, max)
+  return first === undefined ? delay * random() : Math.min(max, delay * (1 + random() / 4))
+}

@@ -17,6 +17,11 @@ export class Backlog<T extends BacklogEntry> {
     return this.#entries.length
   }
 
+  /** The entries that are not gone. It takes linear time. */
+  count(): number {
+    return this.#entries.reduce((count, { gone }) => count + Number(!gone), 0)
+  }
+
   add(entry: T): void {
     let [low, high] = [0, this.#entries.length]
     while (low < high) {
@@ -25,6 +30,16 @@ export class Backlog<T extends BacklogEntry> {
       else high = middle
     }
     this.#entries.splice(low, 0, entry)
+  }
+
+  /** The oldest entry. Those before it that are gone are removed. */
+  first(): T | undefined {
+    const entries = this.#entries
+    if (entries[0]?.gone) {
+      const live = entries.findIndex(({ gone }) => !gone)
+      entries.splice(0, live < 0 ? entries.length : live)
+    }
+    return entries[0]
   }
 
   /** The oldest entry that matches. */

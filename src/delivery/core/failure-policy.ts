@@ -4,6 +4,7 @@
  */
 
 import { type ErrorCode, wasThrown } from '../../../protocols/errors.ts'
+import type { RunState } from '../../../protocols/jobs/outcomes.ts'
 
 /** How an attempt ended, if it did not succeed. */
 export type Outcome =
@@ -27,19 +28,6 @@ export type Outcome =
   | 'refused'
   /** No retry can succeed, and the fault lies in the call itself. */
   | 'invalid'
-
-/** What the sender knew about an attempt when it ended. */
-export type RunState =
-  /** The job never left this node. */
-  | 'unsent'
-  /** The job was sent, and the worker has reported nothing. */
-  | 'sent'
-  /** The job was sent to a worker that reports nothing but the outcome. */
-  | 'unreported'
-  | 'queued'
-  | 'running'
-  /** The worker has withdrawn its start report. */
-  | 'stopped'
 
 /** What happens to the job. After `wait` it runs when a worker can take it, and after `retry` when a delay has passed. */
 export type Verdict = 'wait' | 'retry' | 'exhausted' | 'poison' | 'fail'
@@ -118,6 +106,21 @@ export function outcomeOfError(error: unknown, run?: RunState): Outcome {
 /** The outcome of an attempt that ended without an answer. */
 export function outcomeOfLoss(run: RunState): Outcome {
   return OUTCOME_OF_LOSS[run]
+}
+
+/** Whether an answer counts against the health of the worker's handler. */
+export function isWorkerFault(error: unknown): boolean {
+  const code = codeOf(error)
+  return outcomeOfError(error) === 'failed' && code !== 'ERR_INPUT_REQUIRED' && code !== 'ERR_TTL'
+}
+
+/**
+ * Whether an answer proves that this copy of a message took no effect and never will. A failed write may still have
+ * reached the disk, and a handler that has timed out may still be running.
+ */
+export function isConfirmedUnhandled(error: unknown): boolean {
+  if (wasThrown(error)) return true
+  return !['ERR_STORAGE', 'ERR_CORRUPT', 'ERR_TIMEOUT', 'ERR_LINK_CLOSED', 'ERR_WORKER_LOST'].includes(codeOf(error))
 }
 
 /** The ledger of one job. A worker is identified by any string that the caller uses consistently. */

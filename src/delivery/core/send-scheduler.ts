@@ -1,220 +1,157 @@
-/**
- * Picks the next tracked message to send, with per-key order, bounded concurrency and fairness between destinations.
- */
+/** Picks the next tracked message to send, with per-key order and a window for each destination and type. */
 
 import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
-import type { Random } from '../../base/core/machine.ts'
 import { RemovableQueue } from '../../base/core/removable-queue.ts'
-import { retryDelay } from '../../base/core/retry.ts'
 import { KeyOrder, type Ordered } from './key-order.ts'
 
 export interface ScheduledSend extends Ordered {
-  /** The agent's name. */
-  readonly agent: string
-  /** Its size in memory while in flight. */
+  /** Increases in send order. */
+  readonly ticket: number
+  /** Its size in memory while it is admitted. */
   readonly bytes: number
-  /** Messages for one destination wait together while it is unreachable. Only `park` changes this. */
-  destination: string
-  /** True from `next` until `park` or `ended`. */
-  admitted: boolean
+  /** Names the messages that share a window. */
+  readonly window: string
+  /** Owned by the scheduler. A `suspended` message keeps its key, but uses no window. */
+  admission: 'fresh' | 'admitted' | 'suspended' | 'resumed'
 }
 
-export interface SendSchedulerLimits {
-  /** Limits on admitted messages, whose payloads are in memory. */
-  messages: number
-  bytes: number
+export interface WindowLimits {
+  readonly messages: number
+  readonly bytes: number
 }
 
-/** Caps the backoff exponent of an unreachable destination. */
-const MAX_MISSES = 30
+/** A window always gets this fraction of the limits, so that many slow ones cannot shut out another. */
+const GUARANTEED_SHARE = 1 / 64
+/** The guaranteed shares may raise the total to this multiple of the limits. */
+const OVERDRAFT = 4
 
 /**
- * Serves destinations round-robin. Each may have as many messages in flight as there are free slots, so a slow one
- * takes at most half. This is the dynamic threshold of Choudhury and Hahne with alpha = 1 ("Dynamic Queue Length
- * Thresholds for Shared-Memory Packet Switches", IEEE/ACM Transactions on Networking, 1998).
+ * Admits the oldest message whose window has room. A window may use as much as is still free, so a slow one takes at
+ * most half. This is the dynamic threshold of Choudhury and Hahne with alpha = 1 ("Dynamic Queue Length Thresholds for
+ * Shared-Memory Packet Switches", IEEE/ACM Transactions on Networking, 1998).
  *
  * Invariants:
  * - Only the oldest unsettled message of a key is admitted.
- * - Admitted messages stay within the limits, except for the bytes of the last one.
- * - An unreachable destination is probed with one message at a time.
+ * - Admitted messages stay within `OVERDRAFT` times the limits, except for the bytes of the last one.
  */
 export class SendScheduler<T extends ScheduledSend> {
-  readonly #limits: SendSchedulerLimits
-  readonly #random: Random
+  readonly #limits: WindowLimits
   readonly #order = new KeyOrder<T>()
-  readonly #destinations = new Map<string, Destination<T>>()
-  readonly #byAgent = new Map<string, Set<Destination<T>>>()
-  readonly #parked = new DeadlineHeap<Destination<T>>()
-  readonly #roundRobin = new RemovableQueue<Destination<T>>()
+  readonly #windows = new Map<string, Window<T>>()
+  /** Windows with queued messages, by the ticket of the first. */
+  readonly #open = new DeadlineHeap<Window<T>>()
+  /** Windows that were found full. Each uses at least its guaranteed share, which keeps this list short. */
+  readonly #full: Window<T>[] = []
   #messages = 0
   #bytes = 0
 
-  constructor(limits: SendSchedulerLimits, random: Random) {
+  constructor(limits: WindowLimits) {
     this.#limits = limits
-    this.#random = random
-  }
-
-  get admitted(): number {
-    return this.#messages
-  }
-
-  /** When `tick` is next due, in monotonic ms. Infinity if no destination is parked. */
-  get wakeAt(): number {
-    return this.#parked.next
-  }
-
-  /** The messages of each destination that has no receiver, without those that wait for their key. */
-  *unreachable(): Iterable<[agent: string, messages: number]> {
-    for (const { agent, misses, ready, admitted } of this.#destinations.values()) {
-      if (misses > 0) yield [agent, ready.length + admitted]
-    }
   }
 
   add(item: T): void {
-    if (this.#order.enter(item)) this.#ready(item)
+    if (this.#order.enter(item)) this.#enqueue(item, 'fresh')
   }
 
   /** Admits and returns the next message, if any. */
   next(): T | undefined {
-    for (let turns = this.#roundRobin.length; turns > 0; turns--) {
-      const free = this.#limits.messages - this.#messages
-      if (free <= 0 || this.#bytes >= this.#limits.bytes) return undefined
-      const destination = this.#roundRobin.shift()!
-      destination.inTurn = false
-      if (!destination.sendable) continue
-      if (destination.admitted < free) {
-        const item = destination.ready.shift()!
-        item.admitted = true
-        destination.admitted++
-        this.#messages++
-        this.#bytes += item.bytes
-        this.#queue(destination)
-        return item
+    const { messages, bytes } = this.#limits
+    if (this.#messages >= OVERDRAFT * messages || this.#bytes >= OVERDRAFT * bytes) return undefined
+    for (let window = this.#open.take(Infinity); window !== undefined; window = this.#open.take(Infinity)) {
+      if (window.length === 0) continue
+      if (!this.#hasRoom(window)) {
+        window.full = true
+        this.#full.push(window)
+        continue
       }
-      this.#queue(destination)
+      const item = window.resumed.shift() ?? window.fresh.shift()!
+      item.admission = 'admitted'
+      this.#count(window, 1, item.bytes)
+      this.#offer(window)
+      return item
     }
     return undefined
   }
 
-  /** A receiver was found, so the destination's other messages may follow. */
-  found(item: T): void {
-    const destination = this.#destinations.get(item.destination)
-    if (destination === undefined) return
-    destination.misses = 0
-    this.#queue(destination)
+  /** Frees the room of an admitted message that is running or has to wait. */
+  suspend(item: T): void {
+    if (item.admission !== 'admitted') return
+    item.admission = 'suspended'
+    const window = this.#windows.get(item.window)!
+    this.#count(window, -1, -item.bytes)
+    this.#deleteIfUnused(window)
+    for (let full = this.#full.pop(); full !== undefined; full = this.#full.pop()) {
+      full.full = false
+      this.#offer(full)
+    }
   }
 
-  /** No receiver was found. Moves the item to the destination `name`, which backs off until `wake` or `tick`. */
-  park(item: T, name: string, now: number): void {
-    const former = this.#leave(item)
-    item.destination = name
-    const destination = this.#destinationOf(item)
-    // Messages that are parked together keep their order.
-    if (!destination.parked) destination.back = 0
-    destination.ready.unshift(item, destination.back++)
-    this.#drop(former)
-    if (destination.parked) return
-    destination.parked = true
-    destination.misses = Math.min(destination.misses + 1, MAX_MISSES)
-    destination.at = now + retryDelay('exponential', destination.misses, this.#random)
-    this.#parked.add(destination)
-  }
-
-  /** An instance of the agent has appeared. */
-  wake(agent: string): void {
-    for (const destination of this.#byAgent.get(agent) ?? []) this.#unpark(destination)
-  }
-
-  tick(now: number): void {
-    for (let due = this.#parked.take(now); due !== undefined; due = this.#parked.take(now)) this.#unpark(due)
+  /** Queues a suspended message ahead of those that have not been admitted yet. */
+  resume(item: T): void {
+    this.#enqueue(item, 'resumed')
   }
 
   /** Removes a settled message in any state, and releases the next one with its key. */
   ended(item: T): void {
-    if (item.admitted) {
-      this.#drop(this.#leave(item))
-    } else if (!this.#order.waits(item)) {
-      const destination = this.#destinations.get(item.destination)
-      destination?.ready.forget()
-      if (destination !== undefined) this.#drop(destination)
-    }
+    if (item.admission === 'resumed' || (item.admission === 'fresh' && !this.#order.waits(item))) {
+      const window = this.#windows.get(item.window)!
+      window[item.admission].forget()
+      this.#deleteIfUnused(window)
+    } else this.suspend(item)
     const next = this.#order.ended(item)
-    if (next !== undefined) this.#ready(next)
+    if (next !== undefined) this.#enqueue(next, 'fresh')
   }
 
-  #ready(item: T): void {
-    const destination = this.#destinationOf(item)
-    destination.ready.push(item)
-    this.#queue(destination)
+  #enqueue(item: T, queue: 'fresh' | 'resumed'): void {
+    let window = this.#windows.get(item.window)
+    if (window === undefined) this.#windows.set(item.window, (window = new Window(item.window)))
+    item.admission = queue
+    window[queue].push(item)
+    this.#offer(window)
   }
 
-  #leave(item: T): Destination<T> {
-    const destination = this.#destinations.get(item.destination)!
-    item.admitted = false
-    destination.admitted--
-    this.#messages--
-    this.#bytes -= item.bytes
-    this.#queue(destination)
-    return destination
+  #offer(window: Window<T>): void {
+    if (window.slot >= 0 || window.full || window.length === 0) return
+    window.at = (window.resumed.peek() ?? window.fresh.peek()!).ticket
+    this.#open.add(window)
   }
 
-  #queue(destination: Destination<T>): void {
-    if (destination.inTurn || !destination.sendable) return
-    destination.inTurn = true
-    this.#roundRobin.push(destination)
+  #hasRoom({ messages, bytes }: Window<T>): boolean {
+    const limits = this.#limits
+    return (
+      messages < Math.max(limits.messages - this.#messages, limits.messages * GUARANTEED_SHARE) &&
+      bytes < Math.max(limits.bytes - this.#bytes, limits.bytes * GUARANTEED_SHARE)
+    )
   }
 
-  #unpark(destination: Destination<T>): void {
-    this.#parked.remove(destination)
-    destination.parked = false
-    this.#queue(destination)
+  #count(window: Window<T>, messages: number, bytes: number): void {
+    window.messages += messages
+    window.bytes += bytes
+    this.#messages += messages
+    this.#bytes += bytes
   }
 
-  #destinationOf({ destination: name, agent }: T): Destination<T> {
-    let destination = this.#destinations.get(name)
-    if (destination === undefined) {
-      this.#destinations.set(name, (destination = new Destination(agent, name)))
-      const others = this.#byAgent.get(agent)
-      if (others === undefined) this.#byAgent.set(agent, new Set([destination]))
-      else others.add(destination)
-    }
-    return destination
-  }
-
-  /** Deletes the destination if it has no messages. */
-  #drop(destination: Destination<T>): void {
-    if (destination.admitted > 0 || destination.ready.length > 0) return
-    this.#parked.remove(destination)
-    this.#destinations.delete(destination.name)
-    const others = this.#byAgent.get(destination.agent)
-    others?.delete(destination)
-    if (others?.size === 0) this.#byAgent.delete(destination.agent)
+  #deleteIfUnused(window: Window<T>): void {
+    if (window.messages === 0 && window.length === 0) this.#windows.delete(window.name)
   }
 }
 
-class Destination<T extends ScheduledSend> implements Due {
-  readonly agent: string
+class Window<T extends ScheduledSend> implements Due {
   readonly name: string
-  /** Messages that are ready for admission. */
-  readonly ready = new RemovableQueue<T>()
-  readonly gone = false
-  admitted = 0
-  /** Consecutive failed lookups. While above 0, only one message is admitted. */
-  misses = 0
-  parked = false
-  /** Messages put back since it was parked. */
-  back = 0
-  /** Whether it is in the round-robin queue. */
-  inTurn = false
+  readonly resumed = new RemovableQueue<T>()
+  readonly fresh = new RemovableQueue<T>()
+  /** What its admitted messages use. */
+  messages = 0
+  bytes = 0
+  full = false
   at = 0
   slot = -1
 
-  constructor(agent: string, name: string) {
-    this.agent = agent
+  constructor(name: string) {
     this.name = name
   }
 
-  get sendable(): boolean {
-    return !this.parked && this.ready.length > 0 && (this.misses === 0 || this.admitted === 0)
+  get length(): number {
+    return this.resumed.length + this.fresh.length
   }
 }

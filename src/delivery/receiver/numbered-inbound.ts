@@ -7,6 +7,8 @@ import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import type { DedupEntry } from '../core/dedup-window.ts'
 
+const MAX_FREE_COPIES = 4
+
 export interface DeliveryRecorder {
   /** Records the message as handled, then acknowledges it. */
   record(delivery: NumberedInbound): void
@@ -24,7 +26,7 @@ export class NumberedInbound implements Inbound, DedupEntry {
   readonly place: ProducerSequence
   readonly #first: Inbound
   readonly #recorder: DeliveryRecorder
-  /** Each copy keeps its sender's credit, which bounds this list. */
+  /** Beyond `MAX_FREE_COPIES`, each copy keeps its sender's credit, which bounds this list. */
   #copies: Inbound[] | undefined
   #settled = false
   #recognised = false
@@ -86,8 +88,10 @@ export class NumberedInbound implements Inbound, DedupEntry {
   /** Adds a duplicate that arrived during handling. */
   join(copy: Inbound): void {
     copy.detach()
-    if (this.#copies === undefined) this.#copies = [copy]
-    else this.#copies.push(copy)
+    const running = !this.#settled && this.lease?.started === true
+    this.#copies = [...(this.#copies ?? []).filter(({ orphaned }) => !orphaned), copy]
+    if (this.#copies.length <= MAX_FREE_COPIES) copy.release()
+    if (running) void copy.lease?.start()
   }
 
   done(): void {

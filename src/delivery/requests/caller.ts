@@ -3,20 +3,20 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { cancellableIterable } from '../../base/cancellable-iterable.ts'
-import { aborted, withDeadline } from '../../base/deadline.ts'
+import { aborted } from '../../base/deadline.ts'
 import type { Requester } from '../../messaging/client-call.ts'
 import type { Serve } from '../../messaging/served-call.ts'
 import type { Template } from '../../messaging/templates.ts'
-import { outcomeOf } from '../../routing/core/outcome.ts'
-import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
+import { type CallOutcome, callOutcomeOf } from '../../routing/core/outcome.ts'
+import { isPinned } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import { isSilence } from '../failures.ts'
-import { wasReturned } from '../sender/job-pools.ts'
+import { codeOf, isWorkerFault } from '../core/failure-policy.ts'
+import { hasCode, isSilence } from '../failures.ts'
 import { checkWithin } from '../sender/send-policy.ts'
+import { failOver } from './failover.ts'
 import { LocalCalls } from './local-calls.ts'
 import {
   type AgentCallOptions,
-  attempted,
   type CallerComponents,
   type CallOptions,
   type OpenCall,
@@ -24,10 +24,9 @@ import {
   streamOf
 } from './outgoing-request.ts'
 import { RemoteCalls } from './remote-calls.ts'
+import { RequestRouter, timedCallOf } from './request-router.ts'
 import { traceFailure } from './traced-request.ts'
 
-/** Maximum attempts per request, not counting rejections for capacity. */
-const MAX_ATTEMPTS = 4
 /** A stream reports everything through its reader, so these callbacks are unused. */
 const NO_CALLBACKS: Requester = { replied: () => {}, failed: () => {} }
 
@@ -54,7 +53,7 @@ export class Caller {
   readonly #components: CallerComponents
   readonly #local: LocalCalls
   readonly #remote: RemoteCalls
-  #stopped = false
+  readonly #router: RequestRouter
   #outstanding = 0
   #countedUpTo = Infinity
 
@@ -62,17 +61,18 @@ export class Caller {
     this.#components = parts
     this.#local = new LocalCalls(parts)
     this.#remote = new RemoteCalls(parts)
+    this.#router = new RequestRouter(parts)
   }
 
   /** Remote calls fail when their links close. */
   stop(): void {
-    this.#stopped = true
+    this.#router.stopped = true
     this.#local.stop()
   }
 
   request(template: Template, data: unknown, options: CallOptions): Promise<WireMessage> {
     const request = this.#createRequest(template, data, options, false)
-    const member = this.#choose(request)
+    const member = this.#router.choose(request)
     return member === undefined ? this.#resolveAndAsk(request, undefined) : this.#ask(member, request)
   }
 
@@ -109,40 +109,6 @@ export class Caller {
       : this.#remote.send(peer, request, NO_CALLBACKS)
   }
 
-  #mustWait({ template, options, data }: OutgoingRequest): boolean {
-    return this.#components.pools.mustWait(template, options.constraints) && streamOf(data) === undefined
-  }
-
-  /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */
-  async #awaitWorker({
-    template,
-    options,
-    ticket,
-    since,
-    attempt,
-    deadline
-  }: OutgoingRequest): Promise<Member | undefined> {
-    const { pools, clock } = this.#components
-    const { promise, resolve, reject } = Promise.withResolvers<Member | undefined>()
-    const job = { template, ticket, since, attempts: attempt, wanted: options.constraints, gone: false }
-    pools.add(job, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
-    const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
-    try {
-      return await withDeadline(promise, clock, { timeout, signal: options.signal })
-    } finally {
-      job.gone = true
-    }
-  }
-
-  /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
-  #choose(request: OutgoingRequest): Member | undefined {
-    const { template, options } = request
-    const { name, attributes } = template
-    const { signal, constraints } = options
-    if (this.#stopped || signal?.aborted === true || this.#mustWait(request)) return undefined
-    return this.#components.router.choose(name, attributes.type, this.#components.links.turn.monotonic, constraints)
-  }
-
   async #resolveAndAsk(request: OutgoingRequest, avoid: Member | undefined): Promise<WireMessage> {
     const kept = this.#withCopiedData(request)
     const member = await this.#find(request, avoid)
@@ -168,7 +134,7 @@ export class Caller {
       const abort = signal && ((): void => call.cancel(aborted(signal)))
       const ended = (error: unknown): void => {
         if (abort !== undefined) signal!.removeEventListener('abort', abort)
-        this.#ended(request, member, type, error, began)
+        this.#ended(request, member, type, error, began, call)
       }
       const asker: Requester = {
         replied: (reply) => {
@@ -183,10 +149,22 @@ export class Caller {
           else reject(this.#failed(request, error, call))
         }
       }
-      const call = this.#send(member, request, asker)
+      let call: OpenCall
+      try {
+        call = this.#send(member, request, asker)
+      } catch (error) {
+        resolve(this.#notSent(request, error))
+        return
+      }
       if (signal?.aborted) abort!()
       else signal?.addEventListener('abort', abort!, { once: true })
     })
+  }
+
+  /** The call of a pipeline stage waits for room on a full link. */
+  #notSent(request: OutgoingRequest, error: unknown): Promise<WireMessage> {
+    if (request.options.stage === undefined || !hasCode(error, 'ERR_QUEUE_FULL')) throw this.#failed(request, error)
+    return this.#resolveAndAsk({ ...request, waitsFor: 'worker', error }, undefined)
   }
 
   /** Yields the replies. Leaving the loop early cancels the handler. */
@@ -196,13 +174,18 @@ export class Caller {
 
   async *#stream(template: Template, data: unknown, options: CallOptions): AsyncGenerator<WireMessage, void> {
     let request = this.#createRequest(template, data, options, true)
-    let member = this.#choose(request)
+    let member = this.#router.choose(request)
     if (member === undefined) {
       request = this.#withCopiedData(request)
       member = await this.#find(request, undefined)
     }
     while (true) {
-      const call = this.#send(member, request, NO_CALLBACKS)
+      let call: OpenCall
+      try {
+        call = this.#send(member, request, NO_CALLBACKS)
+      } catch (error) {
+        throw this.#failed(request, error)
+      }
       const again = yield* this.#read(member, call, request)
       if (again === undefined) return
       request = again
@@ -250,50 +233,28 @@ export class Caller {
       throw this.#explained(request, error, true)
     } finally {
       signal?.removeEventListener('abort', abort)
-      this.#ended(request, member, type, failure, began)
+      this.#ended(request, member, type, failure, began, call)
     }
   }
 
   /** Waits for an available member. */
   async #find(request: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
     try {
-      const waits = !this.#stopped && (request.returned === true || this.#mustWait(request))
-      const offered = waits ? await this.#awaitWorker(request) : undefined
-      return offered ?? (await this.#resolve(request, avoid))
+      return await this.#router.find(request, avoid)
     } catch (error) {
       throw this.#failed(request, error)
     }
-  }
-
-  async #resolve(
-    { template, options, deadline, refusals }: OutgoingRequest,
-    avoid: Member | undefined
-  ): Promise<Member> {
-    const { router, clock, resolver } = this.#components
-    const { signal } = options
-    if (signal?.aborted) throw aborted(signal)
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
-    const open = avoid === undefined ? options.constraints : { ...options.constraints, avoid }
-    const constraints = refusals === undefined ? open : refusals.narrow(open)
-    const { name } = template
-    const { type } = template.attributes
-    let member = avoid && router.choose(name, type, clock.monotonic(), constraints)
-    while (member === undefined) {
-      const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
-      await resolver.resolve(name, type, constraints, { timeout, signal })
-      member = router.choose(name, type, this.#components.links.turn.monotonic, constraints)
-      // If another caller took the slot, wait again.
-      if (member === undefined && !router.throttled(name, type, clock.monotonic(), constraints))
-        throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
-    }
-    return member
   }
 
   #send(member: Member, request: OutgoingRequest, asker: Requester): OpenCall {
     const { template } = request
     const { type } = template.attributes
     const { peer } = member.target.place
-    this.#components.router.began(member, type)
+    const { router, links } = this.#components
+    router.began(member, type)
+    if (member.target.timeoutCircuits?.size)
+      router.timeouts.of(member.target, timedCallOf(request))?.enter(links.turn.monotonic)
+    request.options.stage?.sentTo(member)
     try {
       const serve = this.#served(member)
       if (serve !== undefined) {
@@ -302,8 +263,8 @@ export class Caller {
       }
       return this.#remote.send(peer, request, asker)
     } catch (error) {
-      this.#ended(request, member, type, error)
-      throw this.#failed(request, error)
+      this.#ended(request, member, type, error, links.turn.monotonic, undefined)
+      throw error
     }
   }
 
@@ -314,26 +275,10 @@ export class Caller {
     return peer === self ? serve : foreign.at(peer)?.serve
   }
 
-  /** Returns the request to retry, or undefined if a retry is useless or could run it twice. */
   #nextAttempt(request: OutgoingRequest, call: OpenCall, member: Member, error: unknown): OutgoingRequest | undefined {
-    const { template, options, refusals = new RefusedHosts() } = request
-    if (wasReturned(error) && streamOf(request.data) === undefined)
-      return { ...request, data: call.data, returned: true }
-    this.#components.tracer?.failed(options.overrides?.parent, member.target.place.peer, error)
-    // A streamed request body cannot be replayed.
-    if (streamOf(request.data) !== undefined || wasThrown(error)) return undefined
-    const { data } = call
-    const { code } = error as MeshError
-    if (outcomeOf(code) === 'refused') {
-      const now = this.#components.links.turn.monotonic
-      const elsewhere = refusals.add(member, template.attributes.type, now, options.constraints)
-      return elsewhere ? { ...request, data, refusals } : undefined
-    }
-    const unheard = code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE'
-    const harmless = code === 'ERR_NO_RESPONDERS' || (unheard && (options.idempotent || !call.transmitted))
-    if (!harmless || request.attempt >= MAX_ATTEMPTS) return undefined
-    const attempt = request.attempt + 1
-    return { ...request, data, attempt, options: { ...options, overrides: attempted(options.overrides, attempt) } }
+    if (!hasCode(error, 'ERR_RETURNED'))
+      this.#components.tracer?.failed(request.options.overrides?.parent, member.target.place.peer, error)
+    return failOver(this.#components, request, call, member, error)
   }
 
   /** Records the final failure and returns the error for the caller. */
@@ -346,6 +291,11 @@ export class Caller {
 
   /** Adds to a timeout or a lost link whether the handler had started. */
   #explained(request: OutgoingRequest, error: unknown, started: boolean | undefined): unknown {
+    if (hasCode(error, 'ERR_INTERRUPTED')) {
+      // Callers see the same code whether the worker stops or dies.
+      const message = `The node of agent "${request.template.name}" stopped before the reply.`
+      return new MeshError('ERR_LINK_CLOSED', message, { cause: error, details: { started: true, interrupted: true } })
+    }
     if (!(error instanceof MeshError) || !isSilence(error)) return error
     if (error.code === 'ERR_LINK_CLOSED') {
       return new MeshError('ERR_LINK_CLOSED', error.message, {
@@ -359,18 +309,36 @@ export class Caller {
 
   /** `type` is undefined if a stream has already freed its slot. */
   #ended(
-    { template, ticket }: OutgoingRequest,
+    request: OutgoingRequest,
     member: Member,
     type: string | undefined,
     error: unknown,
-    began?: number
+    began: number,
+    call: OpenCall | undefined
   ): void {
-    const code = error === undefined ? undefined : ((error as MeshError).code ?? 'ERR_HANDLER')
-    const { router, links } = this.#components
-    router.ended(member, type, outcomeOf(code, wasThrown(error)), links.turn.monotonic, began, error)
-    this.#components.pools.ended(template, ticket, member)
-    if (error !== undefined) this.#components.resolver.failed(member, error)
+    const { router, links, pools, stalls, resolver } = this.#components
+    const { template, ticket, options } = request
+    const now = links.turn.monotonic
+    const timedOut = error !== undefined && hasCode(error, 'ERR_TIMEOUT')
+    const outcome = timedOut
+      ? outcomeOfTimeout(member, call)
+      : callOutcomeOf(error === undefined ? undefined : codeOf(error), wasThrown(error))
+    router.ended(member, type, outcome, now, began, error)
+    pools.ended(template, ticket, member)
+    if (timedOut) router.timedOut(member, timedCallOf(request), now, began)
+    else if (member.target.timeoutCircuits?.size) router.timeouts.ended(member.target, timedCallOf(request), outcome)
+    if (outcome === 'success') stalls.progressed(template)
+    // A timeout counts too, because only a worker that has many more of them than the others is ejected.
+    const judged =
+      error === undefined || (timedOut ? call?.started !== false : outcome === 'success' && isWorkerFault(error))
+    if (judged && !isPinned(options.constraints)) router.handled(member, template, error !== undefined, now)
+    if (error !== undefined) resolver.failed(member, error)
   }
+}
+
+/** A timeout concerns the whole target only if it ends a probe that the worker has not even confirmed. */
+function outcomeOfTimeout({ target }: Member, call: OpenCall | undefined): CallOutcome {
+  return target.circuit?.state === 'half-open' && call?.started === undefined ? 'failure' : 'late'
 }
 
 /** The error of a request that timed out. `started` is undefined if the worker has reported nothing. */

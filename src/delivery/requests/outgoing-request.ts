@@ -2,6 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cancellable } from '../../base/cancellation.ts'
+import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { DatagramTransport } from '../../datagram/types.ts'
 import type { LinkTable } from '../../links/link-table.ts'
@@ -15,12 +16,15 @@ import type { Template } from '../../messaging/templates.ts'
 import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Router } from '../../routing/core/router.ts'
+import type { Member } from '../../routing/core/target-group.ts'
 import type { ForeignTable } from '../../routing/foreign-hosts.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { PathMonitor } from '../../selection/path-monitor.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import type { Tracer } from '../../telemetry/types.ts'
+import type { Charges } from '../core/failure-policy.ts'
 import type { JobPools } from '../sender/job-pools.ts'
+import type { StalledJobs } from '../sender/stalled-jobs.ts'
 
 export interface CallerComponents {
   self: string
@@ -37,6 +41,10 @@ export interface CallerComponents {
   paths: Pick<PathMonitor, 'transport' | 'isRealTime'>
   sent: Pick<SentLog, 'asked'>
   pools: JobPools
+  stalls: StalledJobs
+  limits: Limits
+  /** When a name lost its last instance, in monotonic ms. */
+  vacatedAt: (name: string) => number | undefined
   tracer?: Pick<Tracer, 'failed' | 'failedUnsampled'> | undefined
   /** Client-side request metrics. */
   asked: OperationStats
@@ -52,6 +60,17 @@ export interface CallOptions {
   idempotent: boolean
   /** The node's own call, which `explain` and the metrics leave out. */
   internal?: boolean
+  stage?: StageCallOptions | undefined
+}
+
+/** Makes a request the call of a pipeline stage. Like an accepted message, it then waits for an absent worker. */
+export interface StageCallOptions {
+  /** The nodes whose handler has failed the item. */
+  readonly failedOn: readonly string[]
+  /** The stage has answered before, so a missing handler is not a mistake in the pipeline. */
+  readonly established: boolean
+  /** Reports the worker of each attempt. */
+  sentTo(member: Member): void
 }
 
 /** An agent's call needs a real `AbortSignal`, because streams combine it with their own. */
@@ -68,7 +87,7 @@ export interface OutgoingRequest {
   readonly deadline: number | undefined
   /** Whether the caller expects a stream of replies. */
   readonly stream: boolean
-  /** Counts from 1, excluding rejections for capacity. */
+  /** Counts from 1, excluding the attempts that certainly did not start. */
   readonly attempt: number
   /** The start token for the request metrics. */
   readonly began: number
@@ -77,8 +96,13 @@ export interface OutgoingRequest {
   /** Its position in the order of sending, and the monotonic ms at which it was made. */
   readonly ticket: number
   readonly since: number
-  /** The last worker returned it unstarted. */
-  readonly returned?: boolean
+  /** What the next attempt needs first, and the error that made it wait. */
+  readonly waitsFor?: 'offer' | 'handler' | 'worker' | undefined
+  readonly error?: unknown
+  /** Consecutive attempts that found no worker, and those that found no handler. */
+  readonly misses?: number
+  readonly lacking?: number
+  readonly charges?: Charges
 }
 
 /** One attempt in flight, local or remote. */

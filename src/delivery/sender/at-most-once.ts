@@ -53,7 +53,8 @@ export class AtMostOnce {
   ): Promise<Receipt> {
     const { router, links, datagrams, self, pointToPoint, order, messageBuilder, sent, foreign, paths } =
       this.#components
-    const constraints = constraintsFor(this.#components, template.flow, overrides?.constraints)
+    const route = router.narrow(template, links.turn.monotonic, overrides?.constraints)
+    const constraints = constraintsFor(this.#components, template.flow, route)
     const member = router.choose(template.name, undefined, links.turn.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
@@ -89,7 +90,9 @@ export class AtMostOnce {
     overrides: SendOverrides | undefined,
     deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
-    await this.#components.resolver.resolve(template.name, undefined, overrides?.constraints, overrides)
+    const { router, resolver, clock } = this.#components
+    const route = router.narrow(template, clock.monotonic(), overrides?.constraints)
+    await resolver.resolve(template.name, undefined, route, overrides)
     return this.#post(template, data, overrides, deadlines)
   }
 

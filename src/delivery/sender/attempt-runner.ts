@@ -1,356 +1,347 @@
-/**
- * Runs one attempt of a tracked send: picks the receiver, assigns a sequence number, waits for the disk and transmits.
- */
+/** Runs the attempts of acknowledged messages, and applies the failure policy to their results. */
 
-import { MeshError, RemoteError } from '../../../protocols/errors.ts'
-import type { Draft } from '../../messaging/message-builder.ts'
+import type { ErrorCode } from '../../../protocols/errors.ts'
+import { backoff, failureDelay, MAX_RETRY_AFTER, RETRY_BASE } from '../../base/core/retry.ts'
+import { Wakeup } from '../../base/wakeup.ts'
 import type { CallOutcome } from '../../routing/core/outcome.ts'
-import type { Member } from '../../routing/core/target-group.ts'
-import { codeOf } from '../failures.ts'
-import { AttemptSender } from './attempt-sender.ts'
-import type { JobOwner } from './job-pools.ts'
-import { OutboxLoader } from './outbox-loader.ts'
-import { afterCoolDown, constraintsFor, type SendingComponents } from './send-policy.ts'
-import type { SequencerClient } from './sequencer-client.ts'
-import type { TrackedSend } from './tracked-send.ts'
-import { type PendingWrite, WriteAhead, type WriteAheadComponents, type WriteAheadOwner } from './write-ahead.ts'
+import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
+import { ANY_INSTANCE, type Member } from '../../routing/core/target-group.ts'
+import { codeOf, type Outcome, outcomeOfError, outcomeOfLoss } from '../core/failure-policy.ts'
+import { Outbox } from '../core/outbox.ts'
+import { acquitSurvivors, processOf, WorkerLoss } from '../core/worker-loss.ts'
+import { hasCode, isSilence, poisoned, stoppedError, undelivered } from '../failures.ts'
+import type { Attempt, AttemptListener } from './attempt.ts'
+import { AttemptSender, LINK_FULL } from './attempt-sender.ts'
+import { OpenSends } from './open-sends.ts'
+import type { PendingSend } from './pending-send.ts'
+import { constraintsFor, type SendingComponents } from './send-policy.ts'
+import type { StallLimit, StallOwner } from './stalled-jobs.ts'
+import { isHandled } from './waiting-job.ts'
+import { WorkerFinder, type WorkerFinderOwner } from './worker-finder.ts'
 
-/** Limits how many first attempts on this node are recorded before their start, because each costs a disk sync. */
-const PRECHARGE_INTERVAL_MS = 250
-const PRECHARGE_BURST = 8
+/** The longest delay after an attempt that no handler has answered. */
+const MAX_MISS_DELAY_MS = 1_000
+/** How often a message checks whether the worker that it has lost is back. */
+const LOSS_REVIEW_MS = 250
 
-export interface AttemptRunnerComponents extends SendingComponents, WriteAheadComponents {
-  /** For total order. */
-  places: SequencerClient
+/** What differs between the send paths. The listener's methods end by calling their counterparts of the runner. */
+export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListener<S> {
+  /** The message may have its next attempt. The owner calls `begin`, and then `route`. */
+  ready(send: S): void
+  /** The attempt has a worker. The owner passes it to `sender.transmit`. */
+  bound(attempt: Attempt<S>): void
+  /** The message waits between attempts: for `delay` ms, or for a worker if that is undefined. */
+  suspended?(send: S, delay: number | undefined): void
+  blocked?: WorkerFinderOwner<S>['blocked']
+  /** The message has failed and is settled. `code` is that of its dead letter, or undefined if it needs none. */
+  givenUp(send: S, error: unknown, code: string | undefined): void
 }
 
-/** Receives the results of attempts. */
-export interface AttemptRunnerOwner {
-  /** A receiver is available, so other messages for this destination may follow. */
-  found(trackedSend: TrackedSend): void
-  /** No receiver is available for a durable message, which must wait for one. */
-  missed(trackedSend: TrackedSend, error: unknown): void
-  settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void
-  /** The attempt failed before transmission. A `uncounted` attempt does not count towards the retry limit. */
-  failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, uncounted?: boolean): void
-  /** The message was not accepted, because it could not be stored or the node stopped. */
-  refused(trackedSend: TrackedSend, error: unknown): void
-}
+/** Invariant: every message that was added is settled once, by `settle` or before `givenUp`. */
+export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S>, StallOwner<S> {
+  readonly sender: AttemptSender<S>
+  readonly outbox = new Outbox<S>()
+  readonly open = new OpenSends<S>()
+  readonly #components: SendingComponents
+  readonly #owner: AttemptRunnerOwner<S>
+  readonly #finder: WorkerFinder<S>
+  readonly #wakeup: Wakeup
+  stopped = false
 
-/**
- * Invariants:
- * - A durable message is sent after its record and number are stored, or alongside its first write (`WriteAhead`).
- * - No number is sent that a later process could reuse.
- * - An exactly-once message that may have been handled keeps its number, unless its receivers are coordinated.
- */
-export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
-  readonly #components: AttemptRunnerComponents
-  readonly #owner: AttemptRunnerOwner
-  readonly #sender: AttemptSender
-  readonly #ahead: WriteAhead
-  readonly #loader: OutboxLoader
-  /** When the full burst is available again, in monotonic ms. */
-  #prechargeRefilledAt = Number.NEGATIVE_INFINITY
-
-  constructor(components: AttemptRunnerComponents, owner: AttemptRunnerOwner) {
+  constructor(components: SendingComponents, owner: AttemptRunnerOwner<S>) {
     this.#components = components
     this.#owner = owner
-    this.#sender = new AttemptSender(components)
-    this.#ahead = new WriteAhead(components, this)
-    this.#loader = new OutboxLoader(
-      components.outboxStore,
-      (trackedSend) => this.#start(trackedSend),
-      (trackedSend, error) => owner.failed(trackedSend, error, undefined, (error as MeshError).code !== 'ERR_STORAGE')
-    )
+    this.sender = new AttemptSender(components)
+    this.#finder = new WorkerFinder(components, this)
+    const next = (): number => this.outbox.wakeAt
+    this.#wakeup = new Wakeup(components.clock, next, (now) => this.#tick(now))
   }
 
-  /** Stores the message. It is not accepted if this fails. */
-  write(trackedSend: TrackedSend): void {
-    this.#ahead.write(trackedSend)
+  /** Whether a handler is running a message that would be lost with this process. */
+  get awaitsHandler(): boolean {
+    return this.open.values().some(({ attempt, template }) => attempt?.running && !attempt.ended && !template.durable)
   }
 
-  /** Stores the attempt state without waiting. */
-  note(trackedSend: TrackedSend): void {
-    this.#ahead.note(trackedSend)
+  add(send: S): void {
+    send.ticket = this.#components.pools.nextTicket()
+    send.since = this.#components.links.turn.monotonic
+    this.open.add(send)
+    this.outbox.add(send)
+    this.#wakeup.arm()
   }
 
-  begin(trackedSend: TrackedSend): void {
-    if (trackedSend.state !== 'in-flight') return
-    if (trackedSend.draft === undefined || !this.#loader.idle) this.#loader.add(trackedSend)
-    else this.#start(trackedSend)
+  /** Opens an attempt. Returns false if it has ended at once, because earlier messages wait for a worker. */
+  begin(send: S): boolean {
+    this.outbox.begin(send)
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (send.setbacks?.loss === undefined && this.#mayWait(send) && this.#components.stalls.join(send, this))
+      this.#suspend(send, false, undefined)
+    return send.state === 'in-flight'
   }
 
-  /** Resumes after a wait, ahead of the newer messages that are being loaded. */
-  #resume(trackedSend: TrackedSend): void {
-    if (trackedSend.state === 'in-flight') this.#start(trackedSend)
+  /** Sends an open attempt to a worker. The message's draft must be in memory. */
+  route(send: S): void {
+    if (send.setbacks === undefined) this.#finder.find(send)
+    else if (send.state === 'in-flight') this.#routeAgain(send)
   }
 
-  #start(trackedSend: TrackedSend): void {
-    if (trackedSend.template.group !== undefined && !isPlaced(trackedSend)) {
-      this.#place(trackedSend)
-      return
-    }
-    const { pools } = this.#components
-    const { template } = trackedSend
-    this.#sender.enter(trackedSend)
-    // A worker that may still be running it is asked first, so that it recognises the copy.
-    const waits = template.acknowledged && !this.#mayBeRunning(trackedSend)
-    if (waits && pools.mustWait(template, trackedSend.wanted)) pools.add(trackedSend, this)
-    else this.dispatch(trackedSend, undefined)
+  #routeAgain(send: S): void {
+    const { router, clock, limits } = this.#components
+    const { charges, loss } = send.history
+    const group = router.group(send.template.name)
+    const next = loss?.review(group, clock.monotonic(), charges.isPoison(limits.maxCrashes), limits.failureTimeout)
+    if (loss?.excused) charges.acquit((process) => process === loss.process)
+    if (next === 'wait') this.#suspend(send, false, LOSS_REVIEW_MS)
+    else if (charges.isPoison(limits.maxCrashes)) this.#poison(send)
+    else if (next === undefined || next === 'move') this.#finder.find(send)
+    else this.#finder.dispatch(send, next)
   }
 
-  /** A worker has returned the message unstarted. It waits for a free worker within the same attempt. */
-  returned(trackedSend: TrackedSend): void {
-    const { numbers, pools } = this.#components
-    this.#sender.forget(trackedSend)
-    if (trackedSend.state !== 'in-flight') return
-    // A copy from an earlier attempt could still reach the worker, so only a first attempt is released.
-    if (trackedSend.pin !== undefined && trackedSend.attempts === 1 && !trackedSend.resent) {
-      numbers.abandon(trackedSend)
-      trackedSend.claim = undefined
-      trackedSend.claimedAt = ''
-      if (trackedSend.stored) this.note(trackedSend)
-    }
-    pools.add(trackedSend, this)
+  /** Ends a message in any state. Returns false if it had ended already. */
+  settle(send: S): boolean {
+    if (!this.outbox.settle(send)) return false
+    this.open.delete(send)
+    this.sender.withdraw(send)
+    return true
   }
 
-  isPoison(trackedSend: TrackedSend, error: unknown): boolean {
-    return this.#sender.isPoison(trackedSend, error)
+  giveUp(send: S, error: unknown, code: string | undefined): void {
+    if (this.settle(send)) this.#owner.givenUp(send, error, code)
   }
 
-  /**
-   * A handler on this node that ends the process leaves no sender to count the crash. So the crash of a durable message
-   * is recorded before the handler starts, and taken back when it stops.
-   */
-  progress(trackedSend: TrackedSend, running: boolean): Promise<unknown> | undefined {
-    if (running === trackedSend.precharged || trackedSend.gone) return undefined
-    if (running) {
-      if (trackedSend.peer !== this.#components.self || trackedSend.record === '') return undefined
-      const now = this.#components.clock.monotonic()
-      if (trackedSend.attempts === 1) {
-        const refilledAt = Math.max(now, this.#prechargeRefilledAt) + PRECHARGE_INTERVAL_MS
-        if (refilledAt - now > PRECHARGE_BURST * PRECHARGE_INTERVAL_MS) return undefined
-        this.#prechargeRefilledAt = refilledAt
-      }
-    }
-    trackedSend.precharged = running
-    trackedSend.crashes += running ? 1 : -1
-    return this.#ahead.note(trackedSend).ended
+  /** Tells the worker, if there is one. The owner settles the message. */
+  cancel(send: S): void {
+    send.cancelled = true
+    if (send.attempt !== undefined) this.#components.pointToPoint.cancel(send.attempt.peer, send.attempt)
   }
 
-  fail(trackedSend: TrackedSend, error: unknown): void {
-    if (codeOf(error) === 'ERR_STOPPED') this.#owner.refused(trackedSend, error)
-    else this.#owner.failed(trackedSend, error, undefined, false)
+  /** Fails waiting messages with `ERR_STOPPED` now, and those in flight when their attempt ends. */
+  stop(): void {
+    this.stopped = true
+    this.#wakeup.stop()
+    // Share one error, because there may be a million messages.
+    const error = stoppedError()
+    for (const send of this.open.values()) if (send.state !== 'in-flight') this.giveUp(send, error, undefined)
   }
 
-  dispatch(trackedSend: TrackedSend, offered: Member | undefined): void {
-    if (trackedSend.state !== 'in-flight') return
-    const member = offered ?? this.#choose(trackedSend)
-    if (member === undefined) {
-      this.#unresolved(trackedSend)
-      return
-    }
-    const { router, pointToPoint, order, self, foreign } = this.#components
-    const { peer } = member.target.place
-    if (trackedSend.template.delivery === 'exactly-once' && foreign.at(peer) !== undefined) {
-      router.unanswered(member)
-      this.#owner.failed(trackedSend, externalHostError(peer), undefined, true)
-      return
-    }
-    const whenWritable = trackedSend.template.ordering === 'causal' && peer !== self ? order.whenWritable() : undefined
-    const written = trackedSend.transmitted && trackedSend.writes > 0 ? this.#ahead.ended() : undefined
-    const { paused } = pointToPoint
-    const { flow } = trackedSend.template
-    if (written === undefined && offered === undefined && paused.has(peer, flow)) {
-      router.unanswered(member)
-      paused.wait(flow, () => this.#resume(trackedSend))
-      return
-    }
-    const wait = written ?? whenWritable
-    if (wait !== undefined) {
-      router.unanswered(member)
-      void wait.then(() => (offered ? this.dispatch(trackedSend, offered) : this.#resume(trackedSend)))
-      return
-    }
-    this.#owner.found(trackedSend)
-    this.#sender.bind(trackedSend, member)
-    this.#transmitWhenStored(trackedSend, peer)
+  // ---- finding a worker --------------------------------------------------------------------------------------------
+
+  found(send: S, member: Member): void {
+    const attempt = this.sender.bind(send, member, this.#owner)
+    send.attempt = attempt
+    send.setbacks?.loss?.sentTo(member)
+    this.#owner.bound(attempt)
   }
 
-  /**
-   * Obtains a total-order number. A failure on the first attempt is final, because the message was not yet accepted.
-   */
-  #place(trackedSend: TrackedSend): void {
-    this.#components.places.take(trackedSend as TrackedSend & { draft: Draft }).then(
-      () => this.#resume(trackedSend),
-      (error: unknown) => {
-        const first = trackedSend.attempts === 1 && !trackedSend.transmitted
-        this.#owner.failed(trackedSend, error, undefined, first)
-      }
-    )
+  notFound(send: S, error: unknown): void {
+    // An instance id is valid for one run, so only an outage can bring that instance back.
+    const forGood = send.constraints?.instance !== undefined && send.attempt?.loss !== 'silent'
+    if (!this.#mayWait(send)) this.giveUp(send, error, undefined)
+    else if (forGood && !send.template.durable && hasCode(error, 'ERR_NO_RESPONDERS')) this.judge(send, 'shed', error)
+    else this.#stall(send, error)
   }
 
-  /** Prefers the node that may already have handled the message, because it can detect the duplicate. */
-  #choose(trackedSend: TrackedSend): Member | undefined {
-    const { template, claimedAt, member, transmitted } = trackedSend
-    const { router, links } = this.#components
-    const now = links.turn.monotonic
-    const { name, attributes, flow } = template
-    const open = constraintsFor(this.#components, flow, trackedSend.constraints, trackedSend.refusals)
-    // The common case: a first attempt.
-    if (!transmitted && member === undefined) return router.choose(name, attributes.type, now, open)
-    const { pin, among } = trackedSend
-    const constraints = among === undefined ? open : { ...open, coordinated: among }
-    const choose = (narrowed: TrackedSend['constraints']) => router.choose(name, attributes.type, now, narrowed)
-    if (pin !== undefined) return choose({ ...constraints, peer: pin })
-    if (this.#mayBeRunning(trackedSend)) {
-      const same = choose({ ...constraints, peer: claimedAt })
-      if (same !== undefined) return same
-    }
-    return choose(member === undefined ? constraints : { ...constraints, avoid: member })
+  turnedAway(send: S, error: unknown): void {
+    this.judge(send, outcomeOfError(error), error)
   }
 
-  /** Whether the last worker may have the message although the sender has heard no outcome. */
-  #mayBeRunning({ claim, transmitted, failure, refusals, template, attempts }: TrackedSend): boolean {
-    const uncertain = claim !== undefined && transmitted && !(failure instanceof RemoteError) && refusals === undefined
-    return uncertain && (template.durable || attempts <= 2)
+  blocked(send: S): Promise<unknown> | undefined {
+    return this.#owner.blocked?.(send)
   }
 
-  /** Assigns a number if needed, and transmits once the required writes are on disk. */
-  #transmitWhenStored(trackedSend: TrackedSend, peer: string): void {
-    const { numbers } = this.#components
-    if (trackedSend.template.numbered && trackedSend.claimedAt !== peer) {
-      const unbound = !trackedSend.transmitted || trackedSend.claim === undefined
-      numbers.abandon(trackedSend)
-      trackedSend.claim = numbers.for(peer).take()
-      trackedSend.claimedAt = peer
-      if (unbound) trackedSend.coordinated = trackedSend.member!.coordinated ?? ''
-    }
-    const { claim, storedClaim, stored, record } = trackedSend
-    const may = claim === undefined || numbers.for(peer).maySend(claim)
-    // Check the reservation too, because a failed write may have left it unconfirmed.
-    if (record !== '' && !(stored && storedClaim === claim && may)) this.#ahead.send(trackedSend)
-    else if (may) this.transmit(trackedSend)
+  resume(send: S): void {
+    this.#owner.ready(send)
+  }
+
+  expire(send: S, { code, reason, cause }: StallLimit): void {
+    this.#fail(send, code, reason, cause)
+  }
+
+  #mayWait({ accepted, template }: S): boolean {
+    return accepted || template.durable
+  }
+
+  #stall(send: S, error: unknown): void {
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else {
-      const carry = (): void => this.transmit(trackedSend)
-      // `carry` checks whether the reservation succeeded.
-      numbers.secured(peer).then(carry, carry)
+      this.#components.stalls.add(send, this, error)
+      this.#suspend(send, false, undefined)
     }
   }
 
-  stored({ trackedSend, claim, claimedAt }: PendingWrite): void {
-    if (trackedSend.storedClaim !== claim) this.#components.numbers.forgetFormer(trackedSend)
-    trackedSend.storedClaim = claim
-    trackedSend.storedAt = claimedAt
-    trackedSend.kept()
-    // Free the payload. It is reloaded when the message is admitted.
-    if (!trackedSend.admitted) trackedSend.draft = undefined
+  // ---- results -----------------------------------------------------------------------------------------------------
+
+  progress(attempt: Attempt<S>): void {
+    const { router, stalls, links } = this.#components
+    // A long job must not keep a half-open circuit waiting for its result.
+    router.report(attempt.member, 'success', links.turn.monotonic, attempt.began)
+    stalls.progressed(attempt.send.template)
   }
 
-  unstored({ trackedSend, waits }: PendingWrite, error: unknown): void {
-    const receiptGiven = trackedSend.stored && !trackedSend.gone
-    if (waits && !receiptGiven) this.#sender.left(trackedSend)
-    // Another pending write will decide the outcome.
-    if (trackedSend.gone || (!receiptGiven && trackedSend.writes > 0)) return
-    if (receiptGiven) {
-      this.#owner.settle(trackedSend, error, undefined, 'neutral')
-      return
+  /** Returns whether this settles the message. An acknowledgement counts even after its attempt has failed. */
+  acknowledged(attempt: Attempt<S>): boolean {
+    this.sender.end(attempt, undefined)
+    this.#components.stalls.progressed(attempt.send.template)
+    return attempt.send.draft !== undefined && this.settle(attempt.send)
+  }
+
+  /** Ends a failed attempt. Returns whether the message is still waiting for that result. */
+  end(attempt: Attempt<S>, error: unknown, outcome?: CallOutcome): boolean {
+    const isCurrent = !attempt.ended && attempt.send.state === 'in-flight'
+    // A gateway or a datagram reports lost contact as a plain error.
+    if (attempt.run === 'unreported' && isSilence(error)) attempt.loss ??= 'closed'
+    this.sender.end(attempt, error, outcome)
+    return isCurrent
+  }
+
+  /** Decides what follows an attempt that `end` has accepted. */
+  failed(attempt: Attempt<S>, error: unknown, delay: number | undefined): void {
+    const { send, member, loss, run } = attempt
+    const { history } = send
+    history.error = error
+    if (loss === undefined && run !== 'unsent') history.loss = undefined
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (loss !== undefined) this.#lost(attempt, error)
+    else if (error === LINK_FULL) this.#finder.find(send)
+    else if (hasCode(error, 'ERR_RETURNED')) this.#returned(send)
+    else if (hasCode(error, 'ERR_NO_HANDLER')) this.#lacksHandler(send, member, error)
+    else if (hasCode(error, 'ERR_NO_RESPONDERS') && member.instance === ANY_INSTANCE && !this.#mayWait(send)) {
+      // The route was a guess, so the name may have no host at all.
+      this.#charge(send, 'shed', error, undefined, attempt)
+    } else if (!this.#goesElsewhere(attempt, error)) this.judge(send, outcomeOfError(error, run), error, delay, attempt)
+  }
+
+  #returned(send: S): void {
+    this.sender.withdraw(send)
+    this.#components.stalls.progressed(send.template)
+    this.#finder.joinPool(send)
+  }
+
+  #lost(attempt: Attempt<S>, error: unknown): void {
+    const { send, member, run } = attempt
+    const { history, template } = send
+    const running = run === 'running'
+    if (running || (run !== 'unsent' && run !== 'stopped' && history.loss?.running !== true))
+      history.loss = new WorkerLoss(member, running, this.#components.clock.monotonic())
+    // A report of the start may have been lost in the silence.
+    const doubtful = run === 'queued' && attempt.loss === 'silent' && !isRepeatable(template)
+    this.judge(send, outcomeOfLoss(doubtful ? 'sent' : run), error, undefined, attempt)
+  }
+
+  #lacksHandler(send: S, member: Member, error: unknown): void {
+    const { router, resolver, clock } = this.#components
+    const { template } = send
+    router.lacks(member, template, template.instance !== undefined, clock.monotonic())
+    this.sender.withdraw(send)
+    const proceed = (): void => {
+      if (send.state !== 'in-flight') return
+      if (isHandled(router, send, clock.monotonic())) this.#finder.find(send)
+      else if (this.#mayWait(send)) this.#stall(send, error)
+      else this.giveUp(send, error, 'ERR_NO_HANDLER')
     }
-    // A dead letter whose replay failed keeps its number.
-    const { numbers, store, outboxStore } = this.#components
-    if (trackedSend.replaces === undefined) numbers.release(trackedSend)
-    else numbers.abandon(trackedSend)
-    // Its body, if any, still belongs to the scheduled send or the dead letter.
-    store()
-      .write(outboxStore.removal({ record: trackedSend.record }))
-      .catch(() => {})
-    this.#owner.refused(trackedSend, error)
+    const search = resolver.widen(template.name)
+    if (search === undefined) proceed()
+    else void search.then(proceed)
   }
 
-  transmit(trackedSend: TrackedSend): void {
-    const { peer, claim, template } = trackedSend
-    if (trackedSend.state !== 'in-flight') {
-      this.#sender.left(trackedSend)
-      return
+  /** A message that one node has shed is offered to the others at once, and only then charged. */
+  #goesElsewhere({ send, member }: Attempt<S>, error: unknown): boolean {
+    if (!SHED_CODES.some((code) => hasCode(error, code))) return false
+    const { history, template } = send
+    const now = this.#components.links.turn.monotonic
+    history.refusals ??= new RefusedHosts()
+    const open = constraintsFor(this.#components, template.flow, send.wanted)
+    if (!history.refusals.add(member, template.attributes.type, now, open)) {
+      history.refusals = undefined
+      return false
     }
-    const { numbers } = this.#components
-    try {
-      if (claim !== undefined && !numbers.for(peer).maySend(claim)) throw reservationError()
-      trackedSend.transmitted = true
-      const sendable = trackedSend as TrackedSend & { draft: Draft }
-      if (template.group !== undefined) this.#components.places.attachProgress(sendable.draft)
-      if (!template.acknowledged) {
-        this.#sender.transmitUnacknowledged(sendable, peer).then(
-          () => this.#owner.settle(trackedSend, undefined, undefined),
-          (error: unknown) => this.#owner.settle(trackedSend, error, undefined)
-        )
-      } else if (claim === undefined) {
-        this.#sender.transmit(sendable, peer)
-      } else {
-        const place = numbers.transmit(peer, claim)
-        this.#sender.transmit(sendable, peer, place)
-      }
-    } catch (error) {
-      const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
-      this.#owner.settle(trackedSend, error, undefined, full ? 'neutral' : undefined)
+    this.#suspend(send, true, 0)
+    return true
+  }
+
+  /** Applies the failure policy to the open attempt. `attempt` is undefined if it had no worker. */
+  judge(send: S, outcome: Outcome, error: unknown, delay?: number, attempt?: Attempt<S>): void {
+    if (send.state !== 'in-flight') return
+    send.accepted = true
+    this.#charge(send, outcome, error, delay, attempt)
+  }
+
+  #charge(send: S, outcome: Outcome, error: unknown, delay: number | undefined, attempt: Attempt<S> | undefined): void {
+    const { router, resolver, clock, limits } = this.#components
+    const { history, template } = send
+    const { charges } = history
+    const now = clock.monotonic()
+    history.error = error
+    history.member = attempt?.member ?? history.member
+    if (outcome === 'crashed') acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
+    if (outcome === 'failed') void resolver.widen(template.name)
+    // A gateway that reports a lost worker is alive itself, so each report counts.
+    const worker = outcome !== 'crashed' ? attempt?.peer : attempt?.loss && processOf(attempt.member)
+    const verdict = charges.judge(outcome, worker, now, {
+      maxRetries: template.policy.maxRetries,
+      maxCrashes: limits.maxCrashes,
+      durable: template.durable,
+      repeatable: isRepeatable(template)
+    })
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (verdict === 'fail') this.giveUp(send, error, outcome === 'invalid' ? undefined : codeOf(error))
+    else if (verdict === 'exhausted') this.#fail(send, 'ERR_MAX_RETRIES', `${send.attempts} attempts failed`, error)
+    // Silence may be this node's own outage, so `WorkerLoss` has to confirm that crash.
+    else if (verdict === 'poison' && attempt?.loss !== 'silent') this.#poison(send)
+    else if (verdict === 'retry' || outcome === 'postponed') this.#retry(send, error, delay)
+    else
+      this.#tryAgain(
+        send,
+        error,
+        outcome !== 'not-started' || (attempt?.loss !== undefined && attempt.run !== 'unsent')
+      )
+  }
+
+  #retry(send: S, error: unknown, requested: number | undefined): void {
+    const { clock, random } = this.#components
+    const { history, template } = send
+    history.misses = 0
+    const isValid = requested !== undefined && requested >= 0
+    const delay = isValid
+      ? Math.min(requested, MAX_RETRY_AFTER)
+      : failureDelay(template.policy, history.charges.retries, random)
+    if (clock.monotonic() + delay >= send.expires) this.#fail(send, 'ERR_TTL', 'its ttl expired', error)
+    else this.#suspend(send, true, delay)
+  }
+
+  /** Follows a setback that was not the job's own. The attempt is `counted` if a handler may have seen it. */
+  #tryAgain(send: S, error: unknown, counted: boolean): void {
+    const { stalls, random } = this.#components
+    const limit = counted ? undefined : stalls.missed(send, error)
+    if (limit !== undefined) this.expire(send, limit)
+    else this.#suspend(send, counted, backoff(RETRY_BASE, send.history.misses++, MAX_MISS_DELAY_MS) * random())
+  }
+
+  #suspend(send: S, counted: boolean, delay: number | undefined): void {
+    if (delay === undefined) this.sender.withdraw(send)
+    this.outbox.end(send, counted, delay === undefined ? undefined : this.#components.clock.monotonic() + delay)
+    this.#wakeup.arm()
+    this.#owner.suspended?.(send, delay)
+  }
+
+  #poison(send: S): void {
+    this.giveUp(send, poisoned(send.template.name, send.history.charges.crashes), 'ERR_POISON')
+  }
+
+  #fail(send: S, code: ErrorCode, reason: string, cause: unknown): void {
+    this.giveUp(send, undelivered(send, code, reason, cause), code)
+  }
+
+  #tick(now: number): void {
+    for (let send = this.outbox.takeDue(now); send !== undefined; send = this.outbox.takeDue(now)) {
+      if (now < send.expires) this.#owner.ready(send)
+      else this.#fail(send, 'ERR_TTL', 'its ttl expired', this.#components.stalls.causeOf(send) ?? send.setbacks?.error)
     }
-  }
-
-  /**
-   * No instance is available. A durable message waits for one. For others, an unknown name is final on the first
-   * attempt and retried later.
-   */
-  #unresolved(trackedSend: TrackedSend): void {
-    const { template, wanted } = trackedSend
-    this.#components.resolver.find(
-      template.name,
-      template.attributes.type,
-      wanted,
-      () => this.#resume(trackedSend),
-      (error: unknown) => {
-        if (trackedSend.state !== 'in-flight') return
-        if (template.durable) {
-          this.#owner.missed(trackedSend, error)
-          return
-        }
-        const first = trackedSend.member === undefined && trackedSend.attempts === 1
-        if ((error as MeshError).code !== 'ERR_CIRCUIT_OPEN') this.#owner.failed(trackedSend, error, undefined, first)
-        else {
-          const { delay, uncounted } = afterCoolDown(this.#components, template.name, wanted)
-          this.#owner.failed(trackedSend, error, delay, false, uncounted)
-        }
-      }
-    )
-  }
-
-  /** Updates tracing and causal order after an attempt. */
-  settled(trackedSend: TrackedSend, error: unknown): void {
-    this.#sender.settled(trackedSend, error)
-  }
-
-  /** Withdraws the message from causal order. */
-  forget(trackedSend: TrackedSend): void {
-    this.#sender.forget(trackedSend)
-  }
-
-  /** Reports the outcome of an attempt to the router. */
-  ended(trackedSend: TrackedSend, code: string | undefined, error: unknown, outcome: CallOutcome | undefined): void {
-    this.#sender.ended(trackedSend, code, error, outcome)
   }
 }
 
-/** For total order. */
-function isPlaced({ draft }: TrackedSend): boolean {
-  return draft?.extra?.sequence !== undefined
-}
+const SHED_CODES: readonly ErrorCode[] = ['ERR_QUEUE_FULL', 'ERR_OVERLOADED', 'ERR_BACKPRESSURE']
 
-function externalHostError(peer: string): MeshError {
-  return new MeshError(
-    'ERR_UNSUPPORTED',
-    `Exactly-once delivery is not available for ${peer}, which is outside the mesh.`
-  )
-}
-
-function reservationError(): MeshError {
-  return new MeshError('ERR_STORAGE', 'Cannot store the sequence number reservation for the receiver.')
+function isRepeatable({ durable, policy }: PendingSend['template']): boolean {
+  return durable || policy.maxRetries > 0
 }

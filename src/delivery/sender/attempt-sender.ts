@@ -1,198 +1,191 @@
 /** Transmits one attempt of a message: locally, over a link, by datagram or through a gateway. */
 
-import { RemoteError, wasThrown } from '../../../protocols/errors.ts'
+import { MeshError, RemoteError, wasThrown } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import type { Mark } from '../../causality/core/destination.ts'
+import type { StreamLink } from '../../links/link.ts'
 import type { Deliver } from '../../messaging/inbound.ts'
-import type { Tracked } from '../../messaging/link-state.ts'
 import { LocalInbound } from '../../messaging/local-inbound.ts'
-import type { Draft } from '../../messaging/message-builder.ts'
-import type { SendPath } from '../../messaging/receipt.ts'
-import type { Template } from '../../messaging/templates.ts'
-import { type CallOutcome, outcomeOf } from '../../routing/core/outcome.ts'
+import { type CallOutcome, callOutcomeOf } from '../../routing/core/outcome.ts'
+import { isPinned } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import { ANY_INSTANCE } from '../../routing/resolver.ts'
-import { countCrash, isSuspect } from '../core/crashes.ts'
-import { isSilence } from '../failures.ts'
-import { type PooledJob, wasReturned } from './job-pools.ts'
-import type { JobState } from './job-state.ts'
+import { codeOf, isWorkerFault } from '../core/failure-policy.ts'
+import { hasCode } from '../failures.ts'
+import { Attempt, type AttemptListener } from './attempt.ts'
+import type { PendingSend } from './pending-send.ts'
 import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from './send-policy.ts'
 
-/** A message to transmit, with the callbacks for its outcome. */
-export interface Transmission extends Tracked {
-  readonly template: Template
-  readonly draft: Draft
-  readonly attempts: number
-  /** Its position in causal order, once sent to another node. */
-  mark: Mark | undefined
-  /** The transport of the last attempt. */
-  way: SendPath
-  /** Monotonic ms when the last attempt began. */
-  began: number | undefined
-}
+/** Ends an attempt whose link has no room. Its flow is paused until the link has drained. */
+export const LINK_FULL: MeshError = new MeshError('ERR_BACKPRESSURE', 'The send queue of the link is full.')
 
-interface Ended extends Pick<Transmission, 'mark'> {
-  readonly draft?: Draft | undefined
-  readonly peer: string
-}
-
-/** A message with its chosen receiver. */
-interface Chosen extends JobState, Omit<PooledJob, keyof JobState> {
-  member: Member | undefined
-  peer: string
-  readonly began: number | undefined
-}
-
-export class AttemptSender {
+/** Also keeps the router, the pools and causal order informed about each attempt. */
+export class AttemptSender<S extends PendingSend> {
   readonly #components: SendingComponents
 
   constructor(components: SendingComponents) {
     this.#components = components
   }
 
-  /** Gives a message its position in the order of sending, once. */
-  enter(send: JobState): void {
-    if (send.ticket !== 0) return
-    send.ticket = this.#components.pools.nextTicket()
-    send.since = this.#components.links.turn.monotonic
-  }
-
-  /** Begins a transmission to `member`. `ended` or `left` must follow. */
-  bind(send: Chosen, member: Member): void {
-    const { router, pools, maxCrashes } = this.#components
-    send.member = member
-    send.peer = member.target.place.peer
-    send.previous = pools.sent(send, member)
-    send.suspect = isSuspect(send, maxCrashes)
-    send.running = false
+  /** Begins an attempt at `member`. `end` must follow. */
+  bind(send: S, member: Member, listener: AttemptListener<S>): Attempt<S> {
+    const { router, pools, links, limits } = this.#components
+    const suspect = send.setbacks?.charges.isSuspect(limits.maxCrashes) === true
     router.began(member, send.template.attributes.type)
+    return new Attempt(send, member, suspect, pools.sent(send, member), links.turn.monotonic, listener)
   }
 
-  /** Counts a worker that was lost while it ran the message. Returns whether the message must be given up. */
-  isPoison(send: Chosen, error: unknown): boolean {
-    const { self, maxCrashes } = this.#components
-    const instance = send.member?.instance
-    if (send.peer !== self && isSilence(error)) countCrash(send, instance === ANY_INSTANCE ? undefined : instance)
-    return send.crashes >= maxCrashes
-  }
-
-  /** Either throws or eventually calls exactly one of the outcome callbacks. */
-  transmit(transmission: Transmission, peer: string, place?: ProducerSequence): void {
-    transmission.began = this.#components.links.turn.monotonic
+  /** Eventually reports exactly one result to the attempt's listener. */
+  transmit(attempt: Attempt<S>, position?: ProducerSequence): void {
     const { self, deliver, foreign } = this.#components
-    const outside = foreign.at(peer)
-    if (outside !== undefined) checkWithin(transmission.template, peer)
-    if (peer === self) this.#sendLocal(deliver, peer, transmission, transmission, place)
-    else if (outside !== undefined) this.#sendLocal(outside.deliver, peer, transmission, transmission, undefined)
-    else this.#sendRemote(peer, transmission, place)
-  }
-
-  /** Sends without acknowledgement. Resolves when an open link has accepted the message. */
-  async transmitUnacknowledged(transmission: Transmission, peer: string): Promise<void> {
-    const { self, deliver, foreign } = this.#components
-    const outside = foreign.at(peer)
-    if (outside !== undefined) checkWithin(transmission.template, peer)
-    if (peer === self || outside !== undefined) {
-      this.#sendLocal(outside?.deliver ?? deliver, peer, transmission, undefined, undefined)
-      return
+    const { peer, send } = attempt
+    try {
+      const outside = foreign.at(peer)
+      if (outside !== undefined) checkWithin(send.template, peer)
+      if (!send.template.acknowledged) this.#sendUnacknowledged(attempt, outside?.deliver)
+      else if (peer === self) this.#sendLocal(deliver, attempt, position)
+      else if (outside !== undefined) this.#sendLocal(outside.deliver, attempt, undefined)
+      else this.#sendRemote(attempt, position)
+    } catch (error) {
+      attempt.failed(error, undefined)
     }
-    const { links, pointToPoint, order, messageBuilder, paths } = this.#components
-    const { draft, template } = transmission
-    const ordered = template.ordering === 'causal'
-    const lane = laneFor(template.lane, draft.data)
-    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
-    transmission.way = link.transport
-    await pointToPoint.ready(link)
-    if (ordered)
-      for (let whenWritable = order.whenWritable(); whenWritable !== undefined; whenWritable = order.whenWritable())
-        await whenWritable
-    messageBuilder.fit(draft, link)
-    if (ordered) draft.stamp = order.stamp(link)
-    pointToPoint.send(link, draft)
-    if (ordered) order.sent(link)
   }
 
-  /** Reports an attempt to the pools, router and resolver. `outcome` overrides the one derived from `code`. */
-  ended(
-    send: Chosen,
-    code: string | undefined,
-    error: unknown,
-    outcome: CallOutcome = outcomeOf(code, wasThrown(error))
-  ): void {
-    const { member, template, began } = send
-    if (member === undefined) return
-    const { router, links, pools } = this.#components
+  /** Reports the end of an attempt, once. `error` is undefined for a success. `outcome` overrides the derived one. */
+  end(attempt: Attempt<S>, error: unknown, outcome?: CallOutcome): void {
+    if (attempt.ended) return
+    attempt.ended = true
+    const { router, links, pools, resolver, order, tracer } = this.#components
+    const { send, member, began } = attempt
+    const { template } = send
+    const now = links.turn.monotonic
+    const takenBack = error !== undefined && (error === LINK_FULL || hasCode(error, 'ERR_RETURNED'))
+    // Any answer shows that the receiver has released the message from causal order.
+    const answered = outcome === undefined && (error === undefined || error instanceof RemoteError)
+    if (send.mark !== undefined && answered) order.settle(send.mark, true)
     pools.ended(template, send.ticket, member)
-    if (wasReturned(error)) pools.returned(send, member, send.previous)
-    router.ended(member, template.attributes.type, outcome, links.turn.monotonic, began, error)
-    if (error !== undefined) this.#components.resolver.failed(member, error)
+    if (takenBack) pools.returned(send, member, attempt.previousMark)
+    router.ended(member, template.attributes.type, outcome ?? this.#outcomeOf(attempt, error), now, began, error)
+    const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
+    if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
+    if (error === undefined || takenBack) return
+    tracer?.failed(send.draft?.trace, attempt.peer, error)
+    resolver.failed(member, error)
   }
 
-  /** Undoes `bind` when nothing was sent. */
-  left(transmission: Chosen): void {
-    this.ended(transmission, undefined, undefined, 'neutral')
-  }
-
-  /**
-   * Any answer, even an error, shows that the receiver has released the message from causal order. A timeout or closed
-   * link does not.
-   */
-  settled({ mark, draft, peer }: Ended, error: unknown): void {
-    if (error !== undefined && !wasReturned(error)) this.#components.tracer?.failed(draft?.trace, peer, error)
-    if (mark !== undefined && (error === undefined || error instanceof RemoteError))
-      this.#components.order.settle(mark, true)
+  #outcomeOf({ loss, run, timeout }: Attempt<S>, error: unknown): CallOutcome {
+    if (error === undefined) return 'success'
+    const code = codeOf(error)
+    // A timeout that this sender has shortened says little about the worker.
+    if (loss !== undefined)
+      return code === 'ERR_TIMEOUT' && timeout < this.#components.limits.deliveryTimeout ? 'late' : 'failure'
+    if (run === 'unsent') return 'neutral'
+    // A worker that reports a handler's timeout or a postponement is reachable.
+    return code === 'ERR_TIMEOUT' || code === 'ERR_POSTPONED' ? 'success' : callOutcomeOf(code, wasThrown(error))
   }
 
   /** Withdraws the message from causal order, so later messages do not wait for it. */
-  forget(transmission: Pick<Transmission, 'mark'>): void {
-    if (transmission.mark !== undefined) this.#components.order.settle(transmission.mark, false)
-    transmission.mark = undefined
+  withdraw(send: S): void {
+    if (send.mark !== undefined) this.#components.order.settle(send.mark, false)
+    send.mark = undefined
   }
 
-  #sendRemote(peer: string, transmission: Transmission, place: ProducerSequence | undefined): void {
-    const { links, pointToPoint, order, messageBuilder, paths } = this.#components
-    const { draft, template } = transmission
-    const ordered = template.ordering === 'causal'
-    if (place === undefined && goesByDatagram(this.#components, peer, draft, ordered)) {
-      transmission.way = 'datagram'
-      this.forget(transmission)
-      this.#components.datagrams!.track(peer, draft, transmission.attempts, transmission)
+  #sendRemote(attempt: Attempt<S>, position: ProducerSequence | undefined): void {
+    const { pointToPoint, order, messageBuilder, datagrams } = this.#components
+    const { send, peer } = attempt
+    const draft = send.draft!
+    const ordered = send.template.ordering === 'causal'
+    if (position === undefined && goesByDatagram(this.#components, peer, draft, ordered)) {
+      attempt.way = 'datagram'
+      attempt.run = 'unreported'
+      this.withdraw(send)
+      datagrams!.track(peer, draft, send.attempts, attempt)
       return
     }
-    const lane = laneFor(template.lane, draft.data)
-    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
-    transmission.way = link.transport
+    const link = this.#linkFor(attempt)
     messageBuilder.fit(draft, link)
-    if (ordered) draft.stamp = order.stampUntilSettled(link, transmission.mark)
-    if (place === undefined) pointToPoint.track(link, draft, transmission.attempts, transmission)
-    else pointToPoint.trackNumbered(link, draft, transmission.attempts, place, transmission)
-    if (ordered) transmission.mark = order.sentUntilSettled(link, transmission.mark)
+    if (ordered) draft.stamp = order.stampUntilSettled(link, send.mark)
+    attempt.run = 'sent'
+    try {
+      if (position === undefined) pointToPoint.track(link, draft, send.attempts, attempt)
+      else pointToPoint.trackNumbered(link, draft, send.attempts, position, attempt)
+    } catch (error) {
+      this.#notWritten(attempt, link, error)
+      return
+    }
+    if (ordered) send.mark = order.sentUntilSettled(link, send.mark)
+  }
+
+  #notWritten(attempt: Attempt<S>, link: StreamLink, error: unknown): void {
+    if (link.closed) {
+      attempt.lost(error, link.attached ? 'sent' : 'unsent', false)
+      return
+    }
+    attempt.run = 'unsent'
+    if (!hasCode(error, 'ERR_QUEUE_FULL')) throw error
+    const { paused } = this.#components.pointToPoint
+    const { flow } = attempt.send.template
+    const resume = (): void => paused.resume(link.peer, flow, attempt)
+    paused.pause(link.peer, flow, attempt)
+    link.drained().then(resume, resume)
+    throw LINK_FULL
+  }
+
+  /** The attempt succeeds when an open link has accepted the message. */
+  #sendUnacknowledged(attempt: Attempt<S>, outside: Deliver | undefined): void {
+    const { self, deliver, pointToPoint, order, messageBuilder } = this.#components
+    const { template, draft } = attempt.send
+    if (attempt.peer === self || outside !== undefined) {
+      this.#sendLocal(outside ?? deliver, attempt, undefined)
+      queueMicrotask(() => attempt.acknowledged())
+      return
+    }
+    const ordered = template.ordering === 'causal'
+    const link = this.#linkFor(attempt)
+    const write = async (): Promise<void> => {
+      await pointToPoint.ready(link)
+      for (let wait = ordered && order.whenWritable(); wait; wait = order.whenWritable()) await wait
+      messageBuilder.fit(draft!, link)
+      if (ordered) draft!.stamp = order.stamp(link)
+      pointToPoint.send(link, draft!)
+      if (ordered) order.sent(link)
+    }
+    write().then(
+      () => attempt.acknowledged(),
+      (error: unknown) => {
+        if (link.closed) attempt.lost(error, 'unsent', false)
+        else attempt.failed(error, undefined)
+      }
+    )
+  }
+
+  #linkFor(attempt: Attempt<S>): StreamLink {
+    const { links, paths } = this.#components
+    const { peer, send } = attempt
+    const lane = laneFor(send.template.lane, send.draft!.data)
+    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), send.template.securitySpec)
+    attempt.way = link.transport
+    return link
   }
 
   /** Delivers to a local agent or an external host. */
-  #sendLocal(
-    deliver: Deliver,
-    peer: string,
-    transmission: Transmission,
-    tracked: Tracked | undefined,
-    place: ProducerSequence | undefined
-  ): void {
+  #sendLocal(deliver: Deliver, attempt: Attempt<S>, position: ProducerSequence | undefined): void {
     const { messageBuilder, bus, self, pointToPoint } = this.#components
+    const { send, peer } = attempt
     // Local delivery is already causal, because this node has delivered everything its agents have seen.
-    this.forget(transmission)
-    transmission.way = undefined
-    const message = messageBuilder.copied(transmission.draft)
+    this.withdraw(send)
+    const message = messageBuilder.copied(send.draft!)
+    const tracked = send.template.acknowledged ? attempt : undefined
     const inbound = new LocalInbound(
       message,
       peer,
-      transmission.attempts,
+      send.attempts,
       tracked,
       pointToPoint.paused,
-      place,
+      position,
       undefined,
       self
     )
+    attempt.run = peer === self ? 'sent' : 'unreported'
     bus.post(() => deliver(inbound))
   }
 }

@@ -4,6 +4,7 @@ import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
+import type { Attempt } from './attempt.ts'
 import type { ProducerSequences } from './producer-sequences.ts'
 import type { SendingComponents } from './send-policy.ts'
 import type { TrackedSend } from './tracked-send.ts'
@@ -31,26 +32,26 @@ export class Collisions {
    * Checks a receiver's answer that the message is a duplicate. `done` gets no error if it is one, `ERR_FENCED` after a
    * collision, or the error that prevented the check.
    */
-  check(trackedSend: TrackedSend, done: (error?: MeshError) => void): void {
-    const verdict = this.#verdict(trackedSend)
+  check(attempt: Attempt<TrackedSend>, done: (error?: MeshError) => void): void {
+    const verdict = this.#verdict(attempt)
     if (verdict instanceof Promise) void verdict.then(done)
     else done(verdict)
   }
 
-  #verdict(trackedSend: TrackedSend): Promise<MeshError | undefined> | MeshError | undefined {
-    const { claim, claimedAt: peer, member } = trackedSend
-    if (claim === undefined || trackedSend.gone) return undefined
+  #verdict({ send, member }: Attempt<TrackedSend>): Promise<MeshError | undefined> | MeshError | undefined {
+    const { claim, peer } = send.numbering
+    if (claim === undefined || send.gone) return undefined
     const history = this.#components.numbers.history(peer)
     const end = history.unverifiedEnd(claim.at)
     if (claim.restored && end === undefined) return undefined
     // A coordinated agent also recognises messages that another host has handled.
-    const byNumberOnly = member?.coordinated === undefined && !this.#renumbered.has(trackedSend)
+    const byNumberOnly = member.coordinated === undefined && !this.#renumbered.has(send)
     if (history.isSuperseded(claim.at) || (byNumberOnly && wasSentOnce(claim))) return collision(peer)
     if (peer === this.#components.self) return undefined
     const key = `${peer} ${end}`
     let probe = this.#probes.get(key)
     if (probe === undefined) {
-      probe = this.#probe(trackedSend, history.epochOf(claim.at), end)
+      probe = this.#probe(send, history.epochOf(claim.at), end)
         .catch((error: MeshError) => error)
         .finally(() => this.#probes.delete(key))
       this.#probes.set(key, probe)
@@ -62,22 +63,22 @@ export class Collisions {
    * Takes the collided number from a message. Returns true if the message has a new number and may be sent again.
    * Returns false if it must become a dead letter, because it is exactly-once and may have been handled.
    */
-  resolve(trackedSend: TrackedSend): boolean {
+  resolve(send: TrackedSend): boolean {
     const { numbers } = this.#components
-    const { claim, claimedAt: peer, pin } = trackedSend
+    const { claim, peer } = send.numbering
     if (claim === undefined || !numbers.supersede(peer, claim)) return false
-    const safe = pin === undefined || wasSentOnce(claim)
-    numbers.abandon(trackedSend)
-    trackedSend.claim = safe ? numbers.for(peer).take() : undefined
-    trackedSend.claimedAt = safe ? peer : ''
-    this.#renumbered.add(trackedSend)
+    const safe = send.boundTo === undefined || wasSentOnce(claim)
+    numbers.abandon(send.numbering)
+    send.numbering.assign(safe ? numbers.for(peer).take() : undefined, safe ? peer : '')
+    this.#renumbered.add(send)
     return safe
   }
 
   /** Sends a number that this store never used. A receiver that knows it has heard from another copy. */
-  async #probe(trackedSend: TrackedSend, epoch: number, unused: number | undefined): Promise<MeshError | undefined> {
+  async #probe(send: TrackedSend, epoch: number, unused: number | undefined): Promise<MeshError | undefined> {
     const { messageBuilder, links, paths, pointToPoint, numbers } = this.#components
-    const { claimedAt: peer, template } = trackedSend
+    const { template } = send
+    const { peer } = send.numbering
     const { attributes, lane, securitySpec, timeout } = template
     const draft = new Draft({
       source: attributes.source,
@@ -100,8 +101,8 @@ export class Collisions {
       resolve(isUnused ? undefined : (error as MeshError))
     }
     try {
-      const place = { epoch, number: held.at, floor: 1 }
-      pointToPoint.trackNumbered(link, draft, 1, place, { timeout, acknowledged: known, recognised: known, failed })
+      const position = { epoch, number: held.at, floor: 1 }
+      pointToPoint.trackNumbered(link, draft, 1, position, { timeout, acknowledged: known, recognised: known, failed })
       return await promise
     } finally {
       allocator.settle(held)

@@ -8,7 +8,7 @@ import { Draft } from '../../messaging/message-builder.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import { type DeadLetterHeader, decodeDeadLetter, encodeDeadLetter } from './dead-letter-record.ts'
-import { nameOf } from './idempotent-sends.ts'
+import { idDigestOf } from './idempotent-sends.ts'
 import { decodeRecord } from './outbox-record.ts'
 import type { ProducerSequences } from './producer-sequences.ts'
 
@@ -65,7 +65,16 @@ export class DeadLetterStore {
         const body = head.body?.[0]
         const { id, agent, peer, number, coordinated = '' } = head
         const claim = number === 0 ? undefined : this.#numbers.for(peer).restore(number)
-        this.putBack({ id, record, body, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })
+        this.putBack({
+          id,
+          record,
+          body,
+          agent,
+          name: idDigestOf(Draft.of(message.outgoing())),
+          claim,
+          peer,
+          coordinated
+        })
       } catch (error) {
         unreadable(record, error)
       }
@@ -86,7 +95,7 @@ export class DeadLetterStore {
     const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
     const gone = this.#evict()
     const { agent, peer, coordinated = '' } = head
-    const entry = { id, record, body: head.body?.[0], agent, name: nameOf(draft), claim, peer, coordinated }
+    const entry = { id, record, body: head.body?.[0], agent, name: idDigestOf(draft), claim, peer, coordinated }
     this.putBack(entry)
     const changes = gone.flatMap(deletionOf)
     changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })

@@ -18,8 +18,9 @@ import type { DeliveryEvent } from '../events.ts'
 import type { DeadLetterHeader } from './dead-letter-record.ts'
 import { type DeadLetterStore, deletionOf, type StoredDeadLetter } from './dead-letter-store.ts'
 import type { LostItem } from './lost-item.ts'
-import type { MessageBody } from './outbox-reference.ts'
+import type { Numbering } from './numbering.ts'
 import { attemptKey, restoreSequence } from './outbox-store.ts'
+import type { StoredCopy } from './stored-copy.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
 /** A message that was accepted for sending but failed permanently. */
@@ -75,12 +76,8 @@ export interface Undelivered {
   /** Undefined if the payload is only on disk. */
   readonly draft: Draft | undefined
   readonly attempts: number
-  readonly record: string
-  readonly body?: MessageBody | undefined
-  readonly replaces?: readonly Change[] | undefined
-  readonly claim: Claim | undefined
-  readonly claimedAt: string
-  readonly coordinated: string
+  readonly copy?: Pick<StoredCopy, 'key'> & Partial<Pick<StoredCopy, 'body' | 'replaces'>>
+  readonly numbering?: Numbering
 }
 
 export interface DeadLettersComponents {
@@ -95,7 +92,7 @@ export interface DeadLettersComponents {
   load: (record: string) => Promise<Draft>
   /** Builds the tracked send for a replay. */
   restore: (template: Template, draft: Draft, accepted: number) => TrackedSend
-  sendReliably: (trackedSend: TrackedSend) => Promise<Receipt>
+  sendReliably: (send: TrackedSend) => Promise<Receipt>
   /** Feeds a pipeline. */
   feed: (pipeline: string, item: unknown) => Promise<unknown>
   /** Encodes a pipeline item as a message. Throws `ERR_UNREPRESENTABLE`. */
@@ -115,7 +112,8 @@ export class DeadLetterQueue implements DeadLetters {
    * in which case the next process retries the message.
    */
   async addMessage(lost: Undelivered, code: string, error: unknown): Promise<boolean> {
-    const { template, attempts, record } = lost
+    const { template, attempts } = lost
+    const record = lost.copy?.key ?? ''
     const letter = { agent: template.name, code, reason: reasonOf(error), attempts }
     for (let tries = 1; ; tries++) {
       try {
@@ -134,17 +132,18 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   async #keep(lost: Undelivered, letter: Pick<DeadLetter, 'agent' | 'code' | 'reason' | 'attempts'>): Promise<void> {
-    const { record, body, claim, claimedAt, coordinated } = lost
+    const { key: record = '', body, replaces = [] } = lost.copy ?? {}
+    const { claim, coordinated = '' } = lost.numbering ?? {}
     const draft = lost.draft ?? (await this.#components.load(record))
     const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
-    const peer = claim === undefined ? '' : claimedAt
+    const peer = claim === undefined ? '' : lost.numbering!.peer
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
     const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText }
     // A stored message stays where it is: copying an expired backlog would double it on disk.
     const key = body?.key ?? record
     if (this.#components.store().version(key) !== 0) head.body = [key, draft.extra?.sequence ?? 0]
     // The new letter becomes the only owner of the body.
-    if (body !== undefined) others.push({ key: record, value: undefined }, ...(lost.replaces ?? []))
+    if (body !== undefined) others.push({ key: record, value: undefined }, ...replaces)
     await this.#add(head, draft, claim, others)
   }
 
@@ -244,7 +243,7 @@ export class DeadLetterQueue implements DeadLetters {
       const draft = Draft.of(message.outgoing())
       draft.extra = { ...draft.extra, deadline: undefined }
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
-      return await this.#resend(entry, draft, head.attempts)
+      return await this.#resend(entry, draft, head)
     } catch (error) {
       if (this.#components.store().version(entry.record) !== 0) letterStore.putBack(entry)
       throw error
@@ -273,21 +272,19 @@ export class DeadLetterQueue implements DeadLetters {
     await this.#components.letterStore.drop(id)
   }
 
-  async #resend(entry: StoredDeadLetter, draft: Draft, attempts: number): Promise<Receipt> {
+  async #resend(entry: StoredDeadLetter, draft: Draft, { attempts, code }: DeadLetterHeader): Promise<Receipt> {
     const { letterStore, clock, limits, store, restore, sendReliably, protect } = this.#components
     const template = storedTemplate(draft.attributes, store().durable, limits, protect)
-    const trackedSend = restore(template, draft, clock.now())
-    trackedSend.attempts = trackedSend.uncounted = attempts
-    trackedSend.resent = true
-    trackedSend.claim = trackedSend.storedClaim = entry.claim
-    trackedSend.claimedAt = trackedSend.storedAt = entry.peer
-    trackedSend.transmitted = entry.claim !== undefined
-    trackedSend.coordinated = entry.coordinated
+    const send = restore(template, draft, clock.now())
+    send.attempts = attempts
+    send.resent = true
+    if (entry.claim !== undefined) send.numbering.restore(entry.claim, entry.peer, entry.coordinated)
+    send.numbering.ephemeral = code === 'ERR_WORKER_LOST'
     if (template.durable) {
-      trackedSend.replaces = [{ key: entry.record, value: undefined }]
-      if (entry.body !== undefined) trackedSend.body = { key: entry.body, keepsDeadline: false }
+      send.copy.replaces = [{ key: entry.record, value: undefined }]
+      if (entry.body !== undefined) send.copy.body = { key: entry.body, keepsDeadline: false }
     } else await store().write(deletionOf(entry))
-    const receipt = sendReliably(trackedSend)
+    const receipt = sendReliably(send)
     // The replay is in flight, so repeated sends can now join it.
     letterStore.release(entry)
     return receipt

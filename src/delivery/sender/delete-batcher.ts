@@ -4,7 +4,7 @@ import type { Change } from '../../base/core/change.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { attemptKey } from './outbox-store.ts'
-import type { TrackedSend } from './tracked-send.ts'
+import type { StoredCopy } from './stored-copy.ts'
 
 /** The longest that a deletion waits for another write. */
 const LINGER_MS = 1_000
@@ -27,14 +27,14 @@ export class DeleteBatcher {
     this.#clock = clock
   }
 
-  /** `named` holds the writes that remember a caller-supplied id. */
-  add({ record, body }: Pick<TrackedSend, 'record' | 'body'>, named: readonly Change[] | undefined): void {
+  /** `idChanges` holds the writes that remember a caller-supplied id. */
+  add({ key: record, body }: Pick<StoredCopy, 'key' | 'body'>, idChanges: readonly Change[] | undefined): void {
     if (this.#changes.length === 0) queueMicrotask(this.#removeAll)
     this.#changes.push({ key: record, value: undefined })
     if (body !== undefined) this.#changes.push({ key: body.key, value: undefined })
     const state = attemptKey(record)
     if (this.#store().version(state) !== 0) this.#changes.push({ key: state, value: undefined })
-    if (named !== undefined) this.#changes.push(...named)
+    if (idChanges !== undefined) this.#changes.push(...idChanges)
   }
 
   /** Remaining deletions are written when the store closes. */

@@ -2,24 +2,24 @@
  * The entry point for sending: selects the path for each delivery guarantee and restores stored messages at start-up.
  */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { withDeadline } from '../../base/deadline.ts'
-import type { Limits } from '../../base/limits.ts'
 import type { OrderingGroups } from '../../consensus/total-order/types.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import { type Protect, storedTemplate, type Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { Store } from '../../storage/types.ts'
-import type { DeliveryEvent } from '../events.ts'
+import type { DeliveryEvent, WaitReason } from '../events.ts'
+import { stoppedError } from '../failures.ts'
 import { AtLeastOnce } from './at-least-once.ts'
 import { AtMostOnce } from './at-most-once.ts'
 import { DeadLetterStore } from './dead-letter-store.ts'
 import { DeadLetterQueue } from './dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { IdempotentActions } from './idempotent-actions.ts'
-import { contentOf, IdempotentSends } from './idempotent-sends.ts'
+import { dataDigestOf, IdempotentSends } from './idempotent-sends.ts'
+import { LocalOutbox, restoreSends } from './local-outbox.ts'
 import type { LostItem } from './lost-item.ts'
 import { OutboxStore } from './outbox-store.ts'
 import { ProducerSequences } from './producer-sequences.ts'
@@ -28,10 +28,9 @@ import type { SendingComponents, SendOverrides } from './send-policy.ts'
 import { SentIds } from './sent-ids.ts'
 import { SequencerClient } from './sequencer-client.ts'
 import type { TrackedSend } from './tracked-send.ts'
+import { TrackedSendFactory } from './tracked-send-factory.ts'
 
 export interface DeliveryServiceComponents extends SendingComponents {
-  random: () => number
-  limits: Limits
   /** Valid once the node has started. */
   store: () => Store
   emit: (event: DeliveryEvent) => void
@@ -54,16 +53,18 @@ export class DeliveryService {
   readonly #atMostOnce: AtMostOnce
   readonly #atLeastOnce: AtLeastOnce
   readonly #dispatcher: Dispatcher
+  readonly #factory: TrackedSendFactory
   readonly #numbers: ProducerSequences
   readonly #outboxStore: OutboxStore
   readonly #deadLetterStore: DeadLetterStore
   readonly #ids: SentIds
-  readonly #names: IdempotentSends
+  readonly #idempotent: IdempotentSends
   readonly #sequencer: SequencerClient
 
   constructor(components: DeliveryServiceComponents) {
     const { store, clock, emit, limits, feed } = components
     this.#components = components
+    this.#factory = new TrackedSendFactory(components)
     this.#numbers = new ProducerSequences(components)
     this.#outboxStore = new OutboxStore(store)
     this.#deadLetterStore = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
@@ -77,44 +78,42 @@ export class DeliveryService {
       protect: components.protect,
       tracer: components.tracer,
       load: (record) => this.#outboxStore.load(record),
-      restore: (template, draft, accepted) => this.#dispatcher.factory.restore(template, draft, accepted),
-      sendReliably: (trackedSend) => this.#dispatcher.sendReliably(trackedSend),
+      restore: (template, draft, accepted) => this.#factory.restore(template, draft, accepted),
+      sendReliably: (send) => this.#dispatcher.sendReliably(send),
       itemDraft: (item) => this.#itemDraft(item)
     })
     this.#atMostOnce = new AtMostOnce(components, limits.atMostOnceTimeout, LOCAL_MESSAGES)
-    this.#atLeastOnce = new AtLeastOnce(components, components.random, (lost, code, error) =>
-      this.letters.addMessage(lost, code, error)
-    )
+    this.#atLeastOnce = new AtLeastOnce(components, (lost, code, error) => this.letters.addMessage(lost, code, error))
     this.#ids = new SentIds({ store, clock, emit, limits })
     this.actions = new IdempotentActions(this.#ids, components)
-    this.#names = new IdempotentSends({
+    this.#idempotent = new IdempotentSends({
       ids: this.#ids,
       clock,
       sent: components.sent,
-      sendReliably: (trackedSend) => this.#dispatcher.sendReliably(trackedSend),
+      sendReliably: (send) => this.#dispatcher.sendReliably(send),
       letter: (name) => this.letters.named(name),
       taken: (name) => this.letters.taken(name),
-      content: (draft) => {
+      dataDigest: (draft) => {
         components.messageBuilder.translate(draft)
-        return contentOf(draft)
+        return dataDigestOf(draft)
       },
       replay: (id) => this.letters.replay(id)
     })
     this.#sequencer = new SequencerClient(components.groups, components.nonce)
-    this.#dispatcher = new Dispatcher({
+    const local = {
       ...components,
       numbers: this.#numbers,
       outboxStore: this.#outboxStore,
-      names: this.#names,
-      places: this.#sequencer,
-      deadLetter: (lost, code, error) => this.letters.addMessage(lost, code, error)
-    })
+      deadLetter: this.letters.addMessage.bind(this.letters),
+      rememberId: (send: TrackedSend) => this.#idempotent.remember(send)
+    }
+    const tracking = { ...components, ids: this.#idempotent, totalOrder: this.#sequencer }
+    this.#dispatcher = new Dispatcher({ ...tracking, storage: (listener) => new LocalOutbox(local, listener) })
     this.scheduler = new Scheduler({
-      ...components,
+      ...tracking,
       atMostOnce: this.#atMostOnce,
       dispatcher: this.#dispatcher,
-      names: this.#names,
-      places: this.#sequencer,
+      factory: this.#factory,
       letters: this.letters
     })
   }
@@ -124,34 +123,14 @@ export class DeliveryService {
     await this.#numbers.load()
     await this.#deadLetterStore.load(this.#unreadable)
     await this.#ids.load(this.#unreadable)
-    const templates = new Map<AttributeSet, Template>()
-    const trackedSends: TrackedSend[] = []
     const { limits, protect } = this.#components
     const bodies = this.#deadLetterStore.bodies()
-    for (const stored of await this.#outboxStore.recover(bodies, this.#unreadable)) {
-      const { record, draft, body, accepted, attempts, uncounted, peer, number, content, coordinated } = stored
-      const { attributes } = draft
-      let template = templates.get(attributes)
-      if (template === undefined)
-        templates.set(attributes, (template = storedTemplate(attributes, true, limits, protect)))
-      const trackedSend = this.#dispatcher.factory.restore(template, draft, accepted, number > 0)
-      trackedSend.record = record
-      trackedSend.body = body
-      if (body !== undefined) bodies.add(body.key)
-      if (trackedSend.name !== undefined) trackedSend.content = content
-      trackedSend.attempts = attempts
-      trackedSend.crashes = stored.crashes
-      // The attempt that the restart interrupted does not count as a failure.
-      trackedSend.uncounted = Math.min(attempts, uncounted + 1)
-      if (peer !== undefined && number > 0) {
-        trackedSend.claim = trackedSend.storedClaim = this.#numbers.for(peer).restore(number)
-        trackedSend.claimedAt = trackedSend.storedAt = peer
-        trackedSend.coordinated = coordinated
-        trackedSend.transmitted = true
-      }
-      trackedSends.push(trackedSend)
-    }
-    this.#dispatcher.resume(trackedSends)
+    const messages = await this.#outboxStore.recover(bodies, this.#unreadable)
+    const sends = restoreSends(messages, this.#factory, this.#numbers, (set) =>
+      storedTemplate(set, true, limits, protect)
+    )
+    for (const { copy } of sends) if (copy.body !== undefined) bodies.add(copy.body.key)
+    this.#dispatcher.resume(sends)
     await this.scheduler.load(bodies)
   }
 
@@ -165,12 +144,24 @@ export class DeliveryService {
     const plain =
       template.plain && (overrides === undefined || (overrides.key === undefined && overrides.id === undefined))
     if (plain) return this.#atLeastOnce.sendReliably(template, data, overrides)
-    const trackedSend = this.#dispatcher.compose(template, data, overrides)
-    const named = trackedSend.name !== undefined
-    const receipt = named ? this.#names.send(trackedSend) : this.#dispatcher.sendReliably(trackedSend)
-    const { draft } = trackedSend
+    this.#checkCapacity(template)
+    const send = this.#factory.compose(template, data, overrides)
+    const receipt = send.identity === undefined ? this.#dispatcher.sendReliably(send) : this.#idempotent.send(send)
+    const { draft } = send
     const late = template.group === undefined ? undefined : () => unplaced(draft!)
     return withDeadline(receipt, this.#components.clock, overrides, late)
+  }
+
+  /** Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR` or `ERR_QUEUE_FULL`. */
+  #checkCapacity({ durable }: Template): void {
+    const { store, limits } = this.#components
+    const { stopped, outbox } = this.#dispatcher.runner
+    if (stopped) throw stoppedError()
+    if (durable && !store().durable)
+      throw new MeshError('ERR_NO_DATA_DIR', 'A durable message needs a node with a dataDir.')
+    if (outbox.size < limits.outboxMessages) return
+    const summary = `The outbox is full with ${outbox.size} unsettled messages.`
+    throw new MeshError('ERR_QUEUE_FULL', `${summary} Raise limits.outboxMessages.`)
   }
 
   /** Obtains the total-order number of a `to: 'all'` send, in call order. */
@@ -189,21 +180,20 @@ export class DeliveryService {
     return (await Promise.all(paths.map((path) => path.cancel(source, id)))).includes(true)
   }
 
-  /** Resumes messages that wait for an instance of the agent. */
-  wake(agent: string): void {
-    this.#dispatcher.wake(agent)
-    this.#components.pointToPoint.paused.joined(agent)
-  }
-
-  /** The messages that wait for an instance. An agent may be listed more than once. */
-  unreachable(): Iterable<[agent: string, messages: number]> {
-    return this.#dispatcher.unreachable()
+  /** The numbers of jobs that wait at this sender. An agent may be listed more than once for a reason. */
+  *waitingJobs(): Iterable<[agent: string, jobs: number, reason: WaitReason]> {
+    const { pools, router, stalls } = this.#components
+    for (const [agent, jobs] of [...pools.backlogs(), ...router.backlogs()]) yield [agent, jobs, 'busy']
+    yield* stalls.backlogs()
+    for (const { runner } of [this.#atLeastOnce, this.#dispatcher]) {
+      for (const [agent, jobs] of runner.outbox.delayed) yield [agent, jobs, 'delay']
+    }
   }
 
   /** The numbers of unsettled messages and dead letters. */
   get waiting(): { outbox: number; deadLetters: number } {
     return {
-      outbox: this.#atLeastOnce.outstanding + this.#dispatcher.outstanding,
+      outbox: this.#atLeastOnce.runner.outbox.size + this.#dispatcher.runner.outbox.size,
       deadLetters: this.#deadLetterStore.size
     }
   }
@@ -215,13 +205,14 @@ export class DeliveryService {
 
   /** Whether a handler is running a message that would be lost with this process. */
   get awaitsHandler(): boolean {
-    return this.#atLeastOnce.awaitsHandler || this.#dispatcher.awaitsHandler
+    return this.#atLeastOnce.runner.awaitsHandler || this.#dispatcher.runner.awaitsHandler
   }
 
   stop(): void {
     this.scheduler.stop()
     this.#dispatcher.stop()
-    this.#atLeastOnce.stop()
+    this.#atLeastOnce.runner.stop()
+    this.#components.pointToPoint.paused.forgetAll()
   }
 
   readonly #unreadable = (record: string, error: unknown): void => {

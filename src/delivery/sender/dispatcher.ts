@@ -1,362 +1,332 @@
 /** The send path for tracked messages: those that are durable, deduplicated, keyed or have a caller-supplied id. */
 
-import { type ErrorCode, MeshError, wasThrown } from '../../../protocols/errors.ts'
-import { Wakeup } from '../../base/wakeup.ts'
-import { destinationOf, type Template } from '../../messaging/templates.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import { SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
-import type { CallOutcome } from '../../routing/core/outcome.ts'
-import { Outbox, type OutboxEffect } from '../core/outbox.ts'
+import { noAgentError } from '../../routing/errors.ts'
+import { codeOf, isConfirmedUnhandled, outcomeOfError } from '../core/failure-policy.ts'
 import { SendScheduler } from '../core/send-scheduler.ts'
-import {
-  cancelled,
-  codeOf,
-  deadLetterReason,
-  isFinal,
-  isUnavailable,
-  isVoided,
-  poisoned,
-  stoppedError,
-  wasUnaccepted
-} from '../failures.ts'
-import type { DeadLetterSink } from './at-least-once.ts'
-import { AttemptRunner, type AttemptRunnerComponents, type AttemptRunnerOwner } from './attempt-runner.ts'
-import { Collisions, collision } from './collisions.ts'
-import { DeleteBatcher } from './delete-batcher.ts'
+import { cancelled, hasCode, stoppedError } from '../failures.ts'
+import type { Attempt } from './attempt.ts'
+import { AttemptRunner, type AttemptRunnerOwner } from './attempt-runner.ts'
+import { collision } from './collisions.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
-import { wasReturned } from './job-pools.ts'
-import { onlyWaited } from './job-state.ts'
-import { OpenSends } from './open-sends.ts'
-import { goesElsewhere, type SendOverrides } from './send-policy.ts'
-import type { TrackedSend, TrackedSendOwner } from './tracked-send.ts'
-import { TrackedSendFactory } from './tracked-send-factory.ts'
+import { OutboxLoader } from './outbox-loader.ts'
+import type { OutboxStorage, OutboxStorageListener } from './outbox-storage.ts'
+import { PrechargeBudget } from './precharge-budget.ts'
+import type { SendingComponents } from './send-policy.ts'
+import type { SequencerClient } from './sequencer-client.ts'
+import type { TrackedSend } from './tracked-send.ts'
 
-export interface DispatcherComponents extends AttemptRunnerComponents {
-  random: () => number
-  limits: { outboxMessages: number; durableTtl: number }
-  deadLetter: DeadLetterSink
+export interface DispatcherComponents extends SendingComponents {
+  storage: (listener: OutboxStorageListener) => OutboxStorage
   /** Deduplicates sends by caller-supplied id. */
-  names: Pick<IdempotentSends, 'begin' | 'left' | 'done'>
+  ids: Pick<IdempotentSends, 'register' | 'unregister'>
+  totalOrder: SequencerClient
 }
 
 /**
- * The in-flight limits: about four times what keeps a link and a disk busy, in memory that a small machine can spare.
+ * The limits of the windows: about four times what keeps a link and a disk busy, in memory that a small machine can
+ * spare.
  */
 const WINDOW = { messages: 1_024, bytes: 64 * 2 ** 20 }
+/** A stored payload stays in memory during a shorter delay, because reading it again would cost more. */
+const UNLOAD_AFTER_MS = 100
 
-/**
- * Drives `SendScheduler`, which picks the next message, and `Outbox`, which times its retries. A durable message is on
- * disk before its caller gets a 'stored' receipt, and a sequence number is reserved on disk before it is sent.
- */
-export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
-  readonly factory: TrackedSendFactory
+/** Admits messages to `AttemptRunner` through `SendScheduler`, and keeps `OutboxStorage` in step with their attempts. */
+export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorageListener {
+  readonly runner: AttemptRunner<TrackedSend>
   readonly #components: DispatcherComponents
-  readonly #attempts: AttemptRunner
-  readonly #collisions: Collisions
-  readonly #outbox: Outbox<TrackedSend>
-  readonly #dispatch: SendScheduler<TrackedSend>
-  readonly #all = new OpenSends<TrackedSend>()
-  readonly #removals: DeleteBatcher
-  readonly #sink = { push: (effect: OutboxEffect<TrackedSend>) => this.#perform(effect) }
-  readonly #wakeup: Wakeup
+  readonly #storage: OutboxStorage
+  readonly #scheduler = new SendScheduler<TrackedSend>(WINDOW)
+  readonly #loader: OutboxLoader
+  readonly #precharges = new PrechargeBudget()
   #idle: PromiseWithResolvers<void> | undefined
-  /** All unsettled messages, and those of them that are not durable. */
-  #size = 0
+  /** Unsettled messages that are not durable. */
   #volatile = 0
   #pumping = false
-  #stopped = false
 
   constructor(components: DispatcherComponents) {
     this.#components = components
-    this.factory = new TrackedSendFactory(components, this)
-    this.#attempts = new AttemptRunner(components, this)
-    this.#collisions = new Collisions(components)
-    this.#outbox = new Outbox(components.random)
-    this.#dispatch = new SendScheduler(WINDOW, components.random)
-    this.#removals = new DeleteBatcher(components.store, components.clock)
-    const next = () => Math.min(this.#outbox.wakeAt, this.#dispatch.wakeAt)
-    this.#wakeup = new Wakeup(components.clock, next, (now) => this.#tick(now))
+    this.runner = new AttemptRunner(components, this)
+    this.#storage = components.storage(this)
+    this.#loader = new OutboxLoader(
+      this.#storage,
+      (send) => this.#route(send),
+      (send, error) => this.runner.judge(send, hasCode(error, 'ERR_STORAGE') ? 'shed' : 'refused', error)
+    )
   }
 
-  get outstanding(): number {
-    return this.#size
-  }
-
-  unreachable(): Iterable<[agent: string, messages: number]> {
-    return this.#dispatch.unreachable()
-  }
-
-  /** Resolves once only durable messages without a receiver remain. */
+  /** Resolves once only durable messages remain, and none of them has an open attempt. */
   drained(): Promise<void> {
     if (this.#isDrained) return Promise.resolve()
     this.#idle ??= Promise.withResolvers()
     return this.#idle.promise
   }
 
-  get awaitsHandler(): boolean {
-    return this.#volatile > 0 && this.#all.values().some(({ running, template }) => running && !template.durable)
-  }
-
   get #isDrained(): boolean {
-    return this.#volatile === 0 && this.#dispatch.admitted === 0
+    return this.#volatile === 0 && this.runner.outbox.inFlight === 0
   }
 
-  /**
-   * Rejects queued messages with `ERR_STOPPED` now, and those in flight when their link closes. Stored messages resume
-   * at the next start.
-   */
+  /** Stored messages resume at the next start. */
   stop(): void {
-    this.#stopped = true
-    this.#wakeup.stop()
-    this.#removals.stop()
-    // Share one error, because there may be a million messages.
-    const error = stoppedError()
-    for (const trackedSend of this.#all.values()) {
-      if (trackedSend.state !== 'in-flight') this.#abandon(trackedSend, error)
-    }
-  }
-
-  /** Resumes messages that wait for an instance of the agent. */
-  wake(agent: string): void {
-    this.#dispatch.wake(agent)
-    this.#pump()
+    this.#storage.stop()
+    this.runner.stop()
   }
 
   /** Withdraws an agent's unsettled messages with this id. Resolves when their records are deleted. */
   async cancel(source: string, id: string): Promise<boolean> {
-    const { numbers, outboxStore, store, pointToPoint } = this.#components
-    const found = this.#all.find(source, id)
-    const removals = found.flatMap((trackedSend) => outboxStore.removal(trackedSend))
-    for (const trackedSend of found) {
-      trackedSend.cancelled = true
-      if (trackedSend.peer !== '') pointToPoint.cancel(trackedSend.peer, trackedSend)
-      this.#abandon(trackedSend, cancelled(id))
-      numbers.release(trackedSend)
-    }
-    if (removals.length > 0) await store().write(removals)
-    return found.length > 0
-  }
-
-  /** Throws `ERR_NO_DATA_DIR`, `ERR_QUEUE_FULL`. */
-  compose(template: Template, data: unknown, overrides: SendOverrides | undefined): TrackedSend {
-    const { store, limits } = this.#components
-    if (this.#stopped) throw stoppedError()
-    if (template.durable && !store().durable) {
-      throw new MeshError('ERR_NO_DATA_DIR', 'A durable message needs a node with a dataDir.')
-    }
-    if (this.#size >= limits.outboxMessages) {
-      throw new MeshError(
-        'ERR_QUEUE_FULL',
-        `The outbox is full with ${this.#size} unsettled messages. Raise limits.outboxMessages.`
-      )
-    }
-    return this.factory.compose(template, data, overrides)
+    const removals = this.runner.open.find(source, id).map((send) => {
+      this.rejected(send, cancelled(id))
+      this.runner.cancel(send)
+      return this.#storage.remove(send)
+    })
+    await Promise.all(removals)
+    return removals.length > 0
   }
 
   /** Queues a message for delivery and returns its receipt. */
-  sendReliably(trackedSend: TrackedSend): Promise<Receipt> {
-    const { receipt } = trackedSend
-    if (this.#stopped) {
-      trackedSend.reject(stoppedError())
+  sendReliably(send: TrackedSend): Promise<Receipt> {
+    const { receipt } = send.result
+    if (this.runner.stopped) {
+      send.result.reject(stoppedError())
       return receipt
     }
-    if (trackedSend.template.durable) trackedSend.record = this.#components.outboxStore.key()
-    this.#take(trackedSend)
-    this.#pump()
-    if (trackedSend.record !== '' && !trackedSend.writing) this.#attempts.write(trackedSend)
+    this.#take(send)
+    this.#storage.add(send, this.#pump)
+    if (send.admission === 'fresh' && !send.template.durable && !send.accepted) this.#checkHosted(send)
     return receipt
   }
 
-  /** Queues stored messages. Their payloads are reloaded on admission. */
-  resume(trackedSends: Iterable<TrackedSend>): void {
-    for (const trackedSend of trackedSends) {
-      trackedSend.draft = undefined
-      trackedSend.stored = trackedSend.writing = true
-      this.#take(trackedSend)
-    }
+  /** A message that has to wait for its turn is accepted or refused now. */
+  #checkHosted(send: TrackedSend): void {
+    const { router, resolver } = this.#components
+    const { name } = send.template
+    send.accepted = router.has(name)
+    if (!send.accepted && resolver.complete) this.runner.giveUp(send, noAgentError(name), undefined)
+  }
+
+  /** Queues stored messages. Their payloads are loaded on admission. */
+  resume(sends: Iterable<TrackedSend>): void {
+    for (const send of sends) this.#take(send)
     this.#pump()
   }
 
-  #take(trackedSend: TrackedSend): void {
-    this.#size++
-    if (!trackedSend.template.durable) this.#volatile++
-    this.#all.add(trackedSend)
-    this.#components.names.begin(trackedSend)
-    this.#outbox.keep(trackedSend)
-    this.#dispatch.add(trackedSend)
-    this.#wakeup.arm()
+  #take(send: TrackedSend): void {
+    if (!send.template.durable) this.#volatile++
+    this.#components.ids.register(send)
+    this.runner.add(send)
+    this.#scheduler.add(send)
+  }
+
+  #leave(send: TrackedSend): void {
+    if (!send.template.durable) this.#volatile--
+    this.#components.ids.unregister(send)
+    this.#scheduler.ended(send)
+    this.#pump()
   }
 
   /** Starts every message that can be admitted. */
-  #pump(): void {
-    if (this.#pumping || this.#stopped) return
+  readonly #pump = (): void => {
+    if (this.#pumping || this.runner.stopped) return
     this.#pumping = true
     try {
-      for (let next = this.#dispatch.next(); next !== undefined; next = this.#dispatch.next()) {
-        this.#outbox.begin(next, this.#sink)
+      for (let send = this.#scheduler.next(); send !== undefined; send = this.#scheduler.next()) {
+        if (!this.runner.begin(send)) continue
+        if (send.draft === undefined || !this.#loader.idle) this.#loader.add(send)
+        else this.#route(send)
       }
     } finally {
       this.#pumping = false
     }
-    if (this.#isDrained) {
-      this.#idle?.resolve()
-      this.#idle = undefined
-    }
-    this.#wakeup.arm()
+    if (this.#idle === undefined || !this.#isDrained) return
+    this.#idle.resolve()
+    this.#idle = undefined
   }
 
-  #perform(effect: OutboxEffect<TrackedSend>): void {
-    const { outboxEntry } = effect
-    switch (effect.kind) {
-      case 'transmit':
-        if (this.#stopped) this.#abandon(outboxEntry, stoppedError())
-        else if (outboxEntry.crashes >= this.#components.maxCrashes)
-          this.failed(outboxEntry, poisoned(outboxEntry), undefined, true)
-        else this.#attempts.begin(outboxEntry)
-        break
-      case 'done':
-        this.#done(outboxEntry)
-        break
-      case 'given-up':
-        this.#giveUp(outboxEntry, effect.code, effect.error)
-        break
+  /** A message in total order first needs its number. If its first request fails, it is not accepted. */
+  #route(send: TrackedSend): void {
+    if (send.template.group === undefined || send.draft!.extra?.sequence !== undefined) {
+      this.runner.route(send)
+      return
     }
+    this.#components.totalOrder.take({ template: send.template, draft: send.draft!, voids: send.voids }).then(
+      () => this.runner.route(send),
+      (error: unknown) => {
+        const outcome = outcomeOfError(error)
+        const isNew = send.setbacks === undefined && !send.numbering.transmitted && !send.template.durable
+        this.runner.judge(send, isNew ? (outcome === 'failed' ? 'refused' : 'invalid') : outcome, error)
+      }
+    )
   }
 
-  #done(trackedSend: TrackedSend): void {
-    const { store, names } = this.#components
-    this.#components.numbers.verify(trackedSend)
-    this.#components.numbers.release(trackedSend)
-    const named = trackedSend.name === undefined ? undefined : names.done(trackedSend)
-    // Without an outbox record, a lost id would not be restored by a resend, so write it now.
-    if (trackedSend.record !== '') this.#removals.add(trackedSend, named)
-    else if (named !== undefined && named.length > 0) void store().write(named).catch(ignored)
-    this.#leave(trackedSend)
-    trackedSend.ended(!trackedSend.template.acknowledged ? 'sent' : trackedSend.again ? 'duplicate' : 'delivered')
+  // ---- AttemptRunnerOwner ------------------------------------------------------------------------------------------
+
+  ready(send: TrackedSend): void {
+    this.#scheduler.resume(send)
+    this.#pump()
+  }
+
+  blocked(send: TrackedSend): Promise<void> | undefined {
+    return this.#storage.whenWritten(send)
+  }
+
+  bound(attempt: Attempt<TrackedSend>): void {
+    const { send, peer } = attempt
+    if (!attempt.exclusive || this.#components.foreign.at(peer) === undefined) this.#storage.prepare(attempt)
+    else if (this.runner.end(attempt, undefined, 'neutral')) this.runner.judge(send, 'invalid', externalHostError(peer))
+  }
+
+  suspended(send: TrackedSend, delay: number | undefined): void {
+    if (send.copy.stored && send.draft !== undefined) {
+      if (send.attempt !== undefined) void this.#storage.update(send)
+      if (delay === undefined || delay > UNLOAD_AFTER_MS) send.draft = undefined
+    }
+    this.#scheduler.suspend(send)
+    this.#pump()
+  }
+
+  progress(attempt: Attempt<TrackedSend>, running: boolean): Promise<unknown> | undefined {
+    const { send } = attempt
+    if (attempt.ended || send.gone) return undefined
+    this.runner.progress(attempt)
+    const recorded = this.#precharge(attempt, running)
+    // The worker's slots now bound it, so a few long jobs cannot keep the rest from free workers.
+    if (running) {
+      this.#scheduler.suspend(send)
+      this.#pump()
+    }
+    return recorded
+  }
+
+  /**
+   * A handler on this node that ends the process leaves no sender to count the crash. So the crash of a durable message
+   * is recorded before the handler starts, and taken back when it stops.
+   */
+  #precharge({ send, peer }: Attempt<TrackedSend>, running: boolean): Promise<void> | undefined {
+    const { self, clock } = this.#components
+    if (running === send.copy.precharged || send.gone) return undefined
+    if (running && (peer !== self || !send.template.durable)) return undefined
+    if (running && send.attempts === 1 && !this.#precharges.take(clock.monotonic())) return undefined
+    send.copy.precharged = running
+    return this.#storage.update(send)
+  }
+
+  acknowledged(attempt: Attempt<TrackedSend>, duplicate: boolean): void {
+    if (!duplicate) this.#delivered(attempt, attempt.send.template.acknowledged ? 'delivered' : 'sent')
+    else
+      this.#storage.verifyDuplicate(attempt, (error) => {
+        if (error === undefined) this.#delivered(attempt, 'duplicate')
+        else attempt.unverified(error)
+      })
+  }
+
+  #delivered(attempt: Attempt<TrackedSend>, status: Receipt['status']): void {
+    const { send, peer, way } = attempt
+    const { totalOrder, sent } = this.#components
+    if (send.template.group !== undefined && send.draft !== undefined) totalOrder.acknowledged(send.draft)
+    if (!this.runner.acknowledged(attempt)) return
+    this.#storage.delivered(send)
+    this.#leave(send)
+    send.result.resolve(new SettledReceipt(send.draft!, status, send.attempts, peer, sent, way))
+  }
+
+  failed(attempt: Attempt<TrackedSend>, error: unknown, delay: number | undefined): void {
+    const { send } = attempt
+    const collided = hasCode(error, 'ERR_FENCED')
+    if (!this.runner.end(attempt, error, collided ? 'neutral' : undefined)) return
+    void this.#precharge(attempt, false)
+    if (collided && !this.runner.stopped) {
+      this.runner.judge(send, this.#storage.renumber(send) ? 'not-started' : 'refused', collision(attempt.peer))
+      return
+    }
+    this.#reviewBinding(attempt, error)
+    const isFinal = hasCode(error, 'ERR_VOIDED')
+      ? !this.#replaceVoided(send)
+      : send.overdue && codeOf(error) === 'ERR_TTL'
+    if (isFinal) this.runner.judge(send, 'refused', error)
+    else this.runner.failed(attempt, error, delay)
+  }
+
+  /** An exactly-once message is free to move once its worker has confirmed that no copy took effect or still can. */
+  #reviewBinding({ send, run, loss }: Attempt<TrackedSend>, error: unknown): void {
+    const { numbering } = send
+    if (numbering.claim === undefined) return
+    if (run !== 'unsent') numbering.unanswered = loss !== undefined
+    const confirmed = run === 'unsent' || (loss === undefined && isConfirmedUnhandled(error))
+    numbering.inDoubt ||= !confirmed
+    if (send.boundTo === undefined || (numbering.inDoubt && !hasCode(error, 'ERR_INTERRUPTED'))) return
+    this.#storage.unbind(send)
+    // A returned message stays in its attempt, so nothing else would store this.
+    if (send.copy.stored && hasCode(error, 'ERR_RETURNED')) void this.#storage.update(send)
+  }
+
+  /** Returns false if the message's total-order number cannot be replaced. */
+  #replaceVoided(send: TrackedSend): boolean {
+    send.voids++
+    return this.#components.totalOrder.voided(send.draft!)
   }
 
   /** An accepted message becomes a dead letter, which is stored before the send rejects. */
-  #giveUp(trackedSend: TrackedSend, code: ErrorCode | undefined, error: unknown): void {
-    const why = deadLetterReason(trackedSend, code, error)
-    this.#leave(trackedSend)
-    const final = code ?? codeOf(error)
-    if (!trackedSend.template.durable && !trackedSend.resent && wasUnaccepted(final)) {
-      this.#components.numbers.release(trackedSend)
-      trackedSend.reject(why)
+  givenUp(send: TrackedSend, error: unknown, code: string | undefined): void {
+    const { ids } = this.#components
+    const { cause } = error as MeshError
+    // A scheduled message whose name has had no host since it was due fails like a new call.
+    if (
+      code === 'ERR_MAX_RETRIES' &&
+      send.resent &&
+      send.attempt === undefined &&
+      hasCode(cause, 'ERR_NO_RESPONDERS')
+    ) {
+      this.givenUp(send, cause, undefined)
       return
     }
-    const { names } = this.#components
-    // Hold the id until the dead letter exists, so that a repeated send joins this outcome.
-    names.begin(trackedSend)
-    void this.#components.deadLetter(trackedSend, final, why).then((over) => {
-      names.left(trackedSend)
-      if (over && trackedSend.storedClaim !== trackedSend.claim) this.#components.numbers.forgetFormer(trackedSend)
-      trackedSend.reject(over ? why : stoppedError())
-    })
+    this.#leave(send)
+    if (this.runner.stopped) send.result.reject(error)
+    else if (code === undefined && !send.template.durable && !send.resent) {
+      void this.#storage.remove(send)
+      send.result.reject(error)
+    } else {
+      // Hold the id until the dead letter exists, so that a repeated send joins this outcome.
+      ids.register(send)
+      void this.#storage.deadLetter(send, code ?? codeOf(error), error).then((kept) => {
+        ids.unregister(send)
+        send.result.reject(kept ? error : stoppedError())
+      })
+    }
   }
 
-  /** Rejects without a dead letter: the message was not accepted, was cancelled or is left to the next process. */
-  #abandon(trackedSend: TrackedSend, error: unknown): void {
-    this.#outbox.discard(trackedSend)
-    this.#leave(trackedSend)
-    trackedSend.reject(error)
+  // ---- OutboxStorageListener ---------------------------------------------------------------------------------------
+
+  stored(send: TrackedSend): void {
+    const { result, draft, attempts, numbering } = send
+    if (result.awaitsReceipt && draft !== undefined)
+      result.stored(new StoredReceipt(draft, attempts, numbering.peer, this.#components.sent, result.settled))
+    // Free the payload. It is loaded again when the message is admitted.
+    if (send.state === 'ready') send.draft = undefined
   }
 
-  #leave(trackedSend: TrackedSend): void {
-    this.#attempts.forget(trackedSend)
-    this.#size--
-    if (!trackedSend.template.durable) this.#volatile--
-    this.#all.delete(trackedSend)
-    this.#components.names.left(trackedSend)
-    this.#dispatch.ended(trackedSend)
-    this.#pump()
+  transmit(attempt: Attempt<TrackedSend>, position: ProducerSequence | undefined): void {
+    const { template, draft } = attempt.send
+    if (template.group !== undefined) this.#components.totalOrder.attachProgress(draft!)
+    this.runner.sender.transmit(attempt, position)
   }
 
-  found(trackedSend: TrackedSend): void {
-    this.#dispatch.found(trackedSend)
+  aborted(attempt: Attempt<TrackedSend>, error: unknown): void {
+    if (this.runner.end(attempt, error, 'neutral')) this.runner.judge(attempt.send, 'shed', error)
   }
 
-  refused(trackedSend: TrackedSend, error: unknown): void {
-    this.#abandon(trackedSend, error)
-  }
-
-  missed(trackedSend: TrackedSend, error: unknown): void {
-    const now = this.#components.clock.monotonic()
-    const { agent, pin, constraints } = trackedSend
-    trackedSend.failure = error
-    this.#attempts.forget(trackedSend)
-    this.#outbox.handle({ kind: 'withdraw', outboxEntry: trackedSend }, now, this.#sink)
-    if (trackedSend.stored) trackedSend.draft = undefined
-    this.#dispatch.park(trackedSend, destinationOf(agent, pin ?? constraints?.peer, constraints?.instance), now)
-    this.#pump()
-  }
-
-  progress(trackedSend: TrackedSend, running: boolean): Promise<unknown> | undefined {
-    return this.#attempts.progress(trackedSend, running)
-  }
-
-  recognised(trackedSend: TrackedSend): void {
-    this.#collisions.check(trackedSend, (error) => {
-      trackedSend.again = error === undefined
-      this.settle(trackedSend, error, undefined)
-    })
-  }
-
-  settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void {
-    const code = error === undefined ? undefined : codeOf(error)
-    if (trackedSend.precharged) void this.progress(trackedSend, false)
-    this.#attempts.settled(trackedSend, error)
-    const barred = trackedSend.template.group !== undefined && !this.#placed(trackedSend, error)
-    const collided = code === 'ERR_FENCED' && !wasThrown(error)
-    this.#attempts.ended(trackedSend, code, error, collided ? 'neutral' : outcome)
-    if (error === undefined) this.#outbox.acknowledge(trackedSend, this.#sink)
-    else if (this.#stopped) {
-      if (!trackedSend.gone) this.#abandon(trackedSend, stoppedError())
-    } else if (collided && trackedSend.state === 'in-flight') {
-      const resend = this.#collisions.resolve(trackedSend)
-      this.failed(trackedSend, collision(trackedSend.peer), 0, !resend, resend)
-    } else this.#retry(trackedSend, error, delay, barred)
-  }
-
-  #retry(trackedSend: TrackedSend, error: unknown, delay: number | undefined, barred: boolean): void {
-    if (wasReturned(error)) this.#attempts.returned(trackedSend)
-    else if (this.#attempts.isPoison(trackedSend, error))
-      this.failed(trackedSend, poisoned(trackedSend), undefined, true)
-    else if (goesElsewhere(this.#components, trackedSend, error, trackedSend.wanted)) {
-      this.failed(trackedSend, error, 0, false, true)
-    } else this.failed(trackedSend, error, delay, barred || isFinal(error))
-  }
-
-  /** Updates total-order state. Returns false if the message's number was voided and cannot be replaced. */
-  #placed(trackedSend: TrackedSend, error: unknown): boolean {
-    const { draft } = trackedSend
-    const { places } = this.#components
-    if (draft !== undefined && error === undefined) places.acknowledged(draft)
-    if (draft === undefined || error === undefined || !isVoided(error)) return true
-    trackedSend.voids++
-    return places.voided(draft)
-  }
-
-  failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, none = false): void {
-    if (trackedSend.state !== 'in-flight') return
-    const timedOutHere = trackedSend.peer === this.#components.self && codeOf(error) === 'ERR_TIMEOUT'
-    const uncounted =
-      none || onlyWaited(trackedSend, error) || (trackedSend.template.durable && isUnavailable(error) && !timedOutHere)
-    const over = (final && !uncounted) || (trackedSend.overdue && codeOf(error) === 'ERR_TTL')
-    this.#outbox.handle(
-      { kind: 'failed', outboxEntry: trackedSend, error, delay, final: over, uncounted },
-      this.#components.clock.monotonic(),
-      this.#sink
-    )
-    if (trackedSend.stored && trackedSend.draft !== undefined && !trackedSend.gone) this.#attempts.note(trackedSend)
-    this.#wakeup.arm()
-  }
-
-  #tick(now: number): void {
-    this.#outbox.handle({ kind: 'tick' }, now, this.#sink)
-    this.#dispatch.tick(now)
-    this.#pump()
+  rejected(send: TrackedSend, error: unknown): void {
+    if (!this.runner.settle(send)) return
+    this.#leave(send)
+    send.result.reject(error)
   }
 }
 
-/** The send succeeds even if its id could not be stored. */
-function ignored(): void {}
+function externalHostError(peer: string): MeshError {
+  return new MeshError(
+    'ERR_UNSUPPORTED',
+    `Exactly-once delivery is not available for ${peer}, which is outside the mesh.`
+  )
+}

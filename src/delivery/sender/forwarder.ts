@@ -14,7 +14,7 @@ import { originOf, sourceOf } from '../../messaging/source.ts'
 import type { Protect } from '../../messaging/templates.ts'
 import { markVerified, toOutgoing } from '../../messaging/to-outgoing.ts'
 import type { MailboxRedirect } from '../../messaging/types.ts'
-import { outcomeOf } from '../../routing/core/outcome.ts'
+import { callOutcomeOf } from '../../routing/core/outcome.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import { laneFor, type SendingComponents } from './send-policy.ts'
 
@@ -166,7 +166,7 @@ class SecondLeg implements Tracked {
 
   #ended(error: unknown): void {
     const { router, links } = this.#components
-    const outcome = outcomeOf((error as { code?: string } | undefined)?.code, wasThrown(error))
+    const outcome = callOutcomeOf((error as { code?: string } | undefined)?.code, wasThrown(error))
     router.ended(this.#member, this.#inbound.message.type, outcome, links.turn.monotonic, undefined, error)
   }
 }

@@ -4,7 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
-import { type ReceiptLog, StoredReceipt } from '../../messaging/receipt.ts'
+import { type ReceiptLog, SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import { digestOf } from './digest.ts'
 import type { SentIds } from './sent-ids.ts'
@@ -16,13 +16,13 @@ export interface IdempotentSendsComponents {
   clock: Clock
   sent: ReceiptLog
   /** Sends a new message. */
-  sendReliably: (trackedSend: TrackedSend) => Promise<Receipt>
+  sendReliably: (send: TrackedSend) => Promise<Receipt>
   /** Finds a dead letter by id digest. */
-  letter: (name: string) => Promise<{ id: string; draft: Draft } | undefined> | undefined
+  letter: (idDigest: string) => Promise<{ id: string; draft: Draft } | undefined> | undefined
   /** If that dead letter is being replayed or dropped, resolves when that is decided. */
-  taken: (name: string) => Promise<void> | undefined
-  /** The content digest of a draft, even if it has been re-encoded. */
-  content: (draft: Draft) => string
+  taken: (idDigest: string) => Promise<void> | undefined
+  /** The data digest of a draft, even if it has been re-encoded. */
+  dataDigest: (draft: Draft) => string
   replay: (letter: string) => Promise<Receipt | undefined>
 }
 
@@ -40,46 +40,45 @@ export class IdempotentSends {
   }
 
   /** Rejects with `ERR_ID_REUSED`, `ERR_STORAGE` or any send error. */
-  send(trackedSend: TrackedSend): Promise<Receipt> {
-    const first = this.#inFlight.get(trackedSend.name!)
-    if (first !== undefined) return this.#join(first, trackedSend)
-    const taken = this.#components.taken(trackedSend.name!)
-    if (taken !== undefined) return taken.then(() => this.send(trackedSend))
-    const { receipt } = trackedSend
-    this.begin(trackedSend)
-    const known = this.#components.ids.find(trackedSend.name!)
-    const letter = known === undefined ? this.#components.letter(trackedSend.name!) : undefined
-    if (known === undefined && letter === undefined) return this.#components.sendReliably(trackedSend)
-    this.#resolve(trackedSend, known, letter).catch((error: unknown) => {
-      this.left(trackedSend)
-      trackedSend.reject(error)
+  send(send: TrackedSend): Promise<Receipt> {
+    const first = this.#inFlight.get(send.identity!.id)
+    if (first !== undefined) return this.#join(first, send)
+    const taken = this.#components.taken(send.identity!.id)
+    if (taken !== undefined) return taken.then(() => this.send(send))
+    const { receipt } = send.result
+    this.register(send)
+    const known = this.#components.ids.find(send.identity!.id)
+    const letter = known === undefined ? this.#components.letter(send.identity!.id) : undefined
+    if (known === undefined && letter === undefined) return this.#components.sendReliably(send)
+    this.#resolve(send, known, letter).catch((error: unknown) => {
+      this.unregister(send)
+      send.result.reject(error)
     })
     return receipt
   }
 
   async #resolve(
-    trackedSend: TrackedSend,
+    send: TrackedSend,
     known: ReturnType<SentIds['find']>,
     letter: ReturnType<IdempotentSendsComponents['letter']>
   ): Promise<void> {
     const record = await known
     if (record !== undefined) {
-      this.left(trackedSend)
-      assertSame(trackedSend, record.content)
-      trackedSend.attempts = record.attempts
-      trackedSend.peer = record.peer
-      trackedSend.ended('duplicate')
+      this.unregister(send)
+      assertSame(send, record.content)
+      const { sent } = this.#components
+      send.result.resolve(new SettledReceipt(send.draft!, 'duplicate', record.attempts, record.peer, sent, undefined))
       return
     }
-    const found = letter ?? this.#components.letter(trackedSend.name!)
+    const found = letter ?? this.#components.letter(send.identity!.id)
     if (found === undefined) {
-      await this.#components.sendReliably(trackedSend).catch(() => {})
+      await this.#components.sendReliably(send).catch(() => {})
       return
     }
     const dead = await found
-    this.left(trackedSend)
-    if (dead !== undefined) assertSame(trackedSend, this.#components.content(dead.draft))
-    trackedSend.joined((dead && (await this.#replay(dead.id))) ?? (await this.send(trackedSend)))
+    this.unregister(send)
+    if (dead !== undefined) assertSame(send, this.#components.dataDigest(dead.draft))
+    send.result.follow((dead && (await this.#replay(dead.id))) ?? (await this.send(send)))
   }
 
   /** Returns undefined if another caller took the letter first. */
@@ -93,53 +92,51 @@ export class IdempotentSends {
   }
 
   #join(first: TrackedSend, second: TrackedSend): Promise<Receipt> {
-    assertSame(second, first.content)
+    const { identity, result, copy, attempts, numbering } = first
+    assertSame(second, identity!.data)
     // A non-durable send expects the final outcome, not a 'stored' receipt.
-    if (!second.template.durable) return first.settled
-    if (!first.stored) return first.receipt
-    const { attempts, claimedAt, settled } = first
-    return Promise.resolve(new StoredReceipt(second.draft!, attempts, claimedAt, this.#components.sent, settled))
+    if (!second.template.durable) return result.settled
+    if (!copy.stored) return result.receipt
+    return Promise.resolve(
+      new StoredReceipt(second.draft!, attempts, numbering.peer, this.#components.sent, result.settled)
+    )
   }
 
-  /** Registers a new or restored send as unsettled. */
-  begin(trackedSend: TrackedSend): void {
-    if (trackedSend.name !== undefined) this.#inFlight.set(trackedSend.name, trackedSend)
+  /** Marks a new or restored send as unsettled. */
+  register(send: TrackedSend): void {
+    if (send.identity !== undefined) this.#inFlight.set(send.identity.id, send)
   }
 
-  /** Reverses `begin`. */
-  left(trackedSend: TrackedSend): void {
-    const { name } = trackedSend
-    if (name !== undefined && this.#inFlight.get(name) === trackedSend) this.#inFlight.delete(name)
+  unregister(send: TrackedSend): void {
+    const { identity } = send
+    if (identity !== undefined && this.#inFlight.get(identity.id) === send) this.#inFlight.delete(identity.id)
   }
 
-  /** Returns the writes that remember a successful send. */
-  done({ name, content, attempts, peer }: TrackedSend): Change[] {
-    if (name === undefined) return []
-    const record: SentRecord = { name, content, at: Math.floor(this.#components.clock.now()), attempts, peer }
+  /** Returns the writes that remember a delivered message with an identity. */
+  remember({ identity, attempts, attempt }: TrackedSend): Change[] {
+    const at = Math.floor(this.#components.clock.now())
+    const record: SentRecord = { name: identity!.id, content: identity!.data, at, attempts, peer: attempt!.peer }
     return this.#components.ids.add(record)
   }
 }
 
 /** The digest of a message's source, target and caller-supplied id. Undefined for a generated id. */
-export function nameOf({ id, attributes }: Draft): string | undefined {
+export function idDigestOf({ id, attributes }: Draft): string | undefined {
   if (id === undefined) return undefined
   const { source, routing } = attributes
   return digestOf(JSON.stringify([source, routing?.target, routing?.peer, routing?.instance, id])).toString('latin1')
 }
 
 /** The digest of a message's type and originally encoded data. */
-export function contentOf({ attributes, code, data }: Draft): string {
+export function dataDigestOf({ attributes, code, data }: Draft): string {
   return digestOf(Buffer.concat([digestOf(`${attributes.type}\n${code}`), data])).toString('latin1')
 }
 
-function assertSame(trackedSend: TrackedSend, content: string): void {
-  if (trackedSend.content === content) return
-  const { id } = trackedSend.draft!
-  throw new MeshError(
-    'ERR_ID_REUSED',
-    `The id "${id}" was already used for a different message to agent "${trackedSend.agent}".`,
-    {
-      details: { id, agent: trackedSend.agent }
-    }
-  )
+function assertSame(send: TrackedSend, dataDigest: string): void {
+  if (send.identity!.data === dataDigest) return
+  const agent = send.template.name
+  const { id } = send.draft!
+  throw new MeshError('ERR_ID_REUSED', `The id "${id}" was already used for a different message to agent "${agent}".`, {
+    details: { id, agent }
+  })
 }

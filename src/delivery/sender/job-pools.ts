@@ -1,32 +1,25 @@
 /** The sender's side of pool balancing: holds returned jobs until a worker offers a slot. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { MeshError, wasThrown } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SLOTS, parseSlots, RESERVATION_INSTANCE, type Reservation } from '../../../protocols/jobs/reservation.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { OrderMark } from '../../routing/core/order-mark.ts'
-import { fits, type RouteConstraints } from '../../routing/core/route-constraints.ts'
+import { allows, isPinned, type RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Router } from '../../routing/core/router.ts'
 import { admits, flowAt, type Member, type Target } from '../../routing/core/target-group.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../core/backlog.ts'
+import { type JobsWaitingEvent, jobsWaiting } from '../events.ts'
+import { flowKeyOf, routeOf, type WaitingJob } from './waiting-job.ts'
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
 /** Reservations opened at a time beyond one for each job, so that one job does not occupy a whole large pool. */
 const SPARE_RESERVATIONS = 16
-
-/** A message or request that can wait at its sender for a worker. */
-export interface PooledJob extends BacklogEntry {
-  readonly template: Template
-  /** When it was first ready to be sent, in monotonic ms. */
-  readonly since: number
-  /** Restricts the workers that may take it. */
-  readonly wanted: RouteConstraints | undefined
-  /** Counts from 1. A return is not an attempt. */
-  readonly attempts: number
-}
+/** A backlog is reported when its oldest job has waited this long. */
+const REPORT_AFTER_MS = 60_000
 
 /** Tells a waiting job how to continue. */
 export interface JobOwner<J> {
@@ -45,7 +38,8 @@ export interface ReservationCall {
 export interface JobPoolsComponents {
   readonly clock: Clock
   readonly router: Router
-  readonly resolver: Pick<Resolver, 'failed'>
+  readonly resolver: Pick<Resolver, 'failed' | 'widen'>
+  readonly emit: (event: JobsWaitingEvent) => void
   reserve(peer: string, template: Template, reservation: Reservation): ReservationCall
 }
 
@@ -74,12 +68,12 @@ export class JobPools {
 
   /** Whether a job must wait behind a backlog. A job for one particular worker waits only to keep its order. */
   mustWait(template: Template, constraints: RouteConstraints | undefined): boolean {
-    if (this.#pools.size === 0 || !this.#pools.has(keyOf(template))) return false
+    if (this.#pools.size === 0 || !this.#pools.has(flowKeyOf(template))) return false
     return template.ordering === 'causal' || !isPinned(constraints)
   }
 
-  add<J extends PooledJob>(job: J, owner: JobOwner<J>): void {
-    const key = keyOf(job.template)
+  add<J extends WaitingJob>(job: J, owner: JobOwner<J>): void {
+    const key = flowKeyOf(job.template)
     let pool = this.#pools.get(key)
     if (pool === undefined) {
       pool = new JobPool(job.template, this.#components, () => this.#pools.delete(key))
@@ -89,21 +83,21 @@ export class JobPools {
   }
 
   /** Records that a job goes to a member. Returns the argument for `returned`. */
-  sent({ template, ticket }: PooledJob, member: Member): number {
+  sent({ template, ticket }: WaitingJob, member: Member): number {
     return template.ordering === 'causal' ? markOf(this.#components.router, member.target, template).sent(ticket) : 0
   }
 
   /** Records that an attempt has ended in any way. */
   ended(template: Template, ticket: number, member: Member): void {
     if (template.ordering === 'causal') markOf(this.#components.router, member.target, template).ended(ticket)
-    if (this.#pools.size > 0) this.#pools.get(keyOf(template))?.schedule()
+    if (this.#pools.size > 0) this.#pools.get(flowKeyOf(template))?.schedule()
   }
 
   /** Records that a member has returned a job unstarted. */
-  returned({ template }: PooledJob, { target }: Member, previous: number): void {
+  returned({ template }: WaitingJob, { target }: Member, previous: number): void {
     if (template.ordering !== 'causal') return
     markOf(this.#components.router, target, template).returned(previous)
-    this.#pools.get(keyOf(template))?.cancelReservation(target)
+    this.#pools.get(flowKeyOf(template))?.cancelReservation(target)
   }
 
   /** An instance of the agent has joined or left. */
@@ -116,18 +110,14 @@ export class JobPools {
   }
 }
 
-export function wasReturned(error: unknown): boolean {
-  return (error as MeshError | undefined)?.code === 'ERR_RETURNED' && !wasThrown(error)
-}
-
 class Entry implements BacklogEntry {
-  readonly job: PooledJob
-  readonly owner: JobOwner<PooledJob>
+  readonly job: WaitingJob
+  readonly owner: JobOwner<WaitingJob>
   readonly ticket: number
   /** It must not go to a worker that has taken a later job. A retry has already lost its position. */
   ordered: boolean
 
-  constructor(job: PooledJob, owner: JobOwner<PooledJob>) {
+  constructor(job: WaitingJob, owner: JobOwner<WaitingJob>) {
     this.job = job
     this.owner = owner
     this.ticket = job.ticket
@@ -157,17 +147,23 @@ class JobPool {
   #scheduled = false
   #membersChanged = true
   #closed = false
+  #reported = false
+  readonly #openedAt: number
+  /** The route of the jobs without constraints and setbacks. It is valid for one pass over the backlog. */
+  #commonRoute: RouteConstraints | undefined
 
   constructor(template: Template, components: JobPoolsComponents, onClose: () => void) {
     this.agent = template.name
     this.#template = template
     this.#components = components
     this.#onClose = onClose
+    this.#openedAt = components.clock.monotonic()
+    void components.resolver.widen(template.name)
     this.#timer = components.clock.after(REVIEW_MS, () => this.#review())
   }
 
   get size(): number {
-    return this.#backlog.length
+    return this.#backlog.count()
   }
 
   add(entry: Entry): void {
@@ -221,6 +217,7 @@ class JobPool {
 
   #update(): void {
     const targets = this.#targets()
+    this.#beginPass()
     if (this.#membersChanged) this.#releaseStranded(targets, undefined)
     this.#membersChanged = false
     let budget = this.#backlog.length + SPARE_RESERVATIONS
@@ -228,7 +225,7 @@ class JobPool {
       if (this.#isPushOnly(target)) this.#push(target, targets)
       else if (budget > 0 && this.#reserve(target)) budget--
     }
-    if (this.#backlog.find(() => true) === undefined) this.#close()
+    if (this.#backlog.first() === undefined) this.#close()
   }
 
   #review(): void {
@@ -236,8 +233,30 @@ class JobPool {
     const willing = this.#targets().filter((target) => !this.#refusals.has(target))
     const hung = this.#refusals.values().find(({ code }) => code === 'ERR_OVERLOADED')
     this.#refusals.clear()
+    this.#beginPass()
     this.#releaseStranded(willing, hung)
+    void this.#components.resolver.widen(this.agent)
+    this.#report()
     this.schedule()
+  }
+
+  #report(): void {
+    const { clock, emit } = this.#components
+    const oldest = this.#backlog.first()?.job
+    if (this.#reported || oldest === undefined) return
+    this.#reported = clock.monotonic() - Math.max(oldest.since, this.#openedAt) >= REPORT_AFTER_MS
+    if (this.#reported) emit(jobsWaiting(this.#template, 'busy', this.size))
+  }
+
+  #beginPass(): void {
+    const { router, clock } = this.#components
+    this.#commonRoute = router.narrow(this.#template, clock.monotonic(), undefined)
+  }
+
+  #memberFor(target: Target, job: WaitingJob): Member | undefined {
+    const { router, clock } = this.#components
+    const isCommon = job.wanted === undefined && !job.failedOn?.length
+    return memberFor(target, isCommon ? this.#commonRoute : routeOf(router, job, clock.monotonic()))
   }
 
   /** Hands the jobs that none of `targets` can take back to ordinary routing, which retries or reports them. */
@@ -257,7 +276,7 @@ class JobPool {
 
   #mayTake(target: Target, entry: Entry): boolean {
     if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
-    return memberFor(target, entry.job.wanted) !== undefined
+    return this.#memberFor(target, entry.job) !== undefined
   }
 
   #mark(target: Target): OrderMark {
@@ -286,7 +305,7 @@ class JobPool {
     return true
   }
 
-  async #awaitOffer(target: Target, { template, since }: PooledJob): Promise<void> {
+  async #awaitOffer(target: Target, { template, since }: WaitingJob): Promise<void> {
     const { clock, reserve } = this.#components
     const jobs = Math.min(MAX_SLOTS, this.#backlog.length)
     let call: ReservationCall | undefined
@@ -320,20 +339,13 @@ class JobPool {
   /** Sends the oldest jobs that the worker may take. Returns how many of them use up an offered slot. */
   #send(target: Target, limit: number): number {
     let movable = 0
+    this.#beginPass()
     for (const { job, owner } of this.#backlog.take(limit, (entry) => this.#mayTake(target, entry))) {
       if (!isPinned(job.wanted)) movable++
-      owner.dispatch(job, memberFor(target, job.wanted))
+      owner.dispatch(job, this.#memberFor(target, job))
     }
     return movable
   }
-}
-
-function keyOf({ attributes, flow }: Template): string {
-  return `${attributes.routing?.pattern}\0${flow}`
-}
-
-function isPinned(constraints: RouteConstraints | undefined): boolean {
-  return (constraints?.key ?? constraints?.peer ?? constraints?.instance) !== undefined
 }
 
 function markOf(router: Router, target: Target, { attributes }: Template): OrderMark {
@@ -343,10 +355,10 @@ function markOf(router: Router, target: Target, { attributes }: Template): Order
 function memberFor(target: Target, constraints: RouteConstraints | undefined): Member | undefined {
   if (constraints?.key !== undefined && constraints.peer === undefined && constraints.instance === undefined) {
     const owner = target.group.owner(constraints.key)
-    return owner?.target === target && fits(owner, constraints) ? owner : undefined
+    return owner?.target === target && allows(owner, constraints) ? owner : undefined
   }
   return target.members.find(
-    (member) => (member.listed || constraints?.peer !== undefined) && fits(member, constraints)
+    (member) => (member.listed || constraints?.peer !== undefined) && allows(member, constraints)
   )
 }
 

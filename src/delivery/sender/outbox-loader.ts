@@ -1,28 +1,28 @@
 /** Reloads stored payloads before their attempts, preserving the send order. */
 
-import type { OutboxStore } from './outbox-store.ts'
+import type { OutboxStorage } from './outbox-storage.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
 /** An admitted message that is loading, or waiting behind one that is. */
 interface Reading {
-  readonly trackedSend: TrackedSend
+  readonly send: TrackedSend
   state: 'reading' | 'ready' | 'failed'
 }
 
 /** A message that is already in memory does not overtake one that must be read. */
 export class OutboxLoader {
-  readonly #outboxStore: OutboxStore
-  readonly #go: (trackedSend: TrackedSend) => void
-  readonly #failed: (trackedSend: TrackedSend, error: unknown) => void
+  readonly #storage: Pick<OutboxStorage, 'load'>
+  readonly #start: (send: TrackedSend) => void
+  readonly #failed: (send: TrackedSend, error: unknown) => void
   readonly #queue: Reading[] = []
 
   constructor(
-    outboxStore: OutboxStore,
-    go: (trackedSend: TrackedSend) => void,
-    failed: (trackedSend: TrackedSend, error: unknown) => void
+    storage: Pick<OutboxStorage, 'load'>,
+    start: (send: TrackedSend) => void,
+    failed: (send: TrackedSend, error: unknown) => void
   ) {
-    this.#outboxStore = outboxStore
-    this.#go = go
+    this.#storage = storage
+    this.#start = start
     this.#failed = failed
   }
 
@@ -30,21 +30,21 @@ export class OutboxLoader {
     return this.#queue.length === 0
   }
 
-  add(trackedSend: TrackedSend): void {
-    const reading: Reading = { trackedSend, state: 'ready' }
+  add(send: TrackedSend): void {
+    const reading: Reading = { send, state: 'ready' }
     this.#queue.push(reading)
-    if (trackedSend.draft !== undefined) return
+    if (send.draft !== undefined) return
     reading.state = 'reading'
-    this.#outboxStore
-      .load(trackedSend.record)
+    this.#storage
+      .load(send)
       .then(
         (draft) => {
-          trackedSend.draft = draft
+          send.draft = draft
           reading.state = 'ready'
         },
         (error: unknown) => {
           reading.state = 'failed'
-          this.#failed(trackedSend, error)
+          this.#failed(send, error)
         }
       )
       .then(() => this.#advance())
@@ -52,8 +52,8 @@ export class OutboxLoader {
 
   #advance(): void {
     while (this.#queue.length > 0 && this.#queue[0]!.state !== 'reading') {
-      const { trackedSend, state } = this.#queue.shift()!
-      if (state === 'ready' && trackedSend.state === 'in-flight') this.#go(trackedSend)
+      const { send, state } = this.#queue.shift()!
+      if (state === 'ready' && send.state === 'in-flight') this.#start(send)
     }
   }
 }

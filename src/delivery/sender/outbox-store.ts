@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Store } from '../../storage/types.ts'
-import { codeOf } from '../failures.ts'
+import { codeOf } from '../core/failure-policy.ts'
 import { type AttemptState, decodeAttemptState, encodeAttemptState } from './attempt-record.ts'
 import { decodeRecord, encodeRecord, type SendProgress } from './outbox-record.ts'
 import { decodeReference, encodeReference, type MessageBody, type OutboxReference } from './outbox-reference.ts'
@@ -20,7 +20,7 @@ const DIGITS = 14
 /** Precomputed last two digits, which make keys cheap to build. */
 const LAST_TWO = Array.from({ length: 0x100 }, (_, n) => n.toString(16).padStart(2, '0'))
 
-interface RecoveredMessage extends SendProgress {
+export interface RecoveredMessage extends SendProgress {
   record: string
   draft: Draft
   crashes: number
@@ -56,28 +56,34 @@ export class OutboxStore {
   }
 
   /** The writes that store the message's current state. Its draft must be in memory. */
-  changes(trackedSend: TrackedSend): Change[] {
-    const { record, draft, accepted, attempts, uncounted, crashes, content, coordinated, stored, replaces } =
-      trackedSend
-    const peer = trackedSend.claimedAt === '' ? undefined : trackedSend.claimedAt
-    const number = trackedSend.claim?.at ?? 0
-    const sequence = draft!.extra?.sequence ?? 0
-    const state = { accepted, attempts, uncounted, crashes, content, coordinated, peer, number, sequence }
-    const { body } = trackedSend
+  changes(send: TrackedSend): Change[] {
+    const { draft, submittedAt: accepted, attempts, numbering, setbacks } = send
+    const { key: record, stored, replaces, body, precharged } = send.copy
+    const state = {
+      accepted,
+      attempts,
+      // A reader takes one more attempt to be uncounted, which is the one that a restart interrupts.
+      uncounted: Math.max(0, attempts - 1 - (setbacks?.charges.retries ?? 0)),
+      crashes: (setbacks?.charges.crashes ?? 0) + Number(precharged),
+      content: send.identity?.data ?? '',
+      coordinated: numbering.coordinated,
+      peer: numbering.peer === '' ? undefined : numbering.peer,
+      number: numbering.claim?.at ?? 0,
+      sequence: draft!.extra?.sequence ?? 0
+    }
     const changes: Change[] = stored
       ? []
       : [{ key: record, value: body ? encodeReference({ ...body, accepted }) : encodeRecord(state, draft!) }]
     // A reference has no room for attempt state, and that of a dead letter's old record is out of date.
     const overridesBody = body !== undefined && (attempts > 0 || !body.keepsDeadline)
-    if (stored || crashes > 0 || overridesBody)
+    if (stored || state.crashes > 0 || overridesBody)
       changes.push({ key: attemptKey(record), value: encodeAttemptState(state) })
     if (replaces !== undefined && !stored) changes.push(...replaces)
     return changes
   }
 
   /** The writes that delete a message. */
-  removal({ record, body }: { record: string; body?: MessageBody | undefined }): Change[] {
-    if (record === '') return []
+  removal(record: string, body?: MessageBody): Change[] {
     return [record, attemptKey(record), ...(body ? [body.key] : [])].map((key) => ({ key, value: undefined }))
   }
 

@@ -1,97 +1,67 @@
-/** The sender's state for a plain in-memory at-least-once message. */
+/** The sender's state for an acknowledged message. */
 
-import type { RetryPolicy } from '../../base/core/retry.ts'
+import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
 import type { Mark } from '../../causality/core/destination.ts'
-import type { Tracked } from '../../messaging/link-state.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
-import { type ReceiptLog, type SendPath, SettledReceipt } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'
-import type { Receipt } from '../../messaging/types.ts'
 import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
+import { Charges } from '../core/failure-policy.ts'
 import type { OutboxEntry } from '../core/outbox.ts'
-import type { JobState } from './job-state.ts'
+import type { WorkerLoss } from '../core/worker-loss.ts'
+import type { Attempt } from './attempt.ts'
+import type { WaitingJob } from './waiting-job.ts'
 
-/** Receives the result of each transmission. `error` is undefined for an acknowledgement. */
-export interface PendingSendOwner {
-  settle(pendingSend: PendingSend, error: unknown, delay: number | undefined): void
+/** What earlier attempts of a message have left behind. Most messages never need it. */
+export class Setbacks {
+  readonly charges: Charges
+  /** The error of the last attempt. */
+  error: unknown
+  /** The worker of the last attempt that failed. */
+  member: Member | undefined
+  /** The nodes that shed it since the last backoff. */
+  refusals: RefusedHosts | undefined
+  loss: WorkerLoss | undefined
+  /** Consecutive attempts that no handler has answered. They set the backoff. */
+  misses = 0
+
+  constructor(charges: Charges = new Charges()) {
+    this.charges = charges
+  }
 }
 
-export class PendingSend implements OutboxEntry, Tracked, JobState {
+/** `Outbox` owns the fields of `OutboxEntry`, `AttemptSender` owns `mark`, and `AttemptRunner` owns the rest. */
+export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, WaitingJob {
   readonly template: Template
-  readonly draft: Draft
   readonly constraints: RouteConstraints | undefined
-  readonly policy: RetryPolicy
   readonly expires: number
+  /** Undefined while the payload is only on disk. */
+  draft: Draft | undefined
+  state: OutboxEntry['state'] = 'ready'
   attempts = 0
-  uncounted = 0
-  state: OutboxEntry['state'] = 'new'
   at = 0
   slot = -1
   place = -1
-  crashes = 0
   ticket = 0
   since = 0
-  previous = 0
-  crashed: string[] | undefined
-  running = false
-  suspect = false
+  /** The pool has had a place for it, so it waits for a worker instead of failing like a call to an unknown name. */
+  accepted = false
   cancelled = false
-  unstarted = false
-  failure: unknown
-  /** The current or last receiver. */
-  member: Member | undefined
-  /** The nodes that rejected it for capacity since the last backoff. */
-  refusals: RefusedHosts | undefined
-  peer = ''
+  /** The current or last transmission. */
+  attempt: Attempt<this> | undefined
+  setbacks: Setbacks | undefined
   /** Its position in causal order, once sent to another node. */
   mark: Mark | undefined
-  way: SendPath
-  began: number | undefined
-  readonly #owner: PendingSendOwner
-  readonly #receipt = Promise.withResolvers<Receipt>()
 
-  constructor(
-    owner: PendingSendOwner,
-    template: Template,
-    draft: Draft,
-    constraints: RouteConstraints | undefined,
-    expires: number
-  ) {
-    this.#owner = owner
+  constructor(template: Template, draft: Draft, constraints: RouteConstraints | undefined, expires: number) {
     this.template = template
     this.draft = draft
     this.constraints = constraints
-    this.policy = template.policy
     this.expires = expires
   }
 
-  get receipt(): Promise<Receipt> {
-    return this.#receipt.promise
-  }
-
-  /** It has neither a record nor a sequence number. */
-  get record(): string {
-    return ''
-  }
-  get claim(): undefined {
-    return undefined
-  }
-  get claimedAt(): string {
-    return ''
-  }
-  get coordinated(): string {
-    return ''
-  }
-
-  get timeout(): number {
-    return this.template.timeout
-  }
-
-  get id(): string {
-    return this.draft.idText
-  }
+  abstract get id(): string
 
   get gone(): boolean {
     return this.state === 'settled'
@@ -101,29 +71,18 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
     return this.constraints
   }
 
-  progress(running: boolean): undefined {
-    this.running = running
-    this.unstarted = false
+  get failedOn(): readonly string[] | undefined {
+    const { charges, refusals } = this.setbacks ?? {}
+    return refusals === undefined ? charges?.failedOn : [...charges!.failedOn, ...refusals.peers]
   }
 
-  acknowledged(): void {
-    this.#owner.settle(this, undefined, undefined)
+  /** A node that may have handled it and would recognise a copy. */
+  get formerPeer(): string | undefined {
+    return undefined
   }
 
-  /** Not expected, because it has no sequence number. */
-  recognised(): void {
-    this.acknowledged()
-  }
-
-  failed(error: unknown, delay: number | undefined): void {
-    this.#owner.settle(this, error, delay)
-  }
-
-  delivered(log: ReceiptLog): void {
-    this.#receipt.resolve(new SettledReceipt(this.draft, 'delivered', this.attempts, this.peer, log, this.way))
-  }
-
-  reject(error: unknown): void {
-    this.#receipt.reject(error)
+  /** The setbacks, created at first use. */
+  get history(): Setbacks {
+    return (this.setbacks ??= new Setbacks())
   }
 }

@@ -9,10 +9,7 @@ import type { Store } from '../../storage/types.ts'
 import { type Claim, SequenceAllocator } from '../core/sequence-allocator.ts'
 import { firstNumber, SequenceHistory, type StoredHistory } from '../core/sequence-history.ts'
 import type { SequenceResetEvent } from '../events.ts'
-import type { TrackedSend } from './tracked-send.ts'
-
-/** A message's current and stored sequence numbers. */
-type Claimed = Pick<TrackedSend, 'claim' | 'claimedAt' | 'storedClaim' | 'storedAt'>
+import type { Numbering } from './numbering.ts'
 
 const EPOCH = 'meta/epoch'
 const PREFIX = 'numbers/'
@@ -83,10 +80,10 @@ export class ProducerSequences {
   }
 
   /** The receiver has acknowledged the message's number. */
-  verify({ claim, claimedAt }: Claimed): void {
-    if (claim === undefined || !this.history(claimedAt).verify(claim.at)) return
-    if (claim.restored) this.#storeVerified(claimedAt, this.for(claimedAt).restore(claim.at))
-    else this.#store().writeLater(this.#historyChanges(claimedAt))
+  verify({ claim, peer }: Numbering): void {
+    if (claim === undefined || !this.history(peer).verify(claim.at)) return
+    if (claim.restored) this.#storeVerified(peer, this.for(peer).restore(claim.at))
+    else this.#store().writeLater(this.#historyChanges(peer))
   }
 
   /**
@@ -146,20 +143,20 @@ export class ProducerSequences {
   }
 
   /** Releases both numbers of a message that is settled or was never sent. */
-  release(trackedSend: Claimed): void {
-    const { claim, claimedAt } = trackedSend
-    if (claim !== undefined) this.for(claimedAt).settle(claim)
-    this.forgetFormer(trackedSend)
+  release(numbering: Numbering): void {
+    const { claim, peer } = numbering
+    if (claim !== undefined) this.for(peer).settle(claim)
+    this.forgetFormer(numbering)
   }
 
   /** Releases the stored number after its record has been replaced. */
-  forgetFormer({ storedClaim, storedAt }: Claimed): void {
-    if (storedClaim !== undefined) this.for(storedAt).settle(storedClaim)
+  forgetFormer({ storedClaim, storedPeer }: Numbering): void {
+    if (storedClaim !== undefined) this.for(storedPeer).settle(storedClaim)
   }
 
   /** Releases the current number before renumbering, unless it is the stored one, to which a crash would revert. */
-  abandon({ claim, claimedAt, storedClaim }: Claimed): void {
-    if (claim !== undefined && claim !== storedClaim) this.for(claimedAt).settle(claim)
+  abandon({ claim, peer, storedClaim }: Numbering): void {
+    if (claim !== undefined && claim !== storedClaim) this.for(peer).settle(claim)
   }
 
   /** Appends a reservation to `changes` if one is needed. Report the write's result through `done` or `failed`. */

@@ -10,8 +10,8 @@ import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { Store } from '../../storage/types.ts'
+import { codeOf } from '../core/failure-policy.ts'
 import type { SchedulerEvent } from '../events.ts'
-import { codeOf } from '../failures.ts'
 import type { AtMostOnce } from './at-most-once.ts'
 import { copyTargets } from './copy-targets.ts'
 import type { DeadLetterQueue } from './dead-letters.ts'
@@ -19,6 +19,7 @@ import type { Dispatcher } from './dispatcher.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
 import type { ScheduledSend } from './scheduled-send.ts'
 import type { SequencerClient } from './sequencer-client.ts'
+import type { TrackedSendFactory } from './tracked-send-factory.ts'
 
 export interface HandoffComponents {
   clock: Clock
@@ -27,9 +28,10 @@ export interface HandoffComponents {
   emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
   resolver: Pick<Resolver, 'members' | 'resolve'>
   atMostOnce: Pick<AtMostOnce, 'post'>
-  dispatcher: Pick<Dispatcher, 'factory' | 'sendReliably'>
-  names: Pick<IdempotentSends, 'send'>
-  places: Pick<SequencerClient, 'forAll'>
+  dispatcher: Pick<Dispatcher, 'sendReliably'>
+  factory: Pick<TrackedSendFactory, 'restore'>
+  ids: Pick<IdempotentSends, 'send'>
+  totalOrder: Pick<SequencerClient, 'forAll'>
   letters: Pick<DeadLetterQueue, 'addMessage'>
 }
 
@@ -138,7 +140,7 @@ export class ScheduledHandoff {
   }
 
   async #copiesForAll(template: Template, draft: Draft): Promise<Copy[]> {
-    const { resolver, places } = this.#components
+    const { resolver, totalOrder } = this.#components
     const { name } = template
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined)
     const members = resolver
@@ -151,7 +153,7 @@ export class ScheduledHandoff {
       extra = {
         ...extra,
         series: 'all',
-        sequence: await places.forAll(template, id, extra?.key ?? '', template.timeout)
+        sequence: await totalOrder.forAll(template, id, extra?.key ?? '', template.timeout)
       }
     }
     return copyTargets(members, template).map(({ peer, instance }) => {
@@ -170,20 +172,21 @@ export class ScheduledHandoff {
     })
   }
 
-  async #sendReliably(send: ScheduledSend, copy: Copy): Promise<Receipt> {
-    const { dispatcher, names, clock } = this.#components
-    const trackedSend = dispatcher.factory.restore(copy.template, copy.draft, Math.floor(clock.now()))
-    // Like a replayed dead letter, it was accepted earlier and must end delivered or as a dead letter.
-    trackedSend.resent = true
-    if (send.template.durable && !send.toAll) trackedSend.body = { key: send.record, keepsDeadline: true }
+  async #sendReliably(scheduled: ScheduledSend, copy: Copy): Promise<Receipt> {
+    const { dispatcher, factory, ids, clock } = this.#components
+    const { template, toAll, record } = scheduled
+    const send = factory.restore(copy.template, copy.draft, Math.floor(clock.now()))
+    // It was accepted earlier and must end delivered or as a dead letter.
+    send.resent = send.accepted = true
+    if (template.durable && !toAll) send.copy.body = { key: record, keepsDeadline: true }
     try {
-      return await (trackedSend.name === undefined ? dispatcher.sendReliably(trackedSend) : names.send(trackedSend))
+      return await (send.identity === undefined ? dispatcher.sendReliably(send) : ids.send(send))
     } catch (error) {
       if (codeOf(error) === 'ERR_ID_REUSED') await this.#reportLoss(copy, error)
-      else if (codeOf(error) === 'ERR_STOPPED' && !send.template.durable) this.#reportDropped(send.template, error)
+      else if (codeOf(error) === 'ERR_STOPPED' && !template.durable) this.#reportDropped(template, error)
       throw error
     } finally {
-      send.adopted = trackedSend.body !== undefined && trackedSend.record !== ''
+      scheduled.adopted = send.copy.body !== undefined && send.copy.key !== ''
     }
   }
 
@@ -212,7 +215,7 @@ export class ScheduledHandoff {
   /** Stores a dead letter, which adopts `record`. At-most-once messages get an event instead. */
   async #reportLoss({ template, draft }: Copy, error: unknown, record = ''): Promise<void> {
     if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
-    const lost = { template, draft, record, attempts: 0, claim: undefined, claimedAt: '', coordinated: '' }
+    const lost = { template, draft, attempts: 0, copy: { key: record } }
     await this.#components.letters.addMessage(lost, codeOf(error), error)
   }
 

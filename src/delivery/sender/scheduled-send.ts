@@ -4,7 +4,7 @@ import type { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { TimetableEntry } from '../core/timetable.ts'
-import { contentOf, nameOf } from './idempotent-sends.ts'
+import { dataDigestOf, idDigestOf } from './idempotent-sends.ts'
 
 /** When a message is sent, and whether to every instance. */
 export type Schedule = ({ delay: number } | { at: number }) & { toAll: boolean }
@@ -44,8 +44,8 @@ export class ScheduledSend implements TimetableEntry {
     this.draft = draft
     this.id = draft.idText
     this.bytes = draft.data.length
-    this.name = nameOf(draft)
-    this.content = this.name === undefined ? '' : contentOf(draft)
+    this.name = idDigestOf(draft)
+    this.content = this.name === undefined ? '' : dataDigestOf(draft)
     this.due = this.at = due
     this.sequence = sequence
     this.toAll = toAll

@@ -1,9 +1,9 @@
-/** Decisions shared by all send paths: routing constraints, immediate retries, lanes and datagrams. */
+/** Decisions shared by all send paths: routing constraints, lanes and datagrams. */
 
-import { MeshError, wasThrown } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import { describeProtection } from '../../base/core/protection.ts'
-import { RETRY_MAX } from '../../base/core/retry.ts'
+import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { CausalDriver } from '../../causality/driver.ts'
 import type { DatagramTransport } from '../../datagram/types.ts'
@@ -14,16 +14,15 @@ import type { Draft, MessageBuilder, MessageOverrides } from '../../messaging/me
 import type { PointToPoint } from '../../messaging/point-to-point.ts'
 import type { ReceiptLog } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'
-import { outcomeOf } from '../../routing/core/outcome.ts'
-import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
+import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Router } from '../../routing/core/router.ts'
-import type { Member } from '../../routing/core/target-group.ts'
 import type { ForeignTable } from '../../routing/foreign-hosts.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { PathMonitor } from '../../selection/path-monitor.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import type { JobPools } from './job-pools.ts'
+import type { StalledJobs } from './stalled-jobs.ts'
 
 export interface SendingComponents {
   self: string
@@ -33,8 +32,9 @@ export interface SendingComponents {
   router: Router
   resolver: Resolver
   pools: JobPools
-  /** `limits.maxCrashes`. */
-  maxCrashes: number
+  stalls: StalledJobs
+  limits: Limits
+  random: () => number
   messageBuilder: MessageBuilder
   pointToPoint: PointToPoint
   order: CausalDriver
@@ -68,44 +68,6 @@ export function constraintsFor(
   const full = paused.by(flow)
   const open = full === undefined ? constraints : { ...constraints, full }
   return refusals === undefined ? open : refusals.narrow(open)
-}
-
-interface Refused {
-  readonly template: Template
-  readonly member: Member | undefined
-  refusals: RefusedHosts | undefined
-}
-
-/** Whether the receiver was at capacity and another has some. The immediate retry does not count as an attempt. */
-export function goesElsewhere(
-  components: SendingComponents,
-  sent: Refused,
-  error: unknown,
-  constraints: RouteConstraints | undefined
-): boolean {
-  const { template, member } = sent
-  if (member === undefined || outcomeOf((error as MeshError).code, wasThrown(error)) !== 'refused') return false
-  sent.refusals ??= new RefusedHosts()
-  const { flow, attributes } = template
-  const elsewhere = sent.refusals.add(
-    member,
-    attributes.type,
-    components.links.turn.monotonic,
-    constraintsFor(components, flow, constraints)
-  )
-  if (!elsewhere) sent.refusals = undefined
-  return elsewhere
-}
-
-/** When to retry if all circuits are open. While a probe is in flight, the attempt does not count. */
-export function afterCoolDown(
-  { router, links }: Pick<SendingComponents, 'router' | 'links'>,
-  name: string,
-  constraints: RouteConstraints | undefined
-): { delay?: number; uncounted?: boolean } {
-  const rest = router.coolDown(name, links.turn.monotonic, constraints)
-  if (rest === undefined) return {}
-  return rest === 0 ? { uncounted: true } : { delay: Math.min(rest, RETRY_MAX) }
 }
 
 /** Payloads larger than one batch use the bulk lane, so they cannot delay small messages. */

@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
+import type { Attempt } from './attempt.ts'
 import type { OutboxStore } from './outbox-store.ts'
 import type { ProducerSequences, Reservation } from './producer-sequences.ts'
 import type { TrackedSend } from './tracked-send.ts'
@@ -15,26 +16,26 @@ export interface WriteAheadComponents {
 
 export interface WriteAheadOwner {
   /** The message may be transmitted now. */
-  transmit(trackedSend: TrackedSend): void
+  transmit(attempt: Attempt<TrackedSend>): void
   stored(writing: PendingWrite): void
-  /** The write failed. If `writing.waits`, the owner must also end the attempt that waited for it. */
+  /** The write failed. The owner must also end the attempt that is `waiting` for it. */
   unstored(writing: PendingWrite, error: unknown): void
 }
 
 /** A pending write, with the sequence number that it contains. */
 export class PendingWrite {
-  readonly trackedSend: TrackedSend
+  readonly send: TrackedSend
   readonly claim: Claim | undefined
-  readonly claimedAt: string
+  readonly peer: string
   /** The message may be sent before the write completes. */
   readonly early: boolean
-  /** An attempt is waiting for this write. */
-  waits = false
+  /** The attempt that is waiting for this write. */
+  waiting: Attempt<TrackedSend> | undefined
 
-  constructor(trackedSend: TrackedSend, early: boolean) {
-    this.trackedSend = trackedSend
-    this.claim = trackedSend.claim
-    this.claimedAt = trackedSend.claimedAt
+  constructor(send: TrackedSend, early: boolean) {
+    this.send = send
+    this.claim = send.numbering.claim
+    this.peer = send.numbering.peer
     this.early = early
   }
 }
@@ -83,32 +84,30 @@ export class WriteAhead {
   }
 
   /** Stores the message's current state. Its draft must be in memory. */
-  write(trackedSend: TrackedSend): PendingWrite {
-    const held = isIntake(trackedSend) && (this.#held !== undefined || this.#components.store().full === true)
-    const writing = new PendingWrite(trackedSend, !held && !trackedSend.writing && mayLeaveEarly(trackedSend))
-    const group = held ? this.#hold(trackedSend) : this.#put(trackedSend)
-    trackedSend.writing = true
-    trackedSend.writes++
+  write(send: TrackedSend): PendingWrite {
+    const held = isIntake(send) && (this.#held !== undefined || this.#components.store().full === true)
+    const writing = new PendingWrite(send, !held && !send.copy.submitted && mayLeaveEarly(send))
+    const group = held ? this.#hold(send) : this.#put(send)
+    send.copy.submitted = true
+    send.copy.writes++
     group.writings.push(writing)
     return writing
   }
 
   /** Stores the message and transmits it as early as is safe. */
-  send(trackedSend: TrackedSend): void {
-    const writing = this.write(trackedSend)
+  send(attempt: Attempt<TrackedSend>): void {
+    const writing = this.write(attempt.send)
     if (this.#waiting === 0 && this.#mayPrecede(writing)) {
-      this.#owner.transmit(trackedSend)
+      this.#owner.transmit(attempt)
     } else {
-      writing.waits = true
+      writing.waiting = attempt
       this.#waiting++
     }
   }
 
   /** Stores its attempt counts. On a full disk that is done only for a crash that is recorded in advance. */
-  note(trackedSend: TrackedSend): Pick<Group, 'ended'> {
-    return this.#components.store().full && !trackedSend.precharged
-      ? { ended: Promise.resolve() }
-      : this.#put(trackedSend)
+  update(send: TrackedSend): Promise<void> {
+    return this.#components.store().full && !send.copy.precharged ? Promise.resolve() : this.#put(send).ended
   }
 
   #hold({ bytes }: TrackedSend): Group {
@@ -116,7 +115,7 @@ export class WriteAhead {
       this.#held = undefined
       if (error === undefined) {
         for (const writing of group.writings.splice(0)) {
-          const next = writing.trackedSend.gone ? group : this.#put(writing.trackedSend)
+          const next = writing.send.gone ? group : this.#put(writing.send)
           next.writings.push(writing)
         }
       }
@@ -125,14 +124,14 @@ export class WriteAhead {
     return this.#held
   }
 
-  #put(trackedSend: TrackedSend): Group {
+  #put(send: TrackedSend): Group {
     const { store, numbers, outboxStore } = this.#components
-    const changes = outboxStore.changes(trackedSend)
-    const { claim, claimedAt } = trackedSend
-    const reservation = claim === undefined ? undefined : numbers.reserve(claimedAt, changes)
+    const changes = outboxStore.changes(send)
+    const { claim, peer } = send.numbering
+    const reservation = claim === undefined ? undefined : numbers.reserve(peer, changes)
     const written = store().write(
       changes,
-      trackedSend.stored || trackedSend.body ? 'drain' : isIntake(trackedSend) ? 'intake' : 'normal'
+      send.copy.stored || send.copy.body ? 'drain' : isIntake(send) ? 'intake' : 'normal'
     )
     let group = this.#groups.at(-1)
     // Writes in one fdatasync share a promise, so no promise is allocated per message.
@@ -146,8 +145,8 @@ export class WriteAhead {
     return (this.#held ?? this.#groups.at(-1))?.ended
   }
 
-  #mayPrecede({ early, claim, claimedAt }: PendingWrite): boolean {
-    return early && claim !== undefined && this.#components.numbers.for(claimedAt).maySend(claim)
+  #mayPrecede({ early, claim, peer }: PendingWrite): boolean {
+    return early && claim !== undefined && this.#components.numbers.for(peer).maySend(claim)
   }
 
   readonly #notify = (group: Group, error?: unknown): void => {
@@ -161,7 +160,7 @@ export class WriteAhead {
       else reservation.failed()
     }
     for (const writing of group.writings) {
-      writing.trackedSend.writes--
+      writing.send.copy.writes--
       if (error === undefined) this.#owner.stored(writing)
       else this.#owner.unstored(writing, error)
     }
@@ -173,25 +172,26 @@ export class WriteAhead {
   #advance(): void {
     for (const { writings } of this.#groups) {
       for (const writing of writings) {
-        if (writing.waits && !this.#mayPrecede(writing)) return
+        if (writing.waiting !== undefined && !this.#mayPrecede(writing)) return
         this.#proceed(writing, true)
       }
     }
   }
 
   #proceed(writing: PendingWrite, may: boolean): void {
-    if (!writing.waits) return
-    writing.waits = false
+    const { waiting } = writing
+    if (waiting === undefined) return
+    writing.waiting = undefined
     this.#waiting--
-    if (may) this.#owner.transmit(writing.trackedSend)
+    if (may) this.#owner.transmit(waiting)
   }
 }
 
-function mayLeaveEarly({ template, name, resent }: TrackedSend): boolean {
-  return template.delivery === 'at-least-once' && template.acknowledged && name === undefined && !resent
+function mayLeaveEarly({ template, identity, resent }: TrackedSend): boolean {
+  return template.delivery === 'at-least-once' && template.acknowledged && identity === undefined && !resent
 }
 
 /** Whether its record adds to the store, as opposed to updating or replacing one. */
-function isIntake({ stored, replaces, body }: TrackedSend): boolean {
+function isIntake({ copy: { stored, replaces, body } }: TrackedSend): boolean {
   return !stored && replaces === undefined && body === undefined
 }

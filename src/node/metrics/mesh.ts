@@ -11,7 +11,7 @@ export function meshMetrics({ membership, host, links, router }: Services): Metr
   const members = [...membership.members()]
   const times = members.flatMap(({ record }) => membership.rtt(record.peer) ?? []).sort((a, b) => a - b)
   const connected = host.connected().flatMap((peer) => host.transportTo(peer) ?? [])
-  const circuits = [...router.troubled].map(({ circuit }) => circuit!.state)
+  const circuits = Array.from(router.circuits(), ({ state }) => state)
   return [
     gauge(
       'phoenix_members',

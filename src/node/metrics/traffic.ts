@@ -46,9 +46,18 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
   const queued = new Map<string, number>()
   for (const link of links.all()) queued.set(link.lane, (queued.get(link.lane) ?? 0) + link.queued)
   const { outbox, deadLetters } = delivery.waiting
+  const waiting = Map.groupBy(delivery.waitingJobs(), ([agent, , reason]) => `${reason} ${agent}`)
   return [
     gauge('phoenix_link_queued_bytes', 'Bytes queued for links', by('lane', queued)),
     gauge('phoenix_outbox_messages', 'Sent messages that await acknowledgement', outbox),
+    gauge(
+      'phoenix_jobs_waiting',
+      'Jobs that wait at this sender',
+      Array.from(waiting.values(), (rows) => ({
+        labels: { agent: rows[0]![0], reason: rows[0]![2] },
+        value: rows.reduce((sum, [, jobs]) => sum + jobs, 0)
+      }))
+    ),
     gauge('phoenix_scheduled_messages', 'Messages that are waiting for their due time', delivery.scheduler.size),
     gauge('phoenix_dead_letters', 'Dead letters kept on this node', deadLetters),
     gauge('phoenix_retained_publications', 'Publications retained in the log of this node', pubsub.stats().retained),

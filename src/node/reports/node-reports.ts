@@ -62,17 +62,17 @@ export class NodeReports implements ReportSource {
   }
 
   collect(phase: Reporter['phase']): { health: HealthReport; metrics: MetricReport } {
-    const { host, clock, registry, handling, pubsub, pools, pipelines, consensus, router, delivery } = this.#services
+    const { host, clock, registry, handling, pubsub, pipelines, consensus, router, delivery } = this.#services
     const rates = (this.#rates ??= new Rates())
     rates.advance(clock.monotonic())
     const agents = measureAgents(registry, handling, rates, clock.monotonic())
     const subscriptions = pubsub.lag().map(({ owner: agent, pattern, messages: lag, delivered, dropped }) => {
       return { agent, pattern, lag, rate: rates.averaged(`subscription ${pattern} ${agent}`, delivered), dropped }
     })
-    const circuits = [...router.troubled].flatMap(({ circuit }) =>
-      !circuit || circuit.state === 'closed' ? [] : { agent: circuit.agent, peer: circuit.peer, state: circuit.state }
+    const circuits = [...router.circuits()].flatMap(({ agent, peer, state }) =>
+      state === 'closed' ? [] : { agent, peer, state }
     )
-    const backlogs = [...pools.backlogs(), ...router.backlogs(), ...delivery.unreachable()]
+    const backlogs = [...delivery.waitingJobs()].filter(([, , reason]) => reason !== 'delay')
     const waiting = backlogs.map(([agent, count]) => ({ agent, count }))
     const queues = pubsub.backlogs().map(([name, backlog]) => ({ name, backlog }))
     const metrics = fitReport(host.peer, {

@@ -2,6 +2,7 @@
 
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { Charges } from '../../delivery/core/failure-policy.ts'
 import { createStageChain, type Item, type Stage, type StageChain, statusOf } from './stage.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan, StageStatus } from './types.ts'
 
@@ -67,7 +68,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     return [...this.#items.values()].filter((item) => item.state !== 'dropped').map((item) => item.sequence)
   }
 
-  handle(input: PipelineInput, _now: number, effects: Effects): void {
+  handle(input: PipelineInput, now: number, effects: Effects): void {
     const full = this.capacity === 0
     const idle = this.idle
     switch (input.kind) {
@@ -78,7 +79,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
         this.#succeeded(this.#running(input), input.value, effects)
         break
       case 'failed':
-        this.#failed(this.#running(input), input.error, input.crashed === true, effects)
+        this.#failed(this.#running(input), input, now, effects)
         break
       case 'timer':
         this.#retry(this.#items.get(input.sequence), effects)
@@ -110,7 +111,16 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     if (this.capacity <= 0) throw new RangeError('An item entered a full pipeline.')
     const line = this.#lines.at(-1)!
     const sequence = this.#next++
-    const item: Item = { sequence, line, original: value, value, stage: 0, state: 'waiting', attempts: 0, crashes: 0 }
+    const item: Item = {
+      sequence,
+      line,
+      original: value,
+      value,
+      stage: 0,
+      state: 'waiting',
+      attempts: 0,
+      charges: undefined
+    }
     this.#items.set(sequence, item)
     this.#held++
     line.unfinished++
@@ -149,7 +159,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   /** An item that one more crash would mark as poison runs alone, so that another item cannot cause that crash. */
   #startRetries(stage: Stage, effects: Effects): void {
     for (const item of stage.due) {
-      const suspect = item.crashes > 0 && item.crashes === stage.plan.maxCrashes - 1
+      const suspect = item.charges?.isSuspect(stage.plan.maxCrashes) === true
       if (stage.isolated || (suspect && stage.calls > 0)) return
       stage.due.delete(item)
       stage.isolated = suspect
@@ -162,8 +172,16 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     stage.calls++
     item.state = 'running'
     item.attempts++
-    const { sequence, attempts: attempt, value } = item
-    effects.push({ kind: 'call', sequence, attempt, stage: stage.plan, value })
+    const { sequence, attempts: attempt, value, charges } = item
+    effects.push({
+      kind: 'call',
+      sequence,
+      attempt,
+      stage: stage.plan,
+      value,
+      charges,
+      established: stage.counters.out > 0
+    })
   }
 
   #succeeded(item: Item | undefined, value: unknown, effects: Effects): void {
@@ -173,7 +191,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     stage.counters.out++
     leaveStage(item)
     item.value = value
-    item.crashes = 0
+    item.charges = undefined
     item.attempts = 0
     item.stage++
     if (item.stage < line.stages.length) {
@@ -186,13 +204,17 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     this.#startWaiting(line, index, effects)
   }
 
-  #failed(item: Item | undefined, error: unknown, crashed: boolean, effects: Effects): void {
+  #failed(item: Item | undefined, failure: PipelineInput & { kind: 'failed' }, now: number, effects: Effects): void {
     if (item === undefined) return
+    const { error, outcome = 'failed', worker } = failure
     const { plan, counters } = stageOf(item)
     const { sequence, attempts } = item
     counters.failed++
-    const poison = crashed && ++item.crashes >= plan.maxCrashes
-    if (attempts <= plan.retries && !poison) {
+    const { retries: maxRetries, maxCrashes, repeatable = true } = plan
+    item.charges ??= new Charges()
+    const verdict = item.charges.judge(outcome, worker, now, { maxRetries, maxCrashes, durable: false, repeatable })
+    const poison = verdict === 'poison'
+    if (verdict === 'wait' || verdict === 'retry') {
       const longest = backoff(plan.retryDelay, attempts - 1, plan.maxRetryDelay)
       endCall(stageOf(item))
       item.state = 'pausing'
@@ -222,7 +244,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
 
   /** A poison item explains the crashes that the other items of its stage were charged with. */
   #clearSuspicion(stage: number): void {
-    for (const item of this.#items.values()) if (item.stage === stage) item.crashes = 0
+    for (const item of this.#items.values()) if (item.stage === stage) item.charges?.clearCrashes()
   }
 
   #retry(item: Item | undefined, effects: Effects): void {

@@ -1,5 +1,6 @@
 /** The runtime state of pipeline items and stages. */
 
+import type { Charges } from '../../delivery/core/failure-policy.ts'
 import type { StageCounters, StagePlan, StageStatus } from './types.ts'
 
 /** `pausing` is the delay before a retry. `finished` has a result, and `dropped` has none. */
@@ -17,8 +18,8 @@ export interface Item {
   state: ItemState
   /** Attempts made at this stage. */
   attempts: number
-  /** Attempts at this stage during which the worker was lost. */
-  crashes: number
+  /** What its attempts at this stage have cost. Undefined until one fails. */
+  charges: Charges | undefined
 }
 
 /** Items start a stage in entry order, whatever the concurrency of earlier stages. */

@@ -1,5 +1,7 @@
 /** Configuration, inputs and effects of the pipeline state machine. */
 
+import type { Charges, Outcome } from '../../delivery/core/failure-policy.ts'
+
 /** What happens to an item that has failed and has no retries left. */
 export type OnError = 'stop' | 'skip' | 'retry' | 'dead-letter'
 
@@ -10,8 +12,10 @@ export interface StagePlan {
   /** Maximum concurrent calls. */
   concurrency: number
   onError: OnError
-  /** Attempts after the first. */
+  /** Attempts that may follow a failure of the handler. */
   retries: number
+  /** False if `retries` was set to 0, so that an item that may have started never repeats. */
+  repeatable?: boolean
   /** Base of the exponential backoff with full jitter, in ms. */
   retryDelay: number
   /** Cap on the backoff, in ms. */
@@ -48,8 +52,15 @@ export type PipelineInput =
   /** Adds an item with the number `nextSequence`. Allowed only while `room` is above 0. */
   | { kind: 'enter'; value: unknown }
   | { kind: 'succeeded'; sequence: number; attempt: number; value: unknown }
-  /** `crashed`: the worker was lost while it may have been running the item. */
-  | { kind: 'failed'; sequence: number; attempt: number; error: unknown; crashed?: boolean }
+  /** `worker` is the node that failed the item, or the process that was lost with it. `outcome` defaults to 'failed'. */
+  | {
+      kind: 'failed'
+      sequence: number
+      attempt: number
+      error: unknown
+      outcome?: Outcome
+      worker?: string | undefined
+    }
   /** The item's retry timer fired. */
   | { kind: 'timer'; sequence: number }
   /** A result was consumed, which frees a slot. */
@@ -74,7 +85,15 @@ export interface Loss {
 }
 
 export type PipelineEffect =
-  | { kind: 'call'; sequence: number; attempt: number; stage: StagePlan; value: unknown }
+  | {
+      kind: 'call'
+      sequence: number
+      attempt: number
+      stage: StagePlan
+      value: unknown
+      charges: Charges | undefined
+      established: boolean
+    }
   /** Cancel the item's current call. */
   | { kind: 'cancel'; sequence: number }
   | { kind: 'set-timer'; sequence: number; delay: number }

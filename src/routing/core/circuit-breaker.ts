@@ -7,11 +7,11 @@ import type { CircuitSettings } from './settings.ts'
 
 export type CircuitState = 'closed' | 'open' | 'half-open'
 
-/** A state change of the circuit breaker for `agent` on `peer`. */
+/** A state change of the circuit breaker for `agent` on `peer`. With `type`, it concerns one caller's requests only. */
 export type CircuitEvent =
-  | { kind: 'circuit-opened'; peer: string; agent: string; failures: number; coolDown: number }
-  | { kind: 'circuit-half-opened'; peer: string; agent: string }
-  | { kind: 'circuit-closed'; peer: string; agent: string }
+  | { kind: 'circuit-opened'; peer: string; agent: string; type?: string; failures: number; coolDown: number }
+  | { kind: 'circuit-half-opened'; peer: string; agent: string; type?: string }
+  | { kind: 'circuit-closed'; peer: string; agent: string; type?: string }
 
 /**
  * Circuit breaker (Nygard, "Release It!", 2007). It is created at a target's first failure, so healthy targets cost
@@ -66,12 +66,6 @@ export class CircuitBreaker {
     if (this.state === 'closed') return true
     if (this.state === 'open') return now >= this.retryAt
     return this.#probesSent < this.#settings.probes || now >= this.#probeDeadline
-  }
-
-  /** The remaining cool-down in ms, or 0 if a probe is allowed or in flight. Undefined while closed. */
-  remainingCoolDown(now: number): number | undefined {
-    if (this.state === 'closed') return undefined
-    return this.state === 'open' ? Math.max(0, this.retryAt - now) : 0
   }
 
   /** Records an admitted call, which is a probe unless the circuit is closed. */

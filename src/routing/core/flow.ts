@@ -1,6 +1,7 @@
 /** Concurrency limits and wait queues for each message type of an agent. */
 
 import { OrderMark } from './order-mark.ts'
+import { OutlierDetector } from './outlier-detector.ts'
 import { Throttle, type ThrottleSettings } from './throttle.ts'
 import { type Waiter, WaitQueue } from './wait-queue.ts'
 
@@ -12,6 +13,8 @@ export class Flow {
   readonly index: number
   /** Callers that accept any instance. */
   readonly line = new WaitQueue()
+  /** Its workers are the targets. */
+  readonly outliers = new OutlierDetector<object>()
   #tickets = 0
 
   constructor(index: number) {

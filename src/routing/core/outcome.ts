@@ -7,12 +7,12 @@ const CAPACITY_CODES = new Set(['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_OVERL
 
 /**
  * 'refused' lowers the concurrency limit but never opens a circuit. 'neutral' has no effect: for example, the caller
- * cancelled or there was no handler.
+ * cancelled or there was no handler. 'late' is a request that timed out, which concerns only its `TimeoutCircuit`.
  */
-export type CallOutcome = 'success' | 'failure' | 'refused' | 'neutral'
+export type CallOutcome = 'success' | 'failure' | 'refused' | 'late' | 'neutral'
 
 /** An error thrown by the handler counts as success, whatever its code, because the target was reached and answered. */
-export function outcomeOf(code: string | undefined, thrown = false): CallOutcome {
+export function callOutcomeOf(code: string | undefined, thrown = false): CallOutcome {
   if (code === undefined || thrown || code === 'ERR_HANDLER') return 'success'
   if (FAILURE_CODES.has(code)) return 'failure'
   if (CAPACITY_CODES.has(code)) return 'refused'

@@ -16,6 +16,10 @@ const MAX_HOSTS = 16
 export class RefusedHosts {
   readonly #hosts = new Set<string>()
 
+  get peers(): Iterable<string> {
+    return this.#hosts
+  }
+
   /** Records a rejection. Returns whether another node is worth trying at once. */
   add({ target }: Member, type: string, now: number, constraints: RouteConstraints | undefined): boolean {
     const { place, group } = target

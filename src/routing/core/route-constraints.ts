@@ -11,6 +11,8 @@ export interface RouteConstraints {
   coordinated?: string | undefined
   /** Bypasses the concurrency limit, because the message overtakes the receiver's queue. */
   urgent?: boolean | undefined
+  /** Only members for which this is true, however busy they are. It never moves a key. */
+  eligible?: ((member: Member) => boolean) | undefined
   /** The member that just failed: another one is tried first. */
   avoid?: Member | undefined
   /** Whether a node is at capacity. Such nodes are tried after the others, but before `avoid`. */
@@ -40,12 +42,13 @@ function pick(
   target: Target | undefined,
   flow: Flow | undefined
 ): Member | undefined {
-  const { instance, peer, key, coordinated, avoid, full } = constraints
+  const { instance, peer, key, coordinated, avoid, full, eligible } = constraints
   if (instance !== undefined || (key !== undefined && peer === undefined)) {
     const member = instance === undefined ? group.owner(key!) : target?.members.find((one) => one.instance === instance)
-    return member !== undefined && fits(member, constraints) && admits(member.target, now, flow) ? member : undefined
+    return member !== undefined && allows(member, constraints) && admits(member.target, now, flow) ? member : undefined
   }
-  const among = (avoided?: Avoided): Member | undefined => {
+  const among = (unwanted?: Avoided): Member | undefined => {
+    const avoided = eligible === undefined ? unwanted : (one: Member) => !eligible(one) || unwanted?.(one) === true
     if (peer !== undefined) return group.pickAt(peer, now, flow, avoided)
     if (coordinated !== undefined) return group.pickCoordinated(coordinated, now, flow, avoided)
     return group.pick(now, flow, avoided)
@@ -72,4 +75,14 @@ export function fits({ instance, target, coordinated }: Member, constraints: Rou
   if (constraints?.instance !== undefined && instance !== constraints.instance) return false
   if (constraints?.coordinated !== undefined && coordinated !== constraints.coordinated) return false
   return constraints?.peer === undefined || target.place.peer === constraints.peer
+}
+
+/** Like `fits`, and the member is eligible. */
+export function allows(member: Member, constraints: RouteConstraints | undefined): boolean {
+  return fits(member, constraints) && constraints?.eligible?.(member) !== false
+}
+
+/** Whether the constraints leave no choice of worker. */
+export function isPinned(constraints: RouteConstraints | undefined): boolean {
+  return (constraints?.key ?? constraints?.peer ?? constraints?.instance) !== undefined
 }

@@ -1,22 +1,35 @@
 /** The routing table: chooses the agent instance for each message. */
 
+import type { Operation } from '../../../protocols/jobs/operations.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
+import type { EjectionEvent } from '../events.ts'
+import { Candidates, mayHandle } from './candidates.ts'
 import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
 import { explainChoice, type RoutingExplanation } from './explain.ts'
 import type { Defer } from './flow.ts'
 import type { CallOutcome } from './outcome.ts'
 import { RandomIntegers } from './random-integers.ts'
-import { choose, fits, only, type RouteConstraints } from './route-constraints.ts'
+import { allows, choose, fits, isPinned, only, type RouteConstraints } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
 import { admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
+import { type TimedCall, TimeoutCircuits } from './timeout-circuits.ts'
 import type { Waiter, WaitQueue } from './wait-queue.ts'
+
+/** How long a worker's answer that it lacks a handler is believed, unless it announces a change. */
+const LACK_MEMORY_MS = 5_000
+const MAX_LACKS = 256
+
+/** What routing needs of a message template. */
+export interface Route {
+  readonly name: string
+  readonly operation: Operation
+}
 
 export interface RouterOptions {
   self: Location
   random: Random
-  /** Receives circuit state changes. */
-  events: Sink<CircuitEvent>
+  events: Sink<CircuitEvent | EjectionEvent>
   defer: Defer
   settings?: Partial<RoutingSettings>
 }
@@ -38,7 +51,7 @@ export class Router {
   readonly #self: Location
   readonly #random: Random
   readonly #draws: RandomIntegers
-  readonly #events: Sink<CircuitEvent>
+  readonly #events: Sink<CircuitEvent | EjectionEvent>
   readonly #defer: Defer
   readonly #places = new Map<string, Locality>()
   /** Target counts of nodes known only through `add`. Such a node is forgotten with its last target. */
@@ -46,6 +59,9 @@ export class Router {
   readonly #groups = new Map<string, TargetGroup>()
   /** Targets that have a circuit breaker, least recently failed first. At most `maxCircuits`. */
   readonly troubled = new Set<Target>()
+  readonly timeouts: TimeoutCircuits
+  /** Called when the instances of a name on a node, or their operations, have changed. */
+  onChange: (name: string, peer: string) => void = () => {}
   /** The time of the last `choose`. */
   #now = 0
 
@@ -56,6 +72,7 @@ export class Router {
     this.#draws = new RandomIntegers(options.random)
     this.#events = options.events
     this.#defer = options.defer
+    this.timeouts = new TimeoutCircuits(this.settings, options.random, options.events)
     this.place(options.self)
   }
 
@@ -72,7 +89,8 @@ export class Router {
       foreign,
       tier: tierOf(this.#self, location),
       rtt: known?.rtt,
-      load: known?.load ?? 0
+      load: known?.load ?? 0,
+      ephemeral: known?.ephemeral === true
     }
     this.#places.set(peer, place)
     if (known !== undefined) this.#relocate(known, place)
@@ -81,9 +99,16 @@ export class Router {
 
   /**
    * An unknown node is in the farthest tier until `place` is called. An unlisted member is chosen only when its node is
-   * named.
+   * named. For a known member, only `operations` is updated.
    */
-  add(name: string, peer: string, instance: string, coordinated?: string, listed = true): Member {
+  add(
+    name: string,
+    peer: string,
+    instance: string,
+    coordinated?: string,
+    listed = true,
+    operations?: ReadonlySet<number>
+  ): Member {
     let place = this.#places.get(peer)
     if (place === undefined) {
       place = this.place({ peer, region: undefined, zone: undefined })
@@ -94,18 +119,23 @@ export class Router {
     const targets = this.#assumed.get(peer)
     const known = group.targets.has(peer)
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
+    const { size } = group
     const member = group.add(place, instance, coordinated, listed)
+    const changed = group.announce(member, operations) || group.size > size
     // A new target adds capacity, and no completion would wake the waiters.
     if (!known) this.#wakeAll(group.flows.all())
+    if (changed) this.onChange(name, peer)
     return member
   }
 
   remove(name: string, peer: string, instance: string): void {
     const group = this.#groups.get(name)
     if (group === undefined) return
+    const { size } = group
     const target = group.remove(peer, instance)
     if (target !== undefined) this.#gone(target)
     if (group.size === 0) this.#groups.delete(name)
+    if (group.size < size) this.onChange(name, peer)
   }
 
   /** Forgets the node and every member on it. */
@@ -128,6 +158,94 @@ export class Router {
 
   group(name: string): TargetGroup | undefined {
     return this.#groups.get(name)
+  }
+
+  /**
+   * Restricts a job to its `Candidates`, and a request to the targets whose timeout circuit admits it. In a healthy pool
+   * of equal workers, this returns `constraints` itself.
+   */
+  narrow(
+    { name, operation }: Route,
+    now: number,
+    constraints: RouteConstraints | undefined,
+    failedOn?: readonly string[],
+    call?: TimedCall
+  ): RouteConstraints | undefined {
+    const group = this.#groups.get(name)
+    if (group === undefined) return constraints
+    const timed = call !== undefined && group.timeoutCircuits > 0
+    const equal = group.size === 1 || (group.uniform && now >= group.exceptionsUntil && !failedOn?.length)
+    if (equal && !timed) return constraints
+    const inTime = ({ target }: Member): boolean => !timed || this.timeouts.of(target, call)?.admits(now) !== false
+    const candidates = new Candidates(group, operation, now, constraints)
+    if (!isPinned(constraints)) {
+      const allowed = candidates.allowing(failedOn)
+      const preferred = (member: Member): boolean => allowed(member) && inTime(member)
+      const fallback = (member: Member): boolean => candidates.handles(member) && inTime(member)
+      return { ...constraints, eligible: !timed || group.members().some(preferred) ? preferred : fallback }
+    }
+    const { key, peer, instance } = constraints!
+    const owner = peer === undefined && instance === undefined ? group.owner(key!, candidates.handles) : undefined
+    return {
+      ...constraints,
+      ...(owner && { peer: owner.target.place.peer, instance: owner.instance }),
+      eligible: inTime
+    }
+  }
+
+  /** Whether an instance matches the constraints, whatever its state. */
+  hosts(name: string, constraints: RouteConstraints | undefined): boolean {
+    return this.#matching(name, constraints).some(() => true)
+  }
+
+  /** Whether a matching instance handles the type, as far as this node knows. */
+  handles({ name, operation }: Route, now: number, constraints: RouteConstraints | undefined): boolean {
+    return this.#matching(name, constraints).some((member) => mayHandle(member, operation, now))
+  }
+
+  #matching(name: string, constraints: RouteConstraints | undefined): IteratorObject<Member> {
+    const group = this.#groups.get(name)
+    const members =
+      constraints?.peer === undefined ? group?.members() : group?.targets.get(constraints.peer)?.members.values()
+    return (members ?? [].values()).filter((member) => fits(member, constraints))
+  }
+
+  /** The member has answered that it has no handler. Unless it was addressed, that holds for its whole node. */
+  lacks(member: Member, { operation }: Route, addressed: boolean, now: number): void {
+    const { members, group } = member.target
+    for (const one of addressed ? [member] : members) {
+      if (one.lacks === undefined || one.lacks.size >= MAX_LACKS) one.lacks = new Map()
+      one.lacks.set(operation.id, now + LACK_MEMORY_MS)
+    }
+    group.exceptionsUntil = Math.max(group.exceptionsUntil, now + LACK_MEMORY_MS)
+  }
+
+  /** Reports the result of a handler, for outlier detection. Leave out the jobs that had no choice of worker. */
+  handled({ target }: Member, { operation }: Route, failed: boolean, now: number): void {
+    const { group, agent, place } = target
+    if (group.targets.size < 2 || target.members.length === 0) return
+    const { outliers } = group.flows.of(operation.type)
+    if (!failed) {
+      outliers.succeeded(target, now)
+      return
+    }
+    const pool = () =>
+      group.targets.values().filter(({ members }) => members.some((one) => mayHandle(one, operation, now)))
+    const duration = outliers.failed(target, now, pool)
+    if (duration === undefined) return
+    group.exceptionsUntil = Math.max(group.exceptionsUntil, now + duration)
+    this.#events.push({ kind: 'worker-ejected', agent, type: operation.type, peer: place.peer, duration })
+  }
+
+  /** Reports a request that timed out, after `ended`. */
+  timedOut({ target }: Member, call: TimedCall, now: number, began: number): void {
+    if (target.members.length > 0 && began >= target.answeredFrom) this.timeouts.timedOut(target, call, now, began)
+  }
+
+  /** All circuit breakers that exist. */
+  *circuits(): Iterable<CircuitBreaker> {
+    for (const { circuit } of this.troubled) yield circuit!
+    for (const { breaker } of this.timeouts.all) yield breaker
   }
 
   /**
@@ -209,32 +327,17 @@ export class Router {
 
   /** After a failed `choose`: whether only the concurrency limit or earlier waiters prevent the call. */
   throttled(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): boolean {
-    const group = this.#groups.get(name)
-    if (group === undefined || type === undefined || constraints?.urgent) return false
-    // Check only the required target. If its circuit is open, no completion would ever wake the caller.
-    const target = constraints && only(group, constraints)
-    if (target !== undefined) return admits(target, now, undefined)
-    for (const member of group.members()) {
-      if (fits(member, constraints) && admits(member.target, now, undefined)) return true
-    }
-    return false
+    if (type === undefined || constraints?.urgent) return false
+    return this.reachable(name, now, constraints)
   }
 
-  /**
-   * The shortest remaining cool-down among matching members in ms, or 0 during a probe. Undefined if all circuits are
-   * closed.
-   */
-  coolDown(name: string, now: number, constraints?: RouteConstraints): number | undefined {
+  /** Whether a member is allowed and its circuit admits a call. */
+  reachable(name: string, now: number, constraints?: RouteConstraints): boolean {
     const group = this.#groups.get(name)
-    if (group === undefined) return undefined
-    const target = constraints && only(group, constraints)
-    if (target !== undefined) return target.circuit?.remainingCoolDown(now)
-    let least: number | undefined
-    for (const member of group.members()) {
-      const rest = fits(member, constraints) ? member.target.circuit?.remainingCoolDown(now) : undefined
-      if (rest !== undefined) least = Math.min(rest, least ?? rest)
-    }
-    return least
+    if (group === undefined) return false
+    // Check only the required target. If its circuit is open, no completion would ever wake a waiting caller.
+    const members = (constraints && only(group, constraints))?.members.values() ?? group.members()
+    return members.some((member) => allows(member, constraints) && admits(member.target, now, undefined))
   }
 
   /**
@@ -264,9 +367,11 @@ export class Router {
   report(member: Member, outcome: CallOutcome, now: number, began?: number, cause?: unknown): void {
     const { target } = member
     if (outcome === 'failure') {
-      this.#failed(target, now, began, cause)
+      if ((began ?? now) >= target.answeredFrom) this.#failed(target, now, began, cause)
+      else target.circuit?.abandoned()
       return
     }
+    if (outcome === 'success' && began !== undefined && began > target.answeredFrom) target.answeredFrom = began
     const { circuit } = target
     if (circuit === undefined) return
     if (outcome === 'success') circuit.succeeded()
@@ -296,6 +401,8 @@ export class Router {
   /** Cleans up after a target's last member was removed. */
   #gone(target: Target): void {
     this.troubled.delete(target)
+    this.timeouts.forget(target)
+    for (const { outliers } of target.group.flows.all()) outliers.forget(target)
     this.#wakeAll(target.flows)
     this.#wakeAll(target.group.flows.all())
     const { peer } = target.place
@@ -321,7 +428,8 @@ export class Router {
       if (target === undefined) continue
       const members = [...target.members]
       for (const { instance } of members) this.remove(group.name, from.peer, instance)
-      for (const member of members) this.add(group.name, to.peer, member.instance, member.coordinated, member.listed)
+      for (const { instance, coordinated, listed, operations } of members)
+        this.add(group.name, to.peer, instance, coordinated, listed, operations)
     }
   }
 }
@@ -331,5 +439,6 @@ const THROTTLE_SAMPLE = {
   success: 'answered',
   failure: 'overloaded',
   refused: 'overloaded',
+  late: 'overloaded',
   neutral: 'unknown'
 } as const

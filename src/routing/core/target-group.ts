@@ -7,15 +7,30 @@ import { type Flow, Flows, TargetFlow } from './flow.ts'
 import type { RandomIntegers } from './random-integers.ts'
 import type { RoutingSettings } from './settings.ts'
 
+/** The placeholder instance of a node found through the directory. That node picks the real one. */
+export const ANY_INSTANCE = '*'
+
+/** A circuit breaker for the timeouts of one caller and type. */
+export interface TimeoutCircuit {
+  readonly target: Target
+  readonly key: string
+  readonly breaker: CircuitBreaker
+  /** The longest timeout that has expired. */
+  timeout: number
+}
+
 /** An agent name on one node. Circuit breakers and concurrency limits apply per target. */
 export interface Target {
   readonly agent: string
   readonly place: Locality
   readonly members: Member[]
-  /** Undefined unless a call failed recently. */
+  /** Undefined unless contact was lost recently. */
   circuit: CircuitBreaker | undefined
   /** When its previous breaker was last probed, in monotonic ms. */
   probedAt: number | undefined
+  /** When the latest call that it has answered began, in monotonic ms. Failures of earlier calls are out of date. */
+  answeredFrom: number
+  timeoutCircuits: Map<string, TimeoutCircuit> | undefined
   readonly group: TargetGroup
   /** Indexed by flow, and created on first use. */
   readonly flows: (TargetFlow | undefined)[]
@@ -32,6 +47,10 @@ export interface Member {
   readonly listed: boolean
   /** This node's unanswered calls to it. */
   inFlight: number
+  /** The ids of the operations that it has announced. Undefined if they are unknown. */
+  operations: ReadonlySet<number> | undefined
+  /** The operations that it has refused for lack of a handler, and until when that is believed, in monotonic ms. */
+  lacks: Map<number, number> | undefined
 }
 
 /** Returns true for members that must not be chosen. */
@@ -49,6 +68,11 @@ export class TargetGroup {
   readonly name: string
   readonly targets = new Map<string, Target>()
   readonly flows = new Flows()
+  /** The number of timeout circuits at its targets. */
+  timeoutCircuits = 0
+  /** Until then, in monotonic ms, a member may be ejected or known to lack a handler. */
+  exceptionsUntil = Number.NEGATIVE_INFINITY
+  #uniform: boolean | undefined
   readonly #tiers: readonly [Member[], Member[], Member[], Member[]] = [[], [], [], []]
   readonly #settings: RoutingSettings
   readonly #draws: RandomIntegers
@@ -64,8 +88,23 @@ export class TargetGroup {
     return this.#size
   }
 
+  /** Whether all members have announced the same operations. */
+  get uniform(): boolean {
+    if (this.#uniform !== undefined) return this.#uniform
+    const first = this.members().next().value?.operations
+    return (this.#uniform = this.members().every(({ operations }) => sameOperations(first, operations)))
+  }
+
+  /** Returns whether the operations have changed. */
+  announce(member: Member, operations: ReadonlySet<number> | undefined): boolean {
+    if (sameOperations(member.operations, operations)) return false
+    member.operations = operations
+    member.lacks = this.#uniform = undefined
+    return true
+  }
+
   /** Nearest first. */
-  *members(): Generator<Member> {
+  *members(): Generator<Member, undefined> {
     for (const tier of this.#tiers) yield* tier
   }
 
@@ -77,13 +116,33 @@ export class TargetGroup {
   add(place: Locality, instance: string, coordinated?: string, listed = true): Member {
     let target = this.targets.get(place.peer)
     if (target === undefined) {
-      target = { agent: this.name, place, members: [], circuit: undefined, probedAt: undefined, group: this, flows: [] }
+      target = {
+        agent: this.name,
+        place,
+        members: [],
+        circuit: undefined,
+        probedAt: undefined,
+        answeredFrom: Number.NEGATIVE_INFINITY,
+        timeoutCircuits: undefined,
+        group: this,
+        flows: []
+      }
       this.targets.set(place.peer, target)
     }
     const known = target.members.find((member) => member.instance === instance)
     if (known !== undefined) return known
     const hash = memberHash(place.peer, instance)
-    const member: Member = { instance, target, hash, coordinated, listed, inFlight: 0 }
+    const member: Member = {
+      instance,
+      target,
+      hash,
+      coordinated,
+      listed,
+      inFlight: 0,
+      operations: undefined,
+      lacks: undefined
+    }
+    this.#uniform = undefined
     target.members.push(member)
     if (listed) this.#tiers[place.tier].push(member)
     this.#size++
@@ -98,6 +157,7 @@ export class TargetGroup {
     take(target.members, member)
     if (member.listed) take(this.#tiers[target.place.tier], member)
     this.#size--
+    this.#uniform = undefined
     if (target.members.length > 0) return undefined
     this.targets.delete(peer)
     return target
@@ -140,20 +200,20 @@ export class TargetGroup {
 
   /**
    * The key's rendezvous owner, the same on all nodes that know the same members. Load and circuits never move a key,
-   * because that would break its order. External hosts, which other nodes may not know, own keys only if the mesh has
-   * no member.
+   * because that would break its order. Other nodes may not know the same directory results and external hosts, so
+   * those own keys only if no member of a better `rankOf` is `eligible`.
    */
-  owner(key: string): Member | undefined {
+  owner(key: string, eligible?: (member: Member) => boolean): Member | undefined {
     const hash = hashText(key)
-    return this.#highest(hash, false) ?? this.#highest(hash, true)
+    return this.#highest(hash, 0, eligible) ?? this.#highest(hash, 1, eligible) ?? this.#highest(hash, 2, eligible)
   }
 
-  #highest(hash: number, foreign: boolean): Member | undefined {
+  #highest(hash: number, rank: number, eligible: ((member: Member) => boolean) | undefined): Member | undefined {
     let best: Member | undefined
     let highest = -1
     for (const members of this.#tiers) {
       for (const member of members) {
-        if ((member.target.place.foreign === true) !== foreign) continue
+        if (rankOf(member) !== rank || eligible?.(member) === false) continue
         const score = affinity(hash, member.hash)
         if (score > highest || (score === highest && best !== undefined && precedes(member, best))) {
           best = member
@@ -223,6 +283,15 @@ export function admits({ circuit, flows }: Target, now: number, flow: Flow | und
 
 export function flowAt(target: Target, flow: Flow, settings: RoutingSettings): TargetFlow {
   return (target.flows[flow.index] ??= new TargetFlow(settings.throttle))
+}
+
+/** 0 for a member of the view, 1 for a directory result, and 2 for an external host. */
+function rankOf({ target, instance }: Member): number {
+  return target.place.foreign === true ? 2 : Number(instance === ANY_INSTANCE)
+}
+
+function sameOperations(a: ReadonlySet<number> | undefined, b: ReadonlySet<number> | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : a.size === b.size && a.values().every((id) => b.has(id))
 }
 
 function precedes(a: Member, b: Member): boolean {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import type { CircuitEvent } from '../../../src/routing/core/circuit-breaker.ts'
-import { outcomeOf } from '../../../src/routing/core/outcome.ts'
+import { callOutcomeOf } from '../../../src/routing/core/outcome.ts'
 import { Router } from '../../../src/routing/core/router.ts'
 import type { RoutingSettings } from '../../../src/routing/core/settings.ts'
 import type { Member } from '../../../src/routing/core/target-group.ts'
@@ -343,13 +343,13 @@ describe('Router: explain', () => {
 
 describe('Router: outcomes', () => {
   it('counts transport failures against a target, but not answers', () => {
-    assert.equal(outcomeOf(undefined), 'success')
-    assert.equal(outcomeOf('ERR_TIMEOUT'), 'failure')
-    assert.equal(outcomeOf('ERR_HANDLER'), 'success')
-    assert.equal(outcomeOf('ERR_TIMEOUT', true), 'success')
-    assert.equal(outcomeOf('ERR_QUEUE_FULL'), 'refused')
-    assert.equal(outcomeOf('ERR_ABORTED'), 'neutral')
-    assert.equal(outcomeOf('OUT_OF_STOCK'), 'success')
+    assert.equal(callOutcomeOf(undefined), 'success')
+    assert.equal(callOutcomeOf('ERR_TIMEOUT'), 'failure')
+    assert.equal(callOutcomeOf('ERR_HANDLER'), 'success')
+    assert.equal(callOutcomeOf('ERR_TIMEOUT', true), 'success')
+    assert.equal(callOutcomeOf('ERR_QUEUE_FULL'), 'refused')
+    assert.equal(callOutcomeOf('ERR_ABORTED'), 'neutral')
+    assert.equal(callOutcomeOf('OUT_OF_STOCK'), 'success')
   })
 })
 

@@ -11,8 +11,6 @@ import type { Clock, Timer } from '../../../base/ports.ts'
 
 export interface LeasedJobHost {
   readonly clock: Clock
-  /** Counts a lease that expired on a message. Returns the error if the message must be given up. */
-  crashed(message: Message): MeshError | undefined
   ended(job: LeasedJob): void
 }
 
@@ -114,16 +112,11 @@ export class LeasedJob {
   #expire(): void {
     if (this.takeInterruption() !== undefined) return
     const context = this.#context
-    const error = new MeshError(
-      'ERR_LINK_CLOSED',
-      `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
-    )
-    // Reported as a lost worker instead of a handler error, so that an idempotent request is retried.
+    const message = `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
+    // Reported as a lost worker instead of a handler error, so that the sender counts a crash.
+    const error = new MeshError(context instanceof CallContext ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
     if (context instanceof CallContext) context.call.fail(error)
-    else {
-      const poison = this.#host.crashed(this.#message)
-      if (poison !== undefined) context.refuse(poison)
-    }
+    else context.refuse(error)
     this.abandon(error)
   }
 

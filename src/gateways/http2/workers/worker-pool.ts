@@ -22,7 +22,6 @@ const MIN_IDLE_MS = 5_000
 export interface WorkerPoolOptions {
   name: string
   maxDuration: number | undefined
-  crashed: LeasedJobHost['crashed']
   /** Called when a job is leased, and when it ends. */
   leased(job: LeasedJob): void
   ended(job: LeasedJob): void
@@ -41,7 +40,6 @@ interface Pull {
  */
 export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly clock: Clock
-  readonly crashed: LeasedJobHost['crashed']
   readonly #options: WorkerPoolOptions
   readonly #agent: Promise<Agent>
   /** Oldest first. */
@@ -56,7 +54,6 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
 
   constructor({ clock, register }: Pick<GatewayComponents, 'clock' | 'register'>, options: WorkerPoolOptions) {
     this.clock = clock
-    this.crashed = options.crashed
     this.#options = options
     const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration: options.maxDuration }] as const
     this.#agent = register(options.name, { receive: handler, handle: { '*': handler } }, this)

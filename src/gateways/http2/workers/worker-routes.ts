@@ -1,14 +1,12 @@
 /** The HTTP routes that workers use to fetch and complete jobs. */
 
-import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { parseFailure } from '../../../../protocols/http2/jobs.ts'
 import { fromPlain } from '../../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
-import { GenerationalCache } from '../../../base/core/generational-cache.ts'
-import { poisoned, stoppedError } from '../../../delivery/failures.ts'
+import { stoppedError } from '../../../delivery/failures.ts'
 import type { CallsInFlight } from '../../calls-in-flight.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
@@ -23,8 +21,6 @@ const DEFAULT_WAIT_MS = 20_000
 const MAX_WAIT_MS = 300_000
 /** Even a pull that does not want to wait needs time to fetch a job that waits at its sender. */
 const MIN_WAIT_MS = 100
-const CRASH_RETENTION_MS = 86_400_000
-const MAX_CRASH_KEY_BYTES = 2 ** 20
 
 /** Serves the routes by which a program hosts an agent: pull a job, extend its lease, reply or fail. */
 export class WorkerRoutes {
@@ -34,7 +30,6 @@ export class WorkerRoutes {
   readonly #pools = new Map<string, WorkerPool>()
   /** By id and caller, so that no caller can answer another's job. */
   readonly #jobs = new Map<string, LeasedJob>()
-  readonly #crashes = new GenerationalCache<number>(CRASH_RETENTION_MS, MAX_CRASH_KEY_BYTES)
   #stopped = false
 
   /** `allowed` lists the agent names that each caller may host. */
@@ -115,22 +110,11 @@ export class WorkerRoutes {
     const pool = new WorkerPool(this.#components, {
       name,
       maxDuration,
-      crashed: (message) => this.#countCrash(name, message),
       leased: (job) => this.#jobs.set(`${job.id}/${caller}`, job),
       ended: (job) => this.#jobs.delete(`${job.id}/${caller}`),
       closed: () => this.#pools.delete(key)
     })
     this.#pools.set(key, pool)
     return pool
-  }
-
-  /** The sender cannot count these crashes, because this node stays connected. */
-  #countCrash(name: string, { source, id }: Message): MeshError | undefined {
-    const { clock, maxCrashes } = this.#components
-    const key = JSON.stringify([name, source, id])
-    const crashes = (this.#crashes.get(key) ?? 0) + 1
-    // A replayed dead letter starts from zero.
-    this.#crashes.set(key, crashes % maxCrashes, key.length, clock.monotonic())
-    return crashes < maxCrashes ? undefined : poisoned({ crashes, template: { name } })
   }
 }

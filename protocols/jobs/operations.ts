@@ -1,0 +1,33 @@
+/** How an agent instance announces the types that it handles. */
+
+import { crc32 } from 'node:zlib'
+
+/** The kind of handler that a call needs. */
+export type HandlerKind = 'receive' | 'handle'
+
+/** An instance with more handlers announces none of them, and is then taken to handle every type. */
+export const MAX_ANNOUNCED_OPERATIONS = 256
+
+/** The handler that a message or request needs. */
+export interface Operation {
+  readonly type: string
+  readonly id: number
+  /** The id of the catch-all handler of the same kind. */
+  readonly catchAll: number
+}
+
+/** A checksum instead of the name, so that announcements stay small. `type` is `*` for a catch-all handler. */
+export function operationId(kind: HandlerKind, type: string): number {
+  return crc32(`${kind}:${type}`)
+}
+
+export function operationOf(kind: HandlerKind, type: string): Operation {
+  return { type, id: operationId(kind, type), catchAll: operationId(kind, '*') }
+}
+
+/** Reads the `types` of an agent's announcement. Returns undefined if they are missing or invalid. */
+export function parseOperations(announcement: unknown): ReadonlySet<number> | undefined {
+  const types = (announcement as { types?: unknown } | null | undefined)?.types
+  if (!Array.isArray(types) || types.length > MAX_ANNOUNCED_OPERATIONS) return undefined
+  return types.every(Number.isInteger) ? new Set(types) : undefined
+}

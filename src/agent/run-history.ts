@@ -1,0 +1,68 @@
+/** Recognises a message that a sender repeats because it has lost contact with this node. */
+
+import { BoundedMap, BoundedSet } from '../base/core/bounded-map.ts'
+import type { Inbound } from '../messaging/inbound.ts'
+import type { ReceiveContext } from './context.ts'
+import type { RunOwner } from './job.ts'
+
+/** A shorter run is cheap to repeat, and too frequent to remember. */
+const MIN_REMEMBERED_RUN_MS = 50
+const MAX_REMEMBERED = 4_096
+/** The index of running handlers is dropped after this many runs without a lookup. */
+const INDEX_LIFETIME = 1_024
+
+/**
+ * A repeated message adopts the run of its earlier copy instead of starting another. It also avoids the local instances
+ * that have failed it, which its sender cannot tell apart. Only repeated messages cause a lookup.
+ */
+export class RunHistory {
+  readonly #running: () => ReceiveContext[]
+  readonly #handled = new BoundedSet<string>(MAX_REMEMBERED)
+  readonly #failedBy = new BoundedMap<string, RunOwner[]>(MAX_REMEMBERED)
+  #index: Map<string, ReceiveContext> | undefined
+  #indexLife = 0
+
+  constructor(running: () => ReceiveContext[]) {
+    this.#running = running
+  }
+
+  started(context: ReceiveContext): void {
+    if (this.#index === undefined) return
+    if (--this.#indexLife > 0) this.#index.set(keyOf(context.inbound), context)
+    else this.#index = undefined
+  }
+
+  /** The handler has returned after `ms`. */
+  ended(context: ReceiveContext, ms: number): void {
+    if (this.#index?.get(keyOf(context.inbound)) === context) this.#index.delete(keyOf(context.inbound))
+    const worthKeeping = ms >= MIN_REMEMBERED_RUN_MS && context.inbound.lease !== undefined
+    if (worthKeeping && context.handled) this.#handled.add(keyOf(context.inbound))
+  }
+
+  /** Returns whether an earlier run answers the message. */
+  adopt(inbound: Inbound): boolean {
+    if (inbound.attempt === 1 || inbound.lease === undefined) return false
+    const key = keyOf(inbound)
+    this.#index ??= new Map(this.#running().map((context) => [keyOf(context.inbound), context]))
+    this.#indexLife = INDEX_LIFETIME
+    const run = this.#index.get(key)
+    if (!this.#handled.has(key) && run?.handled !== true) return run?.adopt(inbound) === true
+    inbound.done()
+    return true
+  }
+
+  failed(inbound: Inbound, owner: RunOwner): void {
+    const key = keyOf(inbound)
+    this.#failedBy.set(key, [...new Set(this.#failedBy.get(key)).add(owner)])
+  }
+
+  /** The local handlers that have failed the message. */
+  failedBy(inbound: Inbound): readonly RunOwner[] {
+    return (inbound.attempt > 1 && this.#failedBy.size > 0 && this.#failedBy.get(keyOf(inbound))) || []
+  }
+}
+
+/** The time tells apart two messages with the same caller-supplied id, and the instance the copies of one message. */
+function keyOf({ peer, target, instance, message }: Inbound): string {
+  return [peer, target, instance, message.source, message.id, message.time].join('\0')
+}

@@ -1,0 +1,103 @@
+/** Decides whether a worker that was lost with a job has died, or was only cut off from the sender. */
+
+import { ANY_INSTANCE, admits, type Member, type TargetGroup } from '../../routing/core/target-group.ts'
+import { type Charges, STALL_LIMIT_MS } from './failure-policy.ts'
+
+/** How long a job waits for its worker once the rest of the pool is back after an outage. */
+const REJOIN_GRACE_MS = 10_000
+const MAX_WITNESSES = 16
+
+/** Identifies one process of a worker, because an instance id is valid for one run. Undefined if that is unknown. */
+export function processOf({ instance, target }: Member): string | undefined {
+  return instance === ANY_INSTANCE ? undefined : `${target.place.peer}/${instance}`
+}
+
+/**
+ * Like `processOf`, for a loss that counts even if that process was lost before. A request may reach a restarted node
+ * under its old instance id, and nothing tells the caller so.
+ */
+export function lossOf(member: Member, attempt: number): string | undefined {
+  const process = processOf(member)
+  return process && `${process} ${attempt}`
+}
+
+/** The time after which a process that is still listed must be alive. The failure detector needs about half of it. */
+function detectionMs(failureTimeout: number): number {
+  return 2 * failureTimeout
+}
+
+/** Takes back the crashes of the processes that are alive. */
+export function acquitSurvivors(
+  charges: Charges,
+  group: TargetGroup | undefined,
+  now: number,
+  failureTimeout: number
+): void {
+  const isListed = (process: string): boolean =>
+    group?.members().some((member) => processOf(member) === process) === true
+  charges.acquit((process, lostAt) => now - lostAt > detectionMs(failureTimeout) && isListed(process.split(' ')[0]!))
+}
+
+/**
+ * The last worker that may still be running a job. The job returns to it if it is alive, so that the run is adopted and
+ * not repeated. A process that leaves the view and comes back is a new `Member` with the same instance id. If other
+ * workers of the pool do that, the outage was the sender's own. Times are monotonic ms.
+ */
+export class WorkerLoss {
+  /** The worker had reported that the handler was running. */
+  readonly running: boolean
+  /** The loss is known not to be a crash. */
+  excused = false
+  #member: Member
+  readonly #at: number
+  readonly #witnesses: readonly Member[]
+  #asked = false
+  #graceUntil: number | undefined
+
+  constructor(member: Member, running: boolean, now: number) {
+    this.#member = member
+    this.running = running
+    this.#at = now
+    this.#witnesses = [...member.target.group.members().take(MAX_WITNESSES)]
+  }
+
+  get process(): string | undefined {
+    return processOf(this.#member)
+  }
+
+  /**
+   * Returns the worker if the job should go back to it, and otherwise whether it waits or moves on. If the loss is the
+   * `deciding` crash, the job waits until that is certain.
+   */
+  review(
+    group: TargetGroup | undefined,
+    now: number,
+    deciding: boolean,
+    failureTimeout: number
+  ): Member | 'wait' | 'move' {
+    const current = (member: Member): Member | undefined => group?.member(member.target.place.peer, member.instance)
+    const rejoined = (member: Member): boolean =>
+      processOf(member) !== undefined && (current(member) ?? member) !== member
+    if (rejoined(this.#member)) {
+      this.#member = current(this.#member)!
+      this.#asked = false
+      this.excused = true
+    }
+    const listed = current(this.#member) !== undefined
+    if (listed && this.process !== undefined && now - this.#at > detectionMs(failureTimeout)) this.excused = true
+    if (!listed && this.#witnesses.some(rejoined)) {
+      this.excused = true
+      this.#graceUntil ??= now + REJOIN_GRACE_MS
+      if (this.running && now < this.#graceUntil) return 'wait'
+    }
+    if (deciding && !this.excused) {
+      return now - this.#at < (group === undefined ? STALL_LIMIT_MS : detectionMs(failureTimeout)) ? 'wait' : 'move'
+    }
+    return listed && !this.#asked && admits(this.#member.target, now, undefined) ? this.#member : 'move'
+  }
+
+  /** The job was sent to a worker. */
+  sentTo(member: Member): void {
+    this.#asked ||= member === this.#member
+  }
+}

@@ -1,0 +1,152 @@
+/** Finds the worker for an attempt of a request, and lets the request wait until there is one. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { aborted, withDeadline } from '../../base/deadline.ts'
+import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
+import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
+import { hasCode, stoppedError } from '../failures.ts'
+import type { WaitingJob } from '../sender/waiting-job.ts'
+import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+
+/** A request waits for capacity until its deadline. Only the call of a pipeline stage waits for an absent worker. */
+export class RequestRouter {
+  readonly #components: CallerComponents
+  stopped = false
+
+  constructor(components: CallerComponents) {
+    this.#components = components
+  }
+
+  /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
+  choose(request: OutgoingRequest): Member | undefined {
+    if (this.stopped || request.options.signal?.aborted === true || this.#mustWait(request)) return undefined
+    const { router, links } = this.#components
+    const { name, attributes } = request.template
+    return router.choose(name, attributes.type, links.turn.monotonic, this.#routeOf(request, undefined))
+  }
+
+  /** Waits for an available member. `avoid` is the member of the last attempt. */
+  async find(request: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
+    const { waitsFor, error } = request
+    if (waitsFor === 'handler') await this.#awaitHandler(request)
+    else if (waitsFor === 'worker') await this.#stall(request, error)
+    for (let returned = waitsFor === 'offer', waited = returned; ; returned = false, waited = true) {
+      const waits = !this.stopped && (returned || this.#mustWait(request))
+      try {
+        return (waits ? await this.#awaitOffer(request) : undefined) ?? (await this.#resolve(request, avoid))
+      } catch (failure) {
+        const absent = hasCode(failure, 'ERR_NO_RESPONDERS') && (waited || this.#wasHosted(request))
+        if (request.options.stage === undefined || !(absent || hasCode(failure, 'ERR_CIRCUIT_OPEN'))) throw failure
+        await this.#stall(request, failure)
+      }
+    }
+  }
+
+  #mustWait({ template, options, data }: OutgoingRequest): boolean {
+    return this.#components.pools.mustWait(template, options.constraints) && streamOf(data) === undefined
+  }
+
+  /** Whether the name has lost its last host recently, as in a restart. */
+  #wasHosted({ template }: OutgoingRequest): boolean {
+    const { vacatedAt, clock } = this.#components
+    return clock.monotonic() - (vacatedAt(template.name) ?? Number.NEGATIVE_INFINITY) < STALL_LIMIT_MS
+  }
+
+  #routeOf(request: OutgoingRequest, avoid: Member | undefined): RouteConstraints | undefined {
+    const { router, links } = this.#components
+    const { template, options, refusals } = request
+    const call = router.timeouts.all.size === 0 ? undefined : timedCallOf(request)
+    const route = router.narrow(template, links.turn.monotonic, options.constraints, failedOnOf(request), call)
+    const open = avoid === undefined ? route : { ...route, avoid }
+    return refusals === undefined ? open : refusals.narrow(open)
+  }
+
+  /** Follows `ERR_NO_HANDLER`, which is final unless another instance has the type or the stage is known to work. */
+  async #awaitHandler(request: OutgoingRequest): Promise<void> {
+    const { router, resolver, clock } = this.#components
+    const { template, options, error } = request
+    await this.#bounded(request, Promise.resolve(resolver.widen(template.name)))
+    if (router.handles(template, clock.monotonic(), options.constraints)) return
+    if (options.stage?.established !== true) throw error
+    await this.#stall(request, error)
+  }
+
+  /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */
+  #awaitOffer(request: OutgoingRequest): Promise<Member | undefined> {
+    return this.#wait(request, request.since, (job, { resolve, reject }) =>
+      this.#components.pools.add(job, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
+    )
+  }
+
+  /** Waits until a worker may take the request. The limit counts from the pool's last progress, for all items alike. */
+  #stall(request: OutgoingRequest, error: unknown): Promise<undefined> {
+    if (this.stopped) throw stoppedError()
+    return this.#wait(request, Number.NEGATIVE_INFINITY, (job, { resolve, reject }) =>
+      this.#components.stalls.add(job, { resume: () => resolve(undefined), expire: () => reject(error) }, error)
+    )
+  }
+
+  async #wait<T>(
+    request: OutgoingRequest,
+    since: number,
+    enter: (job: WaitingJob, outcome: PromiseWithResolvers<T>) => void
+  ): Promise<T> {
+    const { template, ticket, attempt: attempts, options } = request
+    const job = {
+      template,
+      ticket,
+      since,
+      attempts,
+      wanted: options.constraints,
+      failedOn: failedOnOf(request),
+      gone: false
+    }
+    const outcome = Promise.withResolvers<T>()
+    enter(job, outcome)
+    try {
+      return await this.#bounded(request, outcome.promise)
+    } finally {
+      job.gone = true
+    }
+  }
+
+  #bounded<T>({ deadline, options }: OutgoingRequest, promise: Promise<T>): Promise<T> {
+    const { clock } = this.#components
+    const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
+    return withDeadline(promise, clock, { timeout, signal: options.signal })
+  }
+
+  async #resolve(request: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
+    const { router, clock, resolver } = this.#components
+    const { template, options, deadline } = request
+    const { signal } = options
+    if (signal?.aborted) throw aborted(signal)
+    if (this.stopped) throw stoppedError()
+    const { name } = template
+    const { type } = template.attributes
+    let route = this.#routeOf(request, avoid)
+    let member = router.choose(name, type, clock.monotonic(), route)
+    while (member === undefined) {
+      const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
+      await resolver.resolve(name, type, route, { timeout, signal })
+      route = this.#routeOf(request, avoid)
+      member = router.choose(name, type, clock.monotonic(), route)
+      // If another caller took the slot, wait again.
+      if (member === undefined && !router.throttled(name, type, clock.monotonic(), route))
+        throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
+    }
+    return member
+  }
+}
+
+export function timedCallOf({ template, options }: OutgoingRequest): TimedCall {
+  const { source, type } = template.attributes
+  return { source, type, timeout: options.timeout ?? Number.POSITIVE_INFINITY }
+}
+
+function failedOnOf({ options, refusals }: OutgoingRequest): readonly string[] | undefined {
+  const failedOn = options.stage?.failedOn
+  return refusals === undefined ? failedOn : [...(failedOn ?? []), ...refusals.peers]
+}

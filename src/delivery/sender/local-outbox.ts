@@ -1,0 +1,202 @@
+/** Keeps the outbox in this node's own store. */
+
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Change } from '../../base/core/change.ts'
+import type { Draft } from '../../messaging/message-builder.ts'
+import type { Template } from '../../messaging/templates.ts'
+import type { Store } from '../../storage/types.ts'
+import { Charges } from '../core/failure-policy.ts'
+import type { DeadLetterSink } from './at-least-once.ts'
+import type { Attempt } from './attempt.ts'
+import { Collisions } from './collisions.ts'
+import { DeleteBatcher } from './delete-batcher.ts'
+import type { OutboxStorage, OutboxStorageListener } from './outbox-storage.ts'
+import type { OutboxStore, RecoveredMessage } from './outbox-store.ts'
+import { Setbacks } from './pending-send.ts'
+import type { ProducerSequences } from './producer-sequences.ts'
+import type { SendingComponents } from './send-policy.ts'
+import type { TrackedSend } from './tracked-send.ts'
+import type { TrackedSendFactory } from './tracked-send-factory.ts'
+import { type PendingWrite, WriteAhead, type WriteAheadOwner } from './write-ahead.ts'
+
+export interface LocalOutboxComponents extends SendingComponents {
+  store: () => Store
+  numbers: ProducerSequences
+  outboxStore: OutboxStore
+  deadLetter: DeadLetterSink
+  /** Returns the writes that remember a delivered message with a caller-supplied id. */
+  rememberId: (send: TrackedSend) => Change[]
+}
+
+/** A durable message is sent after its record and number are stored, or alongside its first write (`WriteAhead`). */
+export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
+  readonly #components: LocalOutboxComponents
+  readonly #listener: OutboxStorageListener
+  readonly #ahead: WriteAhead
+  readonly #collisions: Collisions
+  readonly #removals: DeleteBatcher
+
+  constructor(components: LocalOutboxComponents, listener: OutboxStorageListener) {
+    this.#components = components
+    this.#listener = listener
+    this.#ahead = new WriteAhead(components, this)
+    this.#collisions = new Collisions(components)
+    this.#removals = new DeleteBatcher(components.store, components.clock)
+  }
+
+  add(send: TrackedSend, start: () => void): void {
+    const { copy, template } = send
+    if (template.durable) copy.key = this.#components.outboxStore.key()
+    start()
+    if (template.durable && !copy.submitted && !send.gone) this.#ahead.write(send)
+  }
+
+  load({ copy }: TrackedSend): Promise<Draft> {
+    return this.#components.outboxStore.load(copy.key)
+  }
+
+  update(send: TrackedSend): Promise<void> {
+    return this.#ahead.update(send)
+  }
+
+  whenWritten({ numbering, copy }: TrackedSend): Promise<void> | undefined {
+    return numbering.transmitted && copy.writes > 0 ? this.#ahead.ended() : undefined
+  }
+
+  prepare(attempt: Attempt<TrackedSend>): void {
+    const { numbers } = this.#components
+    const { send, member, peer } = attempt
+    const { numbering, copy } = send
+    if (send.template.numbered && numbering.peer !== peer) {
+      if (!numbering.transmitted || numbering.claim === undefined) numbering.coordinated = member.coordinated ?? ''
+      numbers.abandon(numbering)
+      numbering.assign(numbers.for(peer).take(), peer)
+    }
+    numbering.ephemeral = member.target.place.ephemeral === true
+    const { claim, storedClaim } = numbering
+    const may = claim === undefined || numbers.for(peer).maySend(claim)
+    // Check the reservation too, because a failed write may have left it unconfirmed.
+    if (copy.key !== '' && !(copy.stored && storedClaim === claim && may)) this.#ahead.send(attempt)
+    else if (may) this.transmit(attempt)
+    else {
+      const transmit = (): void => this.transmit(attempt)
+      // `transmit` checks whether the reservation succeeded.
+      numbers.secured(peer).then(transmit, transmit)
+    }
+  }
+
+  transmit(attempt: Attempt<TrackedSend>): void {
+    const { numbers } = this.#components
+    const { send, peer } = attempt
+    const { claim } = send.numbering
+    if (attempt.ended || send.gone || (claim !== undefined && !numbers.for(peer).maySend(claim))) {
+      this.#listener.aborted(attempt, reservationError())
+      return
+    }
+    send.numbering.transmitted = true
+    this.#listener.transmit(attempt, claim && numbers.transmit(peer, claim))
+  }
+
+  stored({ send, claim, peer }: PendingWrite): void {
+    const { numbering } = send
+    if (numbering.storedClaim !== claim) this.#components.numbers.forgetFormer(numbering)
+    numbering.storedClaim = claim
+    numbering.storedPeer = peer
+    send.copy.stored = true
+    this.#listener.stored(send)
+  }
+
+  unstored({ send, waiting }: PendingWrite, error: unknown): void {
+    const { numbers, store, outboxStore } = this.#components
+    const { copy, numbering } = send
+    // Another pending write would decide the outcome.
+    if (!send.gone && !copy.stored && copy.writes === 0) {
+      // A dead letter whose replay failed keeps its number.
+      if (copy.replaces === undefined) numbers.release(numbering)
+      else numbers.abandon(numbering)
+      // Its body, if any, still belongs to the scheduled send or the dead letter.
+      store().write(outboxStore.removal(copy.key)).catch(ignored)
+      this.#listener.rejected(send, error)
+    }
+    if (waiting !== undefined) this.#listener.aborted(waiting, error)
+  }
+
+  unbind({ numbering }: TrackedSend): void {
+    this.#components.numbers.abandon(numbering)
+    numbering.assign(undefined, '')
+  }
+
+  verifyDuplicate(attempt: Attempt<TrackedSend>, done: (error?: MeshError) => void): void {
+    this.#collisions.check(attempt, done)
+  }
+
+  renumber(send: TrackedSend): boolean {
+    return this.#collisions.resolve(send)
+  }
+
+  delivered(send: TrackedSend): void {
+    const { numbers, store, rememberId } = this.#components
+    numbers.verify(send.numbering)
+    numbers.release(send.numbering)
+    const idChanges = send.identity === undefined ? undefined : rememberId(send)
+    // Without an outbox record, a lost id would not be restored by a resend, so write it now.
+    if (send.copy.key !== '') this.#removals.add(send.copy, idChanges)
+    else if (idChanges !== undefined && idChanges.length > 0) store().write(idChanges).catch(ignored)
+  }
+
+  async remove({ copy, numbering }: TrackedSend): Promise<void> {
+    const { numbers, store, outboxStore } = this.#components
+    numbers.release(numbering)
+    if (copy.key !== '') await store().write(outboxStore.removal(copy.key, copy.body))
+  }
+
+  async deadLetter(
+    { template, draft, attempts, copy, numbering }: TrackedSend,
+    code: string,
+    error: unknown
+  ): Promise<boolean> {
+    const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering }, code, error)
+    if (kept && numbering.storedClaim !== numbering.claim) this.#components.numbers.forgetFormer(numbering)
+    return kept
+  }
+
+  stop(): void {
+    this.#removals.stop()
+  }
+}
+
+/** Rebuilds the sends of an earlier process, without their payloads. */
+export function restoreSends(
+  messages: Iterable<RecoveredMessage>,
+  factory: TrackedSendFactory,
+  numbers: ProducerSequences,
+  templateOf: (attributes: AttributeSet) => Template
+): TrackedSend[] {
+  const templates = new Map<AttributeSet, Template>()
+  return Array.from(messages, (stored) => {
+    const { draft, attempts, uncounted, crashes, peer, number } = stored
+    const template = templates.get(draft.attributes) ?? templateOf(draft.attributes)
+    templates.set(draft.attributes, template)
+    const send = factory.restore(template, draft, stored.accepted, number > 0)
+    send.draft = undefined
+    send.copy.key = stored.record
+    send.copy.body = stored.body
+    send.copy.stored = send.copy.submitted = true
+    send.identity &&= { id: send.identity.id, data: stored.content }
+    send.attempts = attempts
+    // The attempt that the restart interrupted does not count as a failure.
+    const retries = Math.max(0, attempts - uncounted - 1)
+    if (retries + crashes > 0) send.setbacks = new Setbacks(new Charges(retries, crashes))
+    if (peer !== undefined && number > 0)
+      send.numbering.restore(numbers.for(peer).restore(number), peer, stored.coordinated)
+    return send
+  })
+}
+
+function reservationError(): MeshError {
+  return new MeshError('ERR_STORAGE', 'Cannot store the sequence number reservation for the receiver.')
+}
+
+/** The outcome of the send does not depend on this write. */
+function ignored(): void {}

@@ -1,0 +1,39 @@
+/** What the sender's queues know about a message or request that waits for a worker. */
+
+import type { Template } from '../../messaging/templates.ts'
+import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
+import type { Router } from '../../routing/core/router.ts'
+import type { BacklogEntry } from '../core/backlog.ts'
+
+export interface WaitingJob extends BacklogEntry {
+  readonly template: Template
+  /** When it was submitted, in monotonic ms. */
+  readonly since: number
+  /** Restricts the workers that may take it. */
+  readonly wanted: RouteConstraints | undefined
+  /** The nodes whose handler has failed it. */
+  readonly failedOn: readonly string[] | undefined
+  /** Counts from 1. An attempt that certainly did not start is not counted. */
+  readonly attempts: number
+  /** Set for an exactly-once message that only one node may take: whether that node has a data folder. */
+  readonly boundTo?: 'persistent' | 'ephemeral' | undefined
+}
+
+/** The job's constraints, narrowed to the workers that should get it. A total order stays with one instance. */
+export function routeOf(router: Router, job: WaitingJob, now: number): RouteConstraints | undefined {
+  const { template, wanted } = job
+  return template.group === undefined ? router.narrow(template, now, wanted, job.failedOn) : wanted
+}
+
+/** Whether an instance that may take the job handles its type, as far as this node knows. */
+export function isHandled(router: Router, job: WaitingJob, now: number): boolean {
+  const { template, wanted } = job
+  const owner =
+    template.group === undefined || wanted?.peer ? undefined : router.group(template.name)?.owner(wanted?.key ?? '')
+  return router.handles(template, now, owner === undefined ? wanted : { instance: owner.instance })
+}
+
+/** Identifies the jobs of one pattern, agent, type and urgency. */
+export function flowKeyOf({ attributes, flow }: Template): string {
+  return `${attributes.routing?.pattern}\0${flow}`
+}

@@ -1,0 +1,82 @@
+/** Narrows a pool to the workers that should get one job. */
+
+import type { Operation } from '../../../protocols/jobs/operations.ts'
+import type { Flow } from './flow.ts'
+import { fits, type RouteConstraints } from './route-constraints.ts'
+import { admits, type Member, type TargetGroup } from './target-group.ts'
+
+/** Whether an instance handles an operation. A higher value is preferred. */
+const Support = { lacking: 0, starting: 1, possible: 2 } as const
+
+/** An instance that has announced nothing may handle any type, until it answers that it does not. */
+export function mayHandle({ operations, lacks }: Member, operation: Operation, now: number): boolean {
+  if (lacks !== undefined && now < (lacks.get(operation.id) ?? now)) return false
+  return operations === undefined || operations.has(operation.id) || operations.has(operation.catchAll)
+}
+
+/** An instance without handlers keeps what it is sent until its first handler is registered. */
+function supportOf(member: Member, operation: Operation, now: number): number {
+  if (mayHandle(member, operation, now)) return Support.possible
+  return member.operations?.size === 0 ? Support.starting : Support.lacking
+}
+
+/**
+ * The workers for one operation at one moment. Each preference narrows the choice, unless it would leave nobody:
+ *
+ * 1. Instances that handle the type. If none does, any instance gets the job and gives the authoritative answer.
+ * 2. Workers that are not ejected.
+ * 3. Workers that have not failed this job.
+ *
+ * The last two never move a key.
+ */
+export class Candidates {
+  readonly #group: TargetGroup
+  readonly #operation: Operation
+  readonly #flow: Flow
+  readonly #now: number
+  readonly #constraints: RouteConstraints | undefined
+  readonly #support: number
+  #skipsEjected: boolean | undefined
+
+  constructor(group: TargetGroup, operation: Operation, now: number, constraints?: RouteConstraints) {
+    this.#group = group
+    this.#operation = operation
+    this.#flow = group.flows.of(operation.type)
+    this.#now = now
+    this.#constraints = constraints
+    const supports = (level: number): boolean => this.#some((member) => supportOf(member, operation, now) === level)
+    this.#support = [Support.possible, Support.starting].find(supports) ?? Support.lacking
+  }
+
+  /** Applies the first preference only. */
+  readonly handles = (member: Member): boolean => supportOf(member, this.#operation, this.#now) >= this.#support
+
+  /** Applies all preferences. `failedOn` lists a node once for each of its instances that has failed the job. */
+  allowing(failedOn: readonly string[] = []): (member: Member) => boolean {
+    if (failedOn.length === 0) return this.#isHealthy
+    const isFresh = (member: Member): boolean => {
+      const { place, members } = member.target
+      return this.#isHealthy(member) && failedOn.filter((peer) => peer === place.peer).length < members.length
+    }
+    return this.#someReachable(isFresh) ? isFresh : this.#isHealthy
+  }
+
+  readonly #isHealthy = (member: Member): boolean => {
+    if (!this.handles(member)) return false
+    if (!this.#isEjected(member)) return true
+    this.#skipsEjected ??= this.#someReachable((other) => this.handles(other) && !this.#isEjected(other))
+    return !this.#skipsEjected
+  }
+
+  #isEjected({ target }: Member): boolean {
+    return this.#flow.outliers.isEjected(target, this.#now)
+  }
+
+  #someReachable(matches: (member: Member) => boolean): boolean {
+    return this.#some((member) => admits(member.target, this.#now, undefined) && matches(member))
+  }
+
+  #some(matches: (member: Member) => boolean): boolean {
+    return this.#group.members().some((member) => fits(member, this.#constraints) && matches(member))
+  }
+}
