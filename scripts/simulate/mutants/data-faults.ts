@@ -24,7 +24,7 @@ export const dataFaults: readonly Mutant[] = [
     ...common,
     name: 'a restored sender believes every duplicate answer',
     file: 'src/delivery/sender/collisions.ts',
-    find: 'if (claim === undefined || trackedSend.gone)',
+    find: 'if (claim === undefined || send.gone)',
     replace: 'if (claim !== null)'
   },
   {

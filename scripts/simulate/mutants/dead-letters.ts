@@ -12,8 +12,8 @@ export const deadLetters: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/delivery/sender/dead-letter-store.ts',
-    find: 'this.putBack({ id, record, body, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })',
-    replace: ''
+    find: 'this.putBack({',
+    replace: 'void ({'
   },
   {
     name: 'a new dead letter overwrites one from before a restart',
@@ -54,9 +54,8 @@ export const deadLetters: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
-    file: 'src/delivery/sender/dispatcher.ts',
-    find: 'void this.#components.deadLetter(trackedSend, final, why)',
-    replace:
-      'this.#components.numbers.release(trackedSend)\n    void this.#components.deadLetter(trackedSend, final, why)'
+    file: 'src/delivery/sender/local-outbox.ts',
+    find: 'const kept = await this.#components.deadLetter(',
+    replace: 'this.#components.numbers.release(numbering)\n    const kept = await this.#components.deadLetter('
   }
 ]

@@ -44,17 +44,17 @@ export const duplicates: readonly Mutant[] = [
     name: 'a restored message gets a new sequence number',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/delivery-service.ts',
-    find: 'if (peer !== undefined && number > 0) {',
-    replace: 'if (peer !== undefined && number < 0) {'
+    file: 'src/delivery/sender/local-outbox.ts',
+    find: 'if (peer !== undefined && number > 0)',
+    replace: 'if (peer !== undefined && number < 0)'
   },
   {
     name: 'a message that may have been handled is sent to another instance',
     guarantee,
     scenario,
     file: 'src/delivery/sender/tracked-send.ts',
-    find: "return this.transmitted && this.claim !== undefined && this.template.delivery === 'exactly-once'",
-    replace: "return this.attempts > 1e9 && this.template.delivery === 'exactly-once'"
+    find: "|| !sent || coordinated !== '') return undefined",
+    replace: '|| this.attempts < 1e9) return undefined'
   },
   {
     name: 'a duplicate is handled while the original is in progress',

@@ -28,8 +28,8 @@ export const keyOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/delivery/sender/delivery-service.ts',
-    find: 'trackedSends.push(trackedSend)',
-    replace: 'trackedSends.unshift(trackedSend)'
+    find: 'this.#dispatcher.resume(sends)',
+    replace: 'this.#dispatcher.resume(sends.reverse())'
   },
   {
     name: 'outbox keys are not padded, so they sort incorrectly',
@@ -52,10 +52,10 @@ export const keyOrder: readonly Mutant[] = [
     name: 'a message that waits for its receiver is overtaken by the next',
     guarantee,
     scenario,
-    file: 'src/delivery/core/send-scheduler.ts',
-    find: 'const former = this.#leave(item)',
+    file: 'src/delivery/sender/dispatcher.ts',
+    find: 'send.draft = undefined\n    }\n    this.#scheduler.suspend(send)',
     replace:
-      'const former = this.#leave(item)\n    const next = this.#order.ended(item)\n    if (next !== undefined) this.#ready(next)'
+      'send.draft = undefined\n    }\n    if (delay === undefined) {\n      this.#scheduler.ended(send)\n      send.order = undefined\n    }\n    this.#scheduler.suspend(send)'
   },
   {
     name: 'a receiver handles two messages with one key concurrently',

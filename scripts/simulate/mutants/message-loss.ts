@@ -44,24 +44,24 @@ export const messageLoss: readonly Mutant[] = [
     guarantee,
     scenario: 'durable',
     file: 'src/delivery/sender/write-ahead.ts',
-    find: 'trackedSend.writing = true\n    trackedSend.writes++\n',
-    replace: 'trackedSend.writing = true\n    trackedSend.writes++\n    trackedSend.kept()\n'
+    find: 'send.copy.writes++\n',
+    replace: 'send.copy.writes++\n    this.#owner.stored(writing)\n'
   },
   {
     name: 'a message leaves the outbox when it is sent',
     guarantee,
     scenario: 'durable',
-    file: 'src/delivery/sender/attempt-runner.ts',
-    find: 'trackedSend.transmitted = true\n      const sendable',
+    file: 'src/delivery/sender/local-outbox.ts',
+    find: 'send.numbering.transmitted = true\n',
     replace:
-      'trackedSend.transmitted = true\n      void this.#components.store().write(this.#components.outboxStore.removal(trackedSend)).catch(() => {})\n      const sendable'
+      'send.numbering.transmitted = true\n    this.#components.store().write(this.#components.outboxStore.removal(send.copy.key)).catch(ignored)\n'
   },
   {
     name: 'the outbox is not resumed after a restart',
     guarantee,
     scenario: 'durable',
     file: 'src/delivery/sender/delivery-service.ts',
-    find: 'this.#dispatcher.resume(trackedSends)',
+    find: 'this.#dispatcher.resume(sends)',
     replace: 'this.#dispatcher.resume([])'
   },
   {

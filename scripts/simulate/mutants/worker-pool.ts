@@ -24,8 +24,8 @@ export const workerPool: readonly Mutant[] = [
     ...POOL,
     name: 'a cancelled run frees its slot before the handler returns',
     file: 'src/agent/receivers.ts',
-    find: 'return this.unusedSlots > 0 &&',
-    replace: 'return this.unusedSlots + this.abandoned > 0 &&'
+    find: '&& this.unusedSlots > 0 &&',
+    replace: '&& this.unusedSlots + this.abandoned > 0 &&'
   },
   {
     ...POOL,
