@@ -4,7 +4,7 @@ import type { Inbox } from '../../../src/agent/inbox.ts'
 import type { Inbound } from '../../../src/messaging/inbound.ts'
 
 /** Instances with the given loads, which count their messages and load queries. */
-function group(pending: number[]) {
+function group(pending: number[], hasHandler = (_index: number) => true) {
   const registry = new AgentRegistry('self', 1_000)
   const got: number[] = pending.map(() => 0)
   let asked = 0
@@ -14,6 +14,7 @@ function group(pending: number[]) {
         asked++
         return pending[i]!
       },
+      queueFor: () => (hasHandler(i) ? {} : undefined),
       deliver: () => {
         got[i]!++
         pending[i]!++
@@ -31,6 +32,18 @@ describe('AgentRegistry', () => {
     const { got, deliver } = group([5, 3, 0, 4])
     for (let i = 0; i < 4; i++) deliver()
     assert.deepEqual(got, [0, 1, 3, 0])
+  })
+
+  it('prefers a busy instance to an idle one that lacks the handler', () => {
+    const { got, deliver } = group([0, 9, 0], (index) => index === 1)
+    for (let i = 0; i < 4; i++) deliver()
+    assert.deepEqual(got, [0, 4, 0])
+  })
+
+  it('picks the least busy instance if none has the handler', () => {
+    const { got, deliver } = group([5, 0], () => false)
+    deliver()
+    assert.deepEqual(got, [0, 1])
   })
 
   it('distributes messages evenly among equal instances', () => {

@@ -1,120 +1,95 @@
 import assert from 'node:assert/strict'
-import { Outbox, type OutboxEffect, type OutboxEntry } from '../../../src/delivery/core/outbox.ts'
+import { failureDelay } from '../../../src/base/core/retry.ts'
+import { Charges } from '../../../src/delivery/core/failure-policy.ts'
+import { Outbox, type OutboxEntry } from '../../../src/delivery/core/outbox.ts'
 import { seededRng } from '../../../src/testing/random.ts'
 
-interface Letter extends OutboxEntry {
-  name: number
+const NEVER = Number.POSITIVE_INFINITY
+
+function entryFor(name: string, expires = NEVER): OutboxEntry {
+  return { template: { name }, expires, attempts: 0, state: 'ready', at: 0, slot: -1 }
 }
 
-function letter(name: number, over: Partial<OutboxEntry> = {}): Letter {
-  return {
-    name,
-    policy: { strategy: 'fixed', maxRetries: 3 },
-    expires: Number.POSITIVE_INFINITY,
-    attempts: 0,
-    uncounted: 0,
-    state: 'new',
-    at: 0,
-    slot: -1,
-    failure: undefined,
-    ...over
+/** Adds an entry and opens its first attempt. */
+function begun(outbox: Outbox<OutboxEntry>, name = 'worker', expires = NEVER): OutboxEntry {
+  const entry = entryFor(name, expires)
+  outbox.add(entry)
+  outbox.begin(entry)
+  return entry
+}
+
+function assertEmpty({ size, inFlight, delayed, wakeAt }: Outbox<OutboxEntry>): void {
+  assert.deepEqual([size, inFlight, [...delayed], wakeAt], [0, 0, [], NEVER])
+}
+
+describe('Outbox', () => {
+  it('makes a delayed entry ready again when it is due', () => {
+    const outbox = new Outbox()
+    const entry = begun(outbox)
+    assert.deepEqual([entry.state, outbox.size, outbox.inFlight, outbox.wakeAt], ['in-flight', 1, 1, NEVER])
+    outbox.end(entry, true, 110)
+    assert.deepEqual([entry.state, outbox.inFlight, outbox.wakeAt], ['delayed', 0, 110])
+    assert.equal(outbox.takeDue(109), undefined)
+    assert.equal(outbox.takeDue(110), entry)
+    assert.equal(entry.state, 'ready')
+    outbox.begin(entry)
+    assert.equal(entry.attempts, 2)
+    assert.equal(outbox.settle(entry), true)
+    assertEmpty(outbox)
+  })
+
+  it('takes back an attempt that is not counted', () => {
+    const outbox = new Outbox()
+    const entry = begun(outbox, 'worker', 500)
+    outbox.end(entry, false)
+    assert.deepEqual([entry.state, entry.attempts, outbox.inFlight, outbox.wakeAt], ['ready', 0, 0, 500])
+  })
+
+  it('accepts a late acknowledgement during a delay, once', () => {
+    const outbox = new Outbox()
+    const entry = begun(outbox)
+    outbox.end(entry, true, 110)
+    assert.deepEqual([outbox.settle(entry), outbox.settle(entry)], [true, false])
+    assert.equal(outbox.takeDue(1_000), undefined)
+    assertEmpty(outbox)
+  })
+
+  for (const [when, prepare, state] of [
+    ['in flight', () => {}, 'in-flight'],
+    ['waiting for a worker', (outbox, entry) => outbox.end(entry, false), 'ready'],
+    ['delayed beyond it', (outbox, entry) => outbox.end(entry, true, 900), 'delayed'],
+    [
+      'ready after a delay',
+      (outbox, entry) => {
+        outbox.end(entry, true, 100)
+        outbox.takeDue(100)
+      },
+      'ready'
+    ]
+  ] satisfies [string, (outbox: Outbox<OutboxEntry>, entry: OutboxEntry) => void, string][]) {
+    it(`returns an entry at its ttl when it is ${when}`, () => {
+      const outbox = new Outbox()
+      const entry = begun(outbox, 'worker', 500)
+      prepare(outbox, entry)
+      assert.equal(outbox.wakeAt, 500)
+      assert.equal(outbox.takeDue(499), undefined)
+      assert.equal(outbox.takeDue(500), entry)
+      assert.equal(entry.state, state)
+      outbox.settle(entry)
+      assertEmpty(outbox)
+    })
   }
-}
 
-/** An outbox and its effects, as strings. */
-function bench(random = () => 0.5) {
-  const outbox = new Outbox<Letter>(random)
-  const effects: OutboxEffect<Letter>[] = []
-  const take = (): string[] =>
-    effects.splice(0).map((effect) => (effect.kind === 'given-up' ? `given-up ${effect.code}` : effect.kind))
-  return { outbox, effects, take }
-}
-
-describe('the outbox', () => {
-  it('tries again until acknowledged', () => {
-    const { outbox, effects, take } = bench()
-    const outboxEntry = letter(1)
-    outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
-    outbox.handle({ kind: 'failed', outboxEntry, error: 'lost' }, 10, effects)
-    assert.equal(outbox.wakeAt, 110)
-    outbox.handle({ kind: 'tick' }, 109, effects)
-    assert.deepEqual(take(), ['transmit'])
-    outbox.handle({ kind: 'tick' }, 110, effects)
-    outbox.handle({ kind: 'acknowledged', outboxEntry }, 120, effects)
-    assert.deepEqual(take(), ['transmit', 'done'])
-    assert.equal(outbox.size, 0)
-    assert.equal(outbox.wakeAt, Number.POSITIVE_INFINITY)
-  })
-
-  it('accepts a late acknowledgement during backoff, once', () => {
-    const { outbox, effects, take } = bench()
-    const outboxEntry = letter(1)
-    outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
-    outbox.handle({ kind: 'failed', outboxEntry, error: 'slow' }, 10, effects)
-    outbox.handle({ kind: 'acknowledged', outboxEntry }, 20, effects)
-    outbox.handle({ kind: 'acknowledged', outboxEntry }, 21, effects)
-    outbox.handle({ kind: 'failed', outboxEntry, error: 'later' }, 22, effects)
-    outbox.handle({ kind: 'tick' }, 1_000, effects)
-    assert.deepEqual(take(), ['transmit', 'done'])
-    assert.equal(outbox.size, 0)
-  })
-
-  it('expires entries at their ttl, in flight or waiting', () => {
-    const { outbox, effects, take } = bench()
-    outbox.handle({ kind: 'send', outboxEntry: letter(1, { expires: 500 }) }, 0, effects)
-    assert.equal(outbox.wakeAt, 500)
-    outbox.handle({ kind: 'tick' }, 500, effects)
-    assert.deepEqual(take(), ['transmit', 'given-up ERR_TTL'])
-    const waiting = letter(2, { expires: 1_050 })
-    outbox.handle({ kind: 'send', outboxEntry: waiting }, 1_000, effects)
-    outbox.handle({ kind: 'failed', outboxEntry: waiting, error: 'lost' }, 1_001, effects)
-    assert.deepEqual(take(), ['transmit', 'given-up ERR_TTL'], 'the next attempt would come too late')
-    assert.equal(outbox.size, 0)
-  })
-
-  it('uses a requested delay and ignores an invalid one', () => {
-    for (const [delay, wakeAt] of [
-      [0, 0],
-      [7_000, 7_000],
-      [-1, 100],
-      [Number.NaN, 100],
-      [Number.POSITIVE_INFINITY, 86_400_000]
-    ] as const) {
-      const { outbox, effects } = bench()
-      const outboxEntry = letter(1)
-      outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
-      outbox.handle({ kind: 'failed', outboxEntry, error: 'no', delay }, 0, effects)
-      assert.equal(outbox.wakeAt, wakeAt, `delay ${delay}`)
+  it('counts the delayed entries of each agent', () => {
+    const outbox = new Outbox()
+    for (const [name, at] of Object.entries({ a: 10, b: 20 })) {
+      outbox.end(begun(outbox, name), true, at)
+      outbox.end(begun(outbox, 'a'), true, 30)
     }
-  })
-
-  it('gives up at once on a final error, and on close for waiting entries', () => {
-    const { outbox, effects, take } = bench()
-    const [final, waiting, flying] = [letter(1), letter(2), letter(3)]
-    for (const outboxEntry of [final, waiting, flying]) outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
-    outbox.handle({ kind: 'failed', outboxEntry: final, error: 'never', final: true }, 1, effects)
-    outbox.handle({ kind: 'failed', outboxEntry: waiting, error: 'later' }, 1, effects)
-    take()
-    outbox.handle({ kind: 'close', error: 'stopped' }, 2, effects)
-    assert.deepEqual(effects, [{ kind: 'given-up', outboxEntry: waiting, code: undefined, error: 'stopped' }])
-    assert.equal(outbox.size, 1)
-  })
-
-  it('retries nothing after close and rejects new entries', () => {
-    const { outbox, effects, take } = bench()
-    const [lost, heard, late] = [letter(1), letter(2), letter(3)]
-    for (const outboxEntry of [lost, heard]) outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
-    outbox.handle({ kind: 'close', error: 'stopped' }, 1, effects)
-    assert.deepEqual(take(), ['transmit', 'transmit'])
-    outbox.handle({ kind: 'failed', outboxEntry: lost, error: 'lost' }, 2, effects)
-    outbox.handle({ kind: 'acknowledged', outboxEntry: heard }, 2, effects)
-    outbox.handle({ kind: 'send', outboxEntry: late }, 3, effects)
-    assert.deepEqual(effects, [
-      { kind: 'given-up', outboxEntry: lost, code: undefined, error: 'stopped' },
-      { kind: 'done', outboxEntry: heard },
-      { kind: 'given-up', outboxEntry: late, code: undefined, error: 'stopped' }
-    ])
-    assert.deepEqual([outbox.size, outbox.wakeAt], [0, Number.POSITIVE_INFINITY])
+    assert.deepEqual(Object.fromEntries(outbox.delayed), { a: 3, b: 1 })
+    outbox.takeDue(20)
+    outbox.takeDue(20)
+    assert.deepEqual(Object.fromEntries(outbox.delayed), { a: 2 })
   })
 
   const only = process.env['SEED']
@@ -130,61 +105,96 @@ describe('the outbox', () => {
   })
 })
 
-/** Simulates attempts that are randomly acknowledged, refused, lost or acknowledged late. */
+interface Job extends OutboxEntry {
+  readonly maxRetries: number
+  readonly charges: Charges
+  /** The earliest time of its next attempt. */
+  notBefore: number
+}
+
+/** Simulates attempts that are randomly acknowledged, turned away, refused, failed or acknowledged late. */
 function simulate(seed: string): void {
   const { random } = seededRng(`outbox/${seed}`)
   const chance = (share: number): boolean => random() < share
-  const outbox = new Outbox<Letter>(random)
-  const ends = new Map<number, string>()
+  const outbox = new Outbox<Job>()
+  const open = new Set<Job>()
+  const ended = new Set<Job>()
   let now = 0
   const agenda: { at: number; run: () => void }[] = []
   const later = (ms: number, run: () => void): unknown => agenda.push({ at: now + ms, run })
-  const sink = {
-    push(effect: OutboxEffect<Letter>): void {
-      const { outboxEntry } = effect
-      if (effect.kind !== 'transmit') {
-        assert.equal(ends.has(outboxEntry.name), false, `${outboxEntry.name} ended twice`)
-        assert.equal(outboxEntry.state, 'settled')
-        ends.set(outboxEntry.name, effect.kind === 'done' ? 'done' : `${effect.code}`)
-        if (effect.kind === 'given-up' && effect.code === 'ERR_MAX_RETRIES') {
-          assert.equal(outboxEntry.attempts, outboxEntry.policy.maxRetries + 1)
-        }
-        return
-      }
-      assert.equal(ends.has(outboxEntry.name), false, `${outboxEntry.name} transmitted after its end`)
-      assert.ok(outboxEntry.attempts <= outboxEntry.policy.maxRetries + 1)
-      assert.ok(now < outboxEntry.expires || outboxEntry.attempts === 1)
-      const fail = (): void =>
-        outbox.handle({ kind: 'failed', outboxEntry, error: 'no', final: chance(0.05) }, now, sink)
-      const acknowledge = (): void => outbox.handle({ kind: 'acknowledged', outboxEntry }, now, sink)
-      if (chance(0.3)) later(random() * 100, acknowledge)
-      else if (chance(0.2)) fail()
-      else {
-        later(random() * 300, fail)
-        if (chance(0.2)) later(random() * 2_000, acknowledge)
-      }
+
+  function settle(job: Job): void {
+    assert.equal(outbox.settle(job), !ended.has(job))
+    assert.equal(job.state, 'settled')
+    if (open.delete(job)) assert.ok(now <= job.expires, 'it outlived its ttl')
+    ended.add(job)
+  }
+
+  function fail(job: Job): void {
+    if (ended.has(job)) return
+    const { maxRetries, charges } = job
+    const outcome = chance(0.05) ? 'refused' : chance(0.2) ? 'not-started' : 'failed'
+    const verdict = charges.judge(outcome, undefined, now, {
+      maxRetries,
+      maxCrashes: 3,
+      durable: false,
+      repeatable: true
+    })
+    if (verdict === 'exhausted') assert.equal(job.attempts, maxRetries + 1)
+    if (verdict === 'wait') {
+      outbox.end(job, false)
+      later(random() * 200, () => ended.has(job) || attempt(job))
+    } else if (verdict === 'retry') {
+      job.notBefore = now + failureDelay({ strategy: 'exponential', maxRetries }, charges.retries, random)
+      outbox.end(job, true, job.notBefore)
+    } else settle(job)
+  }
+
+  function attempt(job: Job): void {
+    assert.equal(job.state, 'ready')
+    assert.ok(now >= job.notBefore && now < job.expires)
+    outbox.begin(job)
+    assert.ok(job.attempts <= job.maxRetries + 1)
+    if (chance(0.3)) later(random() * 100, () => settle(job))
+    else if (chance(0.2)) fail(job)
+    else {
+      later(random() * 300, () => fail(job))
+      if (chance(0.2)) later(random() * 2_000, () => settle(job))
     }
   }
-  const parcels = Array.from({ length: 100 }, (_, name) =>
-    letter(name, {
-      policy: { strategy: 'exponential', maxRetries: Math.floor(random() * 5) },
-      expires: chance(0.4) ? random() * 3_000 : Number.POSITIVE_INFINITY
+
+  const total = 100
+  for (let i = 0; i < total; i++) {
+    later(random() * 2_000, () => {
+      const entry = entryFor(`agent-${i % 3}`, chance(0.4) ? now + 1 + random() * 1_000 : NEVER)
+      const job = { ...entry, maxRetries: Math.floor(random() * 5), charges: new Charges(), notBefore: now }
+      open.add(job)
+      outbox.add(job)
+      attempt(job)
     })
-  )
-  for (const outboxEntry of parcels)
-    later(random() * 2_000, () => outbox.handle({ kind: 'send', outboxEntry }, now, sink))
-  for (let steps = 0; agenda.length > 0 || outbox.wakeAt < Number.POSITIVE_INFINITY; steps++) {
+  }
+  for (let steps = 0; agenda.length > 0 || outbox.wakeAt < NEVER; steps++) {
     assert.ok(steps < 10_000, 'it never comes to rest')
     agenda.sort((a, b) => a.at - b.at)
-    if (outbox.wakeAt <= (agenda[0]?.at ?? Number.POSITIVE_INFINITY)) {
-      now = Math.max(now, outbox.wakeAt)
-      outbox.handle({ kind: 'tick' }, now, sink)
+    if (outbox.wakeAt <= (agenda[0]?.at ?? NEVER)) {
+      now = outbox.wakeAt
+      const job = outbox.takeDue(now)!
+      assert.ok(open.has(job), 'due after its end')
+      if (now < job.expires) attempt(job)
+      else settle(job)
     } else {
       const event = agenda.shift()!
       now = event.at
       event.run()
     }
+    const inState = (wanted: Job['state']): number => [...open].filter(({ state }) => state === wanted).length
+    assert.equal(outbox.size, open.size)
+    assert.equal(outbox.inFlight, inState('in-flight'))
+    assert.equal(
+      outbox.delayed.values().reduce((sum, count) => sum + count, 0),
+      inState('delayed')
+    )
   }
-  assert.equal(ends.size, parcels.length)
-  assert.equal(outbox.size, 0)
+  assert.equal(ended.size, total)
+  assertEmpty(outbox)
 }

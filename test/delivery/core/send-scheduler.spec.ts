@@ -3,40 +3,38 @@ import { type ScheduledSend, SendScheduler } from '../../../src/delivery/core/se
 import { seededRng } from '../../../src/testing/random.ts'
 
 class Item implements ScheduledSend {
-  readonly name: number
-  readonly agent: string
+  readonly ticket: number
+  readonly window: string
   readonly order: string | undefined
   readonly bytes: number
-  destination: string
-  admitted = false
+  admission: ScheduledSend['admission'] = 'fresh'
   gone = false
 
-  constructor(name: number, agent: string, key?: string, bytes = 1) {
-    this.name = name
-    this.agent = agent
-    this.order = key === undefined ? undefined : `${agent}/${key}`
+  constructor(ticket: number, window: string, key?: string, bytes = 1) {
+    this.ticket = ticket
+    this.window = window
+    this.order = key === undefined ? undefined : `${window}/${key}`
     this.bytes = bytes
-    this.destination = agent
   }
 }
 
-const half = () => 0.5
-
 /** Admits all eligible messages. */
-function taken(dispatch: SendScheduler<Item>): Item[] {
+function taken(scheduler: SendScheduler<Item>): Item[] {
   const items: Item[] = []
-  for (let item = dispatch.next(); item !== undefined; item = dispatch.next()) items.push(item)
+  for (let item = scheduler.next(); item !== undefined; item = scheduler.next()) items.push(item)
   return items
 }
 
-function end(dispatch: SendScheduler<Item>, item: Item): void {
+function end(scheduler: SendScheduler<Item>, item: Item): void {
   item.gone = true
-  dispatch.ended(item)
+  scheduler.ended(item)
 }
+
+const tickets = (items: Item[]): number[] => items.map(({ ticket }) => ticket)
 
 describe('SendScheduler', () => {
   it('serializes messages per key and sends unkeyed ones concurrently', () => {
-    const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
+    const scheduler = new SendScheduler<Item>({ messages: 100, bytes: 100 })
     const [a1, a2, b1, free1, free2] = [
       new Item(1, 'x', 'a'),
       new Item(2, 'x', 'a'),
@@ -44,85 +42,86 @@ describe('SendScheduler', () => {
       new Item(4, 'x'),
       new Item(5, 'x')
     ]
-    for (const item of [a1, a2, b1, free1, free2]) dispatch.add(item)
-    assert.deepEqual(taken(dispatch), [a1, b1, free1, free2])
-    end(dispatch, a1)
-    assert.deepEqual(taken(dispatch), [a2])
+    for (const item of [a1, a2, b1, free1, free2]) scheduler.add(item)
+    assert.deepEqual(taken(scheduler), [a1, b1, free1, free2])
+    end(scheduler, a1)
+    assert.deepEqual(taken(scheduler), [a2])
   })
 
   it('skips messages that expired while queued', () => {
-    const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
-    const items = [1, 2, 3].map((name) => new Item(name, 'x', 'a'))
-    for (const item of items) dispatch.add(item)
-    assert.deepEqual(taken(dispatch), [items[0]])
-    end(dispatch, items[1]!)
-    end(dispatch, items[0]!)
-    assert.deepEqual(taken(dispatch), [items[2]])
+    const scheduler = new SendScheduler<Item>({ messages: 100, bytes: 100 })
+    const items = [1, 2, 3].map((ticket) => new Item(ticket, 'x', 'a'))
+    for (const item of items) scheduler.add(item)
+    assert.deepEqual(taken(scheduler), [items[0]])
+    end(scheduler, items[1]!)
+    end(scheduler, items[0]!)
+    assert.deepEqual(taken(scheduler), [items[2]])
   })
 
-  it('leaves half the slots to other destinations and serves them in turn', () => {
-    const dispatch = new SendScheduler<Item>({ messages: 8, bytes: 1_000 }, half)
-    for (let i = 0; i < 20; i++) dispatch.add(new Item(i, 'slow'))
-    assert.equal(taken(dispatch).length, 4)
-    for (let i = 0; i < 20; i++) dispatch.add(new Item(i, 'other'))
-    assert.deepEqual(
-      taken(dispatch).map(({ agent }) => agent),
-      ['other', 'other']
-    )
-    dispatch.add(new Item(0, 'third'))
-    assert.equal(taken(dispatch).length, 1)
-    assert.equal(dispatch.admitted, 7)
+  it('admits the oldest message first, whatever its window', () => {
+    const scheduler = new SendScheduler<Item>({ messages: 100, bytes: 100 })
+    for (const [ticket, window] of [...'xxyxzy'].entries()) scheduler.add(new Item(ticket, window))
+    assert.deepEqual(tickets(taken(scheduler)), [0, 1, 2, 3, 4, 5])
+  })
+
+  it('leaves half of the free slots to other windows', () => {
+    const scheduler = new SendScheduler<Item>({ messages: 8, bytes: 1_000 })
+    const admitted = ['slow', 'other', 'third'].map((window, index) => {
+      for (let i = 0; i < 20; i++) scheduler.add(new Item(20 * index + i, window))
+      return tickets(taken(scheduler))
+    })
+    assert.deepEqual(admitted, [[0, 1, 2, 3], [20, 21], [40]])
+  })
+
+  it('guarantees each window a share, up to four times the limits', () => {
+    for (const limits of [
+      { messages: 8, bytes: 1_000 },
+      { messages: 1_000, bytes: 8 }
+    ]) {
+      const scheduler = new SendScheduler<Item>(limits)
+      const items = Array.from({ length: 40 }, (_, ticket) => new Item(ticket, `${ticket}`))
+      for (const item of items) scheduler.add(item)
+      assert.deepEqual(taken(scheduler), items.slice(0, 32))
+      end(scheduler, items[0]!)
+      assert.deepEqual(taken(scheduler), [items[32]])
+    }
   })
 
   it('respects the byte limit but admits one large message', () => {
-    const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 10 }, half)
-    for (const bytes of [4, 400, 4]) dispatch.add(new Item(bytes, 'x', undefined, bytes))
-    const first = taken(dispatch)
-    assert.deepEqual(
-      first.map(({ bytes }) => bytes),
-      [4, 400]
-    )
-    for (const item of first) end(dispatch, item)
-    assert.equal(taken(dispatch).length, 1)
+    const scheduler = new SendScheduler<Item>({ messages: 100, bytes: 10 })
+    for (const [ticket, bytes] of [4, 400, 4].entries()) scheduler.add(new Item(ticket, 'x', undefined, bytes))
+    const first = taken(scheduler)
+    assert.deepEqual(tickets(first), [0, 1])
+    for (const item of first) end(scheduler, item)
+    assert.deepEqual(tickets(taken(scheduler)), [2])
   })
 
-  it('probes an unreachable destination with one message and backoff', () => {
-    const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
-    for (let i = 0; i < 5; i++) dispatch.add(new Item(i, 'gone'))
-    const first = taken(dispatch)
-    for (let i = 5; i < 8; i++) dispatch.add(new Item(i, 'gone'))
-    for (const item of first) dispatch.park(item, 'gone', 0)
-    assert.equal(dispatch.wakeAt, 50)
-    dispatch.tick(49)
-    assert.deepEqual(taken(dispatch), [])
-    dispatch.tick(50)
-    const probe = taken(dispatch)
-    assert.equal(probe.length, 1)
-    dispatch.park(probe[0]!, 'gone', 50)
-    assert.equal(dispatch.wakeAt, 150)
-    dispatch.wake('gone')
-    const [found] = taken(dispatch)
-    dispatch.found(found!)
-    const others = taken(dispatch).map(({ name }) => name)
-    assert.deepEqual([found!.name, ...others], [0, 1, 2, 3, 4, 5, 6, 7], 'in their order')
-    assert.equal(dispatch.wakeAt, Number.POSITIVE_INFINITY)
+  it('frees the room of suspended messages, and resumes them ahead of fresh ones', () => {
+    const scheduler = new SendScheduler<Item>({ messages: 4, bytes: 100 })
+    for (let i = 0; i < 6; i++) scheduler.add(new Item(i, 'x'))
+    const first = taken(scheduler)
+    assert.deepEqual(tickets(first), [0, 1])
+    for (const item of first) scheduler.suspend(item)
+    const second = taken(scheduler)
+    assert.deepEqual(tickets(second), [2, 3])
+    for (const item of first) scheduler.resume(item)
+    assert.deepEqual(taken(scheduler), [])
+    for (const item of second) end(scheduler, item)
+    assert.deepEqual(taken(scheduler), first)
   })
 
-  it('lets a pinned message block its own key but not its agent', () => {
-    const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
-    const [pinned, behind, free] = [new Item(1, 'x', 'a'), new Item(2, 'x', 'a'), new Item(3, 'x', 'b')]
-    for (const item of [pinned, behind, free]) dispatch.add(item)
-    assert.deepEqual(taken(dispatch), [pinned, free])
-    dispatch.park(pinned, 'x at home', 0)
-    dispatch.add(new Item(4, 'x'))
-    assert.deepEqual(
-      taken(dispatch).map(({ name }) => name),
-      [4]
-    )
-    dispatch.wake('x')
-    assert.deepEqual(taken(dispatch), [pinned])
-    end(dispatch, pinned)
-    assert.deepEqual(taken(dispatch), [behind])
+  it('lets a suspended message block its own key but not its window', () => {
+    const scheduler = new SendScheduler<Item>({ messages: 100, bytes: 100 })
+    const [waiting, behind, free] = [new Item(1, 'x', 'a'), new Item(2, 'x', 'a'), new Item(3, 'x', 'b')]
+    for (const item of [waiting, behind, free]) scheduler.add(item)
+    assert.deepEqual(taken(scheduler), [waiting, free])
+    scheduler.suspend(waiting)
+    scheduler.add(new Item(4, 'x'))
+    assert.deepEqual(tickets(taken(scheduler)), [4])
+    scheduler.resume(waiting)
+    assert.deepEqual(taken(scheduler), [waiting])
+    end(scheduler, waiting)
+    assert.deepEqual(taken(scheduler), [behind])
   })
 
   const only = process.env['SEED']
@@ -138,62 +137,69 @@ describe('SendScheduler', () => {
   })
 })
 
-/** Messages are randomly added, sent, parked, expired or settled, while agents join and leave. */
+const bytesOf = (items: Iterable<Item>): number => [...items].reduce((sum, { bytes }) => sum + bytes, 0)
+
+/** Messages are randomly added, sent, suspended, expired or settled, while agents join and leave. */
 function simulate(seed: string): void {
   const { random } = seededRng(`dispatch/${seed}`)
   const chance = (share: number): boolean => random() < share
   const below = (n: number): number => Math.floor(random() * n)
   const limits = { messages: 2 + below(16), bytes: 20 + below(200) }
-  const dispatch = new SendScheduler<Item>(limits, random)
-  const waiting = new Set<Item>()
+  const scheduler = new SendScheduler<Item>(limits)
+  const agents = ['agent-0', 'agent-1', 'agent-2', 'agent-3']
+  /** All unsettled messages, oldest first. Each is also in one of the three other sets. */
+  const open = new Set<Item>()
+  const queued = new Set<Item>()
+  const suspended = new Set<Item>()
   const sent = new Set<Item>()
-  const begun = new Map<string, number>()
+  const isFirstOfKey = (item: Item): boolean =>
+    item.order === undefined || open.values().find(({ order }) => order === item.order) === item
+  const hasRoom = (window: string): boolean => {
+    const own = [...sent].filter((item) => item.window === window)
+    const fits = (used: number, all: number, limit: number): boolean =>
+      all < 4 * limit && used < Math.max(limit - all, limit / 64)
+    return fits(own.length, sent.size, limits.messages) && fits(bytesOf(own), bytesOf(sent), limits.bytes)
+  }
   let away = new Set<string>()
-  let now = 0
-  let name = 0
+  let ticket = 0
   const total = 200
-  let bytes = 0
-  for (let steps = 0; name < total || waiting.size + sent.size > 0; steps++) {
+  for (let steps = 0; ticket < total || open.size > 0; steps++) {
     assert(steps < 100_000, 'it never comes to rest')
-    now += random() * 20
-    if (name < total && chance(0.5)) {
-      const item = new Item(name++, `agent-${below(4)}`, chance(0.5) ? `${below(3)}` : undefined, below(30))
-      waiting.add(item)
-      dispatch.add(item)
+    if (ticket < total && chance(0.5)) {
+      const item = new Item(ticket++, agents[below(4)]!, chance(0.5) ? `${below(3)}` : undefined, below(30))
+      open.add(item)
+      queued.add(item)
+      scheduler.add(item)
     }
     if (chance(0.05)) {
-      const before = away
-      away = new Set(name < total ? ['agent-0', 'agent-1', 'agent-2', 'agent-3'].filter(() => chance(0.4)) : [])
-      for (const agent of before) if (!away.has(agent)) dispatch.wake(agent)
+      away = new Set(ticket < total ? agents.filter(() => chance(0.4)) : [])
+      for (const item of suspended) {
+        if (away.has(item.window)) continue
+        suspended.delete(item)
+        queued.add(item)
+        scheduler.resume(item)
+      }
     }
-    if (dispatch.wakeAt <= now) dispatch.tick(now)
-    for (let item = dispatch.next(); item !== undefined; item = dispatch.next()) {
-      assert(waiting.delete(item), 'sent twice')
+    for (let item = scheduler.next(); item !== undefined; item = scheduler.next()) {
       assert(!item.gone, 'sent after its end')
-      if (away.has(item.agent)) {
-        waiting.add(item)
-        dispatch.park(item, item.agent, now)
-        continue
-      }
-      dispatch.found(item)
-      if (item.order !== undefined) {
-        assert(![...sent].some(({ order }) => order === item.order), 'two of one key')
-        assert(item.name > (begun.get(item.order) ?? -1), 'out of order')
-        begun.set(item.order, item.name)
-      }
-      sent.add(item)
-      bytes += item.bytes
-      assert(sent.size <= limits.messages, 'too many')
-      assert(bytes - item.bytes < limits.bytes, 'too large')
+      assert(queued.delete(item), 'sent twice')
+      assert(isFirstOfKey(item), 'out of order')
+      assert(hasRoom(item.window), 'beyond its window')
+      if (away.has(item.window)) {
+        suspended.add(item)
+        scheduler.suspend(item)
+      } else sent.add(item)
     }
-    assert.equal(dispatch.admitted, sent.size)
-    const pool = chance(0.1) ? waiting : sent
+    const roomy = agents.filter(hasRoom)
+    assert(!queued.values().some((item) => roomy.includes(item.window) && isFirstOfKey(item)), 'held back despite room')
+    const pool = chance(0.1) ? open : sent
     const ending = [...pool][below(pool.size)]
     if (ending !== undefined && (pool === sent || chance(0.3))) {
-      if (pool.delete(ending) && pool === sent) bytes -= ending.bytes
-      end(dispatch, ending)
+      for (const set of [open, queued, suspended, sent]) set.delete(ending)
+      end(scheduler, ending)
     }
   }
-  assert.equal(dispatch.admitted, 0)
-  assert.equal(dispatch.wakeAt, Number.POSITIVE_INFINITY)
+  // A leaked slot would shrink the window.
+  for (let i = 0; i < limits.messages; i++) scheduler.add(new Item(ticket++, 'agent-0', undefined, 0))
+  assert.equal(taken(scheduler).length, Math.ceil(limits.messages / 2))
 }

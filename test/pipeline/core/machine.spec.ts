@@ -24,8 +24,9 @@ const calls = (effects: PipelineEffect[]) =>
 describe('core/pipeline: machine', () => {
   it('passes the result of each stage to the next', () => {
     const { enter, succeed } = setUp([plan('a'), plan('b')])
-    assert.deepEqual(enter('x'), [{ kind: 'call', sequence: 0, attempt: 1, stage: plan('a'), value: 'x' }])
-    assert.deepEqual(succeed(0, 'y'), [{ kind: 'call', sequence: 0, attempt: 1, stage: plan('b'), value: 'y' }])
+    const call = { kind: 'call', sequence: 0, attempt: 1, charges: undefined, established: false }
+    assert.deepEqual(enter('x'), [{ ...call, stage: plan('a'), value: 'x' }])
+    assert.deepEqual(succeed(0, 'y'), [{ ...call, stage: plan('b'), value: 'y' }])
     assert.deepEqual(succeed(0, 'z'), [{ kind: 'result', sequence: 0, value: 'z' }, { kind: 'idle' }])
   })
 
@@ -68,6 +69,47 @@ describe('core/pipeline: machine', () => {
     assert.equal(machine.status[0]!.retried, 4)
     assert.equal(machine.status[0]!.failed, 5)
   })
+
+  it('marks a call as established once its stage has had a result', () => {
+    const { enter, succeed } = setUp([plan('a'), plan('b')])
+    enter(1, 2)
+    const established = succeed(0, 1).map((effect) => effect.kind === 'call' && [effect.stage.name, effect.established])
+    assert.deepEqual(established.sort(), [
+      ['a', true],
+      ['b', false]
+    ])
+  })
+
+  it('passes the charges of an item to its retry, but not to the next stage', () => {
+    const { enter, handle, succeed } = setUp([plan('a'), plan('b')])
+    enter('x')
+    handle({ kind: 'failed', sequence: 0, attempt: 1, error: 'broken', worker: 'w1' })
+    const [retry] = handle({ kind: 'timer', sequence: 0 })
+    const [next] = succeed(0, 'y', 2)
+    assert.ok(retry?.kind === 'call' && next?.kind === 'call')
+    assert.deepEqual([retry.charges?.retries, retry.charges?.failedOn, next.charges], [1, ['w1'], undefined])
+  })
+
+  for (const [outcome, options, attempts] of [
+    ['failed', { retries: 1 }, 2],
+    ['refused', { retries: 5 }, 1],
+    ['crashed', { retries: 1, maxCrashes: 3 }, 3],
+    ['interrupted', { retries: 0, repeatable: false }, 1],
+    ['interrupted', { retries: 1 }, undefined],
+    ['not-started', { retries: 0, repeatable: false }, undefined]
+  ] as const) {
+    const result = attempts === undefined ? 'keeps an item' : `gives an item up at attempt ${attempts}`
+    it(`${result} with the outcome ${outcome} and ${JSON.stringify(options)}`, () => {
+      const { enter, handle } = setUp([plan('a', { ...options, onError: 'skip' })])
+      const last = outcome === 'crashed' ? ['poisoned', 'skipped', 'idle'] : ['skipped', 'idle']
+      enter('x')
+      for (let attempt = 1; attempt <= (attempts ?? 30); attempt++) {
+        const effects = handle({ kind: 'failed', sequence: 0, attempt, error: 'lost', outcome, worker: `w${attempt}` })
+        assert.deepEqual(kinds(effects), attempt === attempts ? last : ['set-timer'])
+        handle({ kind: 'timer', sequence: 0 })
+      }
+    })
+  }
 
   it('keeps the slot during a retry delay to preserve order', () => {
     const { enter, fail, handle } = setUp([plan('a')])

@@ -6,6 +6,7 @@ import { Router } from '../../../src/routing/core/router.ts'
 import type { RoutingSettings } from '../../../src/routing/core/settings.ts'
 import type { Member } from '../../../src/routing/core/target-group.ts'
 import { THROTTLE_DEFAULTS } from '../../../src/routing/core/throttle.ts'
+import type { EjectionEvent } from '../../../src/routing/events.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
 const self = { peer: 'self', region: 'eu', zone: 'eu-a' }
@@ -19,7 +20,7 @@ const places = {
 const atOnce = (deed: () => void): void => deed()
 
 function setUp(settings: Partial<RoutingSettings> = {}, seed = 1, defer = atOnce) {
-  const events: CircuitEvent[] = []
+  const events: (CircuitEvent | EjectionEvent)[] = []
   const router = new Router({ self, random: seeded(seed), events, defer, settings })
   for (const place of Object.values(places)) router.place(place)
   return { router, events }
