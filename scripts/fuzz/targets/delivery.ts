@@ -12,6 +12,7 @@ import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import * as framing from '../../../protocols/framing/messages.ts'
+import { operationId, parseOperations } from '../../../protocols/jobs/operations.ts'
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
@@ -334,6 +335,12 @@ export const delivery: readonly Target[] = [
         operations: [{ type: 'c', kind: 'request', input: { type: 'string' } }]
       })
     ]
+  }),
+  target({
+    name: 'jobs operations',
+    read: (input) => parseOperations(unpack(input)),
+    write: (operations) => pack(operations === undefined ? {} : { types: [...operations] }),
+    values: [new Set([operationId('receive', 'resize'), operationId('handle', '*')]), new Set<number>(), undefined]
   }),
   target({
     name: 'jobs reservation',
