@@ -11,9 +11,11 @@ export const deadLetters: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
-    file: 'src/delivery/sender/dead-letter-store.ts',
-    find: 'this.putBack({',
-    replace: 'void ({'
+    // The outbox must still learn which records belong to letters, or it would resend them and hide the loss.
+    file: 'src/delivery/sender/delivery-service.ts',
+    find: 'const bodies = this.#deadLetterStore.bodies()',
+    replace:
+      'const bodies = this.#deadLetterStore.bodies()\n    for (const { id } of this.#deadLetterStore.list(undefined)) this.#deadLetterStore.take(id)'
   },
   {
     name: 'a new dead letter overwrites one from before a restart',
