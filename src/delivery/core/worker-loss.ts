@@ -5,7 +5,6 @@ import { type Charges, STALL_LIMIT_MS } from './failure-policy.ts'
 
 /** How long a job waits for its worker once the rest of the pool is back after an outage. */
 const REJOIN_GRACE_MS = 10_000
-const MAX_WITNESSES = 16
 
 /** Identifies one process of a worker, because an instance id is valid for one run. Undefined if that is unknown. */
 export function processOf({ instance, target }: Member): string | undefined {
@@ -40,8 +39,8 @@ export function acquitSurvivors(
 
 /**
  * The last worker that may still be running a job. The job returns to it if it is alive, so that the run is adopted and
- * not repeated. A process that leaves the view and comes back is a new `Member` with the same instance id. If other
- * workers of the pool do that, the outage was the sender's own. Times are monotonic ms.
+ * not repeated. If other workers of the pool
+ * rejoin after the loss, the outage was the sender's own. Times are monotonic ms.
  */
 export class WorkerLoss {
   /** The worker had reported that the handler was running. */
@@ -50,7 +49,8 @@ export class WorkerLoss {
   excused = false
   #member: Member
   readonly #at: number
-  readonly #witnesses: readonly Member[]
+  /** The pool at the time of the loss. */
+  readonly #known: WeakSet<Member>
   #asked = false
   #graceUntil: number | undefined
 
@@ -58,7 +58,7 @@ export class WorkerLoss {
     this.#member = member
     this.running = running
     this.#at = now
-    this.#witnesses = [...member.target.group.members().take(MAX_WITNESSES)]
+    this.#known = new WeakSet(member.target.group.members())
   }
 
   get process(): string | undefined {
@@ -75,17 +75,15 @@ export class WorkerLoss {
     deciding: boolean,
     failureTimeout: number
   ): Member | 'wait' | 'move' {
-    const current = (member: Member): Member | undefined => group?.member(member.target.place.peer, member.instance)
-    const rejoined = (member: Member): boolean =>
-      processOf(member) !== undefined && (current(member) ?? member) !== member
-    if (rejoined(this.#member)) {
-      this.#member = current(this.#member)!
+    const current = group?.member(this.#member.target.place.peer, this.#member.instance)
+    if (current?.rejoined && current !== this.#member) {
+      this.#member = current
       this.#asked = false
       this.excused = true
     }
-    const listed = current(this.#member) !== undefined
+    const listed = current === this.#member
     if (listed && this.process !== undefined && now - this.#at > detectionMs(failureTimeout)) this.excused = true
-    if (!listed && this.#witnesses.some(rejoined)) {
+    if (!listed && group?.members().some((member) => member.rejoined && !this.#known.has(member))) {
       this.excused = true
       this.#graceUntil ??= now + REJOIN_GRACE_MS
       if (this.running && now < this.#graceUntil) return 'wait'

@@ -1,6 +1,7 @@
 /** The routing table: chooses the agent instance for each message. */
 
 import type { Operation } from '../../../protocols/jobs/operations.ts'
+import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
 import type { EjectionEvent } from '../events.ts'
@@ -12,13 +13,14 @@ import type { CallOutcome } from './outcome.ts'
 import { RandomIntegers } from './random-integers.ts'
 import { allows, choose, fits, isPinned, only, type RouteConstraints } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
-import { admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
+import { ANY_INSTANCE, admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
 import { type TimedCall, TimeoutCircuits } from './timeout-circuits.ts'
 import type { Waiter, WaitQueue } from './wait-queue.ts'
 
 /** How long a worker's answer that it lacks a handler is believed, unless it announces a change. */
 const LACK_MEMORY_MS = 5_000
 const MAX_LACKS = 256
+const MAX_DEPARTED = 4_096
 
 /** What routing needs of a message template. */
 export interface Route {
@@ -56,6 +58,8 @@ export class Router {
   readonly #places = new Map<string, Locality>()
   /** Target counts of nodes known only through `add`. Such a node is forgotten with its last target. */
   readonly #assumed = new Map<string, number>()
+  /** The instances that left together with their node. */
+  readonly #departed = new BoundedSet<string>(MAX_DEPARTED)
   readonly #groups = new Map<string, TargetGroup>()
   /** Targets that have a circuit breaker, least recently failed first. At most `maxCircuits`. */
   readonly troubled = new Set<Target>()
@@ -121,6 +125,7 @@ export class Router {
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
     const { size } = group
     const member = group.add(place, instance, coordinated, listed)
+    member.rejoined ||= this.#departed.delete(`${peer}/${instance}`)
     const changed = group.announce(member, operations) || group.size > size
     // A new target adds capacity, and no completion would wake the waiters.
     if (!known) this.#wakeAll(group.flows.all())
@@ -142,7 +147,11 @@ export class Router {
   removePeer(peer: string): void {
     for (const group of this.#groups.values()) {
       const instances = group.targets.get(peer)?.members.map((member) => member.instance) ?? []
-      for (const instance of instances) this.remove(group.name, peer, instance)
+      for (const instance of instances) {
+        if (instance !== ANY_INSTANCE && !group.targets.get(peer)?.place.foreign)
+          this.#departed.add(`${peer}/${instance}`)
+        this.remove(group.name, peer, instance)
+      }
     }
     if (peer !== this.#self.peer) this.#places.delete(peer)
   }

@@ -47,6 +47,8 @@ export interface Member {
   readonly listed: boolean
   /** This node's unanswered calls to it. */
   inFlight: number
+  /** It is back after its node had left the view, so that process never died. */
+  rejoined: boolean
   /** The ids of the operations that it has announced. Undefined if they are unknown. */
   operations: ReadonlySet<number> | undefined
   /** The operations that it has refused for lack of a handler, and until when that is believed, in monotonic ms. */
@@ -139,6 +141,7 @@ export class TargetGroup {
       coordinated,
       listed,
       inFlight: 0,
+      rejoined: false,
       operations: undefined,
       lacks: undefined
     }

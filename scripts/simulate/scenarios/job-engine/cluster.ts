@@ -21,7 +21,7 @@ const SCALED_DOWN: SimulatedNodeOptions = {
   }
 }
 
-class DisklessWorkers extends World {
+export class DisklessWorkers extends World {
   override async place(label: string): Promise<HostSlot> {
     const slot = await super.place(label)
     return label === `node-${SENDER}` ? slot : { ...slot, disk: undefined, marks: undefined }
