@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Context } from '../../src/agent/types.ts'
 import { gate, settlementOf, withMesh } from './fixtures.ts'
 
-const ACKNOWLEDGED = { delivery: 'at-least-once', maxRetries: 0 } as const
+const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 const ONCE = { delivery: 'at-most-once' } as const
 const reasonOf = ({ signal }: Context): unknown => signal.reason?.code
 

@@ -48,7 +48,7 @@ describe('messages between nodes', () => {
     })
   })
 
-  it('survive a short partition, and fail at their retry limit in a long one', async () => {
+  it('survive a short partition whatever their retry limit, and fail after a minute in a long one', async () => {
     await withMesh({ nodes: 2, timeout: 500 }, async (mesh) => {
       let handled = 0
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => void handled++ }))
@@ -59,9 +59,13 @@ describe('messages between nodes', () => {
       await mesh.advance(2_500)
       mesh.heal()
       await mesh.advance(60_000)
-      assert.equal(limited.status, 'rejected')
-      assert.equal(short.status, 'fulfilled', JSON.stringify(short))
-      assert.equal(handled, 1)
+      assert.deepEqual([short.status, limited.status, handled], ['fulfilled', 'fulfilled', 2])
+      mesh.partition([0], [1])
+      const lost = settlementOf(agent.send('worker', 3, { ...ACKNOWLEDGED, maxRetries: 50 }))
+      await mesh.advance(59_000)
+      assert.equal(lost.status, 'pending')
+      await mesh.advance(15_000)
+      assert.deepEqual([lost.code, handled], ['ERR_MAX_RETRIES', 2])
     })
   })
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PROTOCOL as POINT_TO_POINT } from '../../../protocols/point-to-point/constants.ts'
 import { PROTOCOL as REQUESTS } from '../../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../../src/links/link.ts'
-import { settlementOf, withMesh } from '../../agent/fixtures.ts'
+import { settlementOf } from '../../agent/fixtures.ts'
 import { numbers } from '../../kit/numbers.ts'
 import { KeysFixture, type Resident } from '../../security/keys/fixtures.ts'
 
@@ -42,21 +42,23 @@ describe('a message to a host whose circuit is open', () => {
     ['numbered', { duplicateDetection: true }]
   ] as const) {
     it(`waits for the probe and its result: ${what}`, async () => {
-      await withMesh({ nodes: 2 }, async (mesh) => {
-        const ask = () => new Promise(() => {})
-        const receive = () => mesh.sleep(2_000)
-        const worker = await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { ask } }))
-        worker.receive(receive, { concurrency: 100 })
-        const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
-        for (const i of numbers(5)) settlementOf(agent.request('worker', i, { type: 'ask', timeout: 100 }))
-        await mesh.advance(200)
-        await assert.rejects(mesh.run(agent.request('worker', 0, { type: 'ask' })), { code: 'ERR_CIRCUIT_OPEN' })
-        const sends = numbers(20).map((i) =>
-          settlementOf(agent.send('worker', i, { delivery: 'at-least-once', ...options }))
-        )
-        await mesh.advance(20_000)
-        assert.deepEqual(new Set(sends.map(({ status, code }) => code ?? status)), new Set(['fulfilled']))
-      })
+      const fixture = new KeysFixture()
+      const a = await fixture.start('a')
+      const worker = await fixture.run(a.services.agents.register('worker', {}, {}))
+      worker.receive(() => fixture.world.sleep(2_000), { concurrency: 100 }).handle('ask', () => new Promise(() => {}))
+      const b = await fixture.start('b')
+      const agent = await fixture.run(b.services.agents.register('sender', {}, {}))
+      for (const i of numbers(5)) {
+        settlementOf(agent.request('worker', i, { type: 'ask' }))
+        await fixture.advance(50)
+        breakLinks(b, REQUESTS)
+        await fixture.advance(1)
+      }
+      await assert.rejects(fixture.run(agent.request('worker', 0, { type: 'ask' })), { code: 'ERR_CIRCUIT_OPEN' })
+      const send = (i: number) => agent.send('worker', i, { delivery: 'at-least-once', maxRetries: 0, ...options })
+      const sends = numbers(20).map((i) => settlementOf(send(i)))
+      await fixture.advance(4_000)
+      assert.deepEqual(new Set(sends.map(({ status, code }) => code ?? status)), new Set(['fulfilled']))
     })
   }
 })

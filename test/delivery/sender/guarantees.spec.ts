@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { DeadLetter } from '../../../src/index.ts'
+import { START_REPORTS } from '../../../src/messaging/link-state.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { eventsOf, withMesh } from '../../agent/fixtures.ts'
 
@@ -201,7 +202,8 @@ describe('guarantees in memory', () => {
     const guarantee = { timeout: 600_000 }
     await Promise.all(Array.from({ length: 1_500 }, (_, n) => sender.send('worker', n, { durable: true, guarantee })))
     await mesh.advance(1_000)
-    assert.equal(begun, 512)
+    // The messages whose start was reported have left the window.
+    assert.equal(begun, 512 + START_REPORTS)
     await (await sender.send('other', 1, { durable: true })).settled
     assert.equal(others, 1)
   })
