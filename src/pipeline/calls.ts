@@ -4,7 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Clock } from '../base/ports.ts'
-import { acquitSurvivors } from '../delivery/core/worker-loss.ts'
+import { acquitSurvivors, wasAlreadyGone } from '../delivery/core/worker-loss.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
 import { sourceOf } from '../messaging/source.ts'
@@ -64,6 +64,7 @@ export function pipelineCalls({
       })
     },
     acquit: (agent, charges) => acquitSurvivors(charges, router.group(agent), clock.monotonic(), limits.failureTimeout),
+    wasGone: (member, ms) => wasAlreadyGone(member, ms, limits.failureTimeout),
     host: async (name, handlers, wait = {}) => {
       if (router.has(name)) {
         throw new MeshError(

@@ -6,7 +6,7 @@ import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
 import type { Clock, RandomSource, Timer } from '../base/ports.ts'
-import type { Outcome } from '../delivery/core/failure-policy.ts'
+import type { Charges, Outcome } from '../delivery/core/failure-policy.ts'
 import { lossOf } from '../delivery/core/worker-loss.ts'
 import { outcomeOfRequest } from '../delivery/requests/failover.ts'
 import type { Member } from '../routing/core/target-group.ts'
@@ -55,6 +55,8 @@ export class PipelineDriver {
   readonly #owners = new Map<number, ItemOwner>()
   readonly #calls = new Map<number, Cancellation>()
   readonly #timers = new Map<number, Timer>()
+  /** The items that have lost a worker more than once and wait for their next call. */
+  readonly #suspects = new Map<number, { agent: string; charges: Charges }>()
   readonly #effects: PipelineEffect[] = []
   /** Withdrawn items that the machine has not been told of yet. */
   readonly #withdrawn: number[] = []
@@ -209,11 +211,14 @@ export class PipelineDriver {
   }: PipelineEffect & { kind: 'call' }): Promise<void> {
     const cancellation = new Cancellation()
     this.#calls.set(sequence, cancellation)
+    this.#suspects.delete(sequence)
     const began = this.#clock.monotonic()
     const correlation = `${this.#run}/${sequence}`
     let input: PipelineInput
     let member: Member | undefined
+    let sentAt = began
     const sentTo = (chosen: Member): void => {
+      sentAt = this.#clock.monotonic()
       member = chosen
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
     }
@@ -229,16 +234,22 @@ export class PipelineDriver {
       })
       input = { kind: 'succeeded', sequence, attempt, value: data }
     } catch (error) {
-      const outcome = outcomeOfStage(error)
+      const wasGone = member !== undefined && this.#port.wasGone?.(member, this.#clock.monotonic() - sentAt) === true
+      const outcome = outcomeOfStage(error, wasGone)
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
       // A gateway that reports a lost worker is alive itself, so each report counts.
       const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)
-      const worker = outcome === 'crashed' ? process : member?.target.place.peer
+      const isLoss = outcome === 'crashed' || outcome === 'unconfirmed'
+      const worker = isLoss ? process : member?.target.place.peer
+      if (isLoss && charges !== undefined && this.#owners.has(sequence))
+        this.#suspects.set(sequence, { agent: stage.agent, charges })
       input = { kind: 'failed', sequence, attempt, error, outcome, worker }
     }
     this.#flushWithdrawals()
     if (this.#calls.get(sequence) !== cancellation) return
     this.#calls.delete(sequence)
+    // A suspect holds up its stage until it can run alone, which is needless once its worker is back.
+    for (const suspect of this.#suspects.values()) this.#port.acquit?.(suspect.agent, suspect.charges)
     if (input.kind === 'succeeded') this.#latencies.record(stage.name, this.#clock.monotonic() - began)
     this.#handle(input)
   }
@@ -284,13 +295,14 @@ export class PipelineDriver {
   #disown(sequence: number): ItemOwner | undefined {
     const owner = this.#owners.get(sequence)
     this.#owners.delete(sequence)
+    this.#suspects.delete(sequence)
     return owner
   }
 }
 
 /** The request has already waited for a worker as long as it may, so a further wait costs one of the stage's retries. */
-function outcomeOfStage(error: unknown): Outcome {
-  const outcome = outcomeOfRequest(error)
+function outcomeOfStage(error: unknown, wasGone: boolean): Outcome {
+  const outcome = outcomeOfRequest(error, wasGone)
   return outcome === 'not-started' || outcome === 'postponed' ? 'shed' : outcome
 }
 

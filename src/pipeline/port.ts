@@ -5,6 +5,7 @@ import type { Cancellable } from '../base/cancellation.ts'
 import type { Charges } from '../delivery/core/failure-policy.ts'
 import type { StageCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
+import type { Member } from '../routing/core/target-group.ts'
 import type { WaitOptions } from './wait.ts'
 
 export interface StageCall {
@@ -29,6 +30,8 @@ export interface PipelinePort {
   request(agent: string, data: unknown, call: StageCall): Promise<Message>
   /** Takes back the crashes that were charged for workers of the agent that are alive. */
   acquit?(agent: string, charges: Charges): void
+  /** Whether the worker had fallen silent before a call that it was sent `ms` ago. */
+  wasGone?(member: Member, ms: number): boolean
   /** Registers an agent; resolves once the mesh can find it. */
   host(
     agent: string,

@@ -24,6 +24,8 @@ export type Outcome =
   | 'failed'
   /** The worker was lost while the handler ran. */
   | 'crashed'
+  /** The worker was lost before its report of a start was due. The job may have killed it at once, or never started. */
+  | 'unconfirmed'
   /** No retry can succeed. */
   | 'refused'
   /** No retry can succeed, and the fault lies in the call itself. */
@@ -132,6 +134,11 @@ export class Charges {
   failedOn: readonly string[] = []
   /** When each worker was lost. A worker counts once, so a connection that keeps breaking is not a series of crashes. */
   #crashedOn: Map<string, number> | undefined
+  /**
+   * When each worker was lost without a confirmed start. These losses are not added to `crashes`: a job that kills its
+   * workers does so either before or after they report the start, so only one of the two counts is its own.
+   */
+  #unconfirmedOn: Map<string, number> | undefined
   #losses = 0
 
   constructor(retries = 0, crashes = 0) {
@@ -156,7 +163,9 @@ export class Charges {
       case 'disconnected':
         return this.#chargeLoss(limits)
       case 'crashed':
-        this.#chargeCrash(worker, now)
+      case 'unconfirmed':
+        if (outcome === 'crashed' || worker === undefined) this.#chargeCrash(worker, now)
+        else (this.#unconfirmedOn ??= new Map()).set(worker, now)
         return this.isPoison(limits.maxCrashes) ? 'poison' : this.#chargeLoss(limits)
       case 'failed':
         if (worker !== undefined) this.failedOn = [...this.failedOn.slice(1 - MAX_REMEMBERED_FAILURES), worker]
@@ -171,16 +180,19 @@ export class Charges {
       this.#crashedOn!.delete(worker)
       this.crashes--
     }
+    for (const [worker, lostAt] of this.#unconfirmedOn ?? []) {
+      if (survived(worker, lostAt)) this.#unconfirmedOn!.delete(worker)
+    }
   }
 
   /** Takes back every crash, because another job has been found to cause them. */
   clearCrashes(): void {
     this.crashes = 0
-    this.#crashedOn = undefined
+    this.#crashedOn = this.#unconfirmedOn = undefined
   }
 
   isPoison(maxCrashes: number): boolean {
-    return this.crashes >= maxCrashes
+    return this.#workersLost >= maxCrashes
   }
 
   /**
@@ -188,7 +200,11 @@ export class Charges {
    * would serialise every job of a worker that was merely killed.
    */
   isSuspect(maxCrashes: number): boolean {
-    return this.crashes > 0 && this.crashes >= maxCrashes - 1
+    return this.#workersLost > 0 && this.#workersLost >= maxCrashes - 1
+  }
+
+  get #workersLost(): number {
+    return Math.max(this.crashes, this.#unconfirmedOn?.size ?? 0)
   }
 
   #chargeRetry({ maxRetries }: FailureLimits): Verdict {

@@ -25,6 +25,14 @@ function detectionMs(failureTimeout: number): number {
   return 2 * failureTimeout
 }
 
+/**
+ * Whether the worker had fallen silent before a call that it was sent `ms` ago. It has left the view sooner than the
+ * failure detector could have noticed a crash that the call caused.
+ */
+export function wasAlreadyGone(member: Member, ms: number, failureTimeout: number): boolean {
+  return ms < failureTimeout / 4 && !member.target.members.includes(member)
+}
+
 /** Takes back the crashes of the processes that are alive. */
 export function acquitSurvivors(
   charges: Charges,
@@ -97,5 +105,10 @@ export class WorkerLoss {
   /** The job was sent to a worker. */
   sentTo(member: Member): void {
     this.#asked ||= member === this.#member
+  }
+
+  /** The job did not leave this node. A worker that has come back is asked again, because its link may be stale. */
+  notSent(member: Member): void {
+    if (this.excused && member === this.#member) this.#asked = false
   }
 }

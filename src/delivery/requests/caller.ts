@@ -144,7 +144,7 @@ export class Caller {
         },
         failed: (error) => {
           ended(error)
-          const again = this.#nextAttempt(request, call, member, error)
+          const again = this.#nextAttempt(request, call, member, error, began)
           if (again !== undefined) resolve(this.#resolveAndAsk(again, member))
           else reject(this.#failed(request, error, call))
         }
@@ -225,7 +225,7 @@ export class Caller {
       return undefined
     } catch (error) {
       failure = error
-      const again = type === undefined ? undefined : this.#nextAttempt(request, call, member, error)
+      const again = type === undefined ? undefined : this.#nextAttempt(request, call, member, error, began)
       if (again !== undefined) return again
       if (type !== undefined) throw this.#failed(request, error, call)
       // The duration was recorded at the first reply.
@@ -254,7 +254,7 @@ export class Caller {
     router.began(member, type)
     if (member.target.timeoutCircuits?.size)
       router.timeouts.of(member.target, timedCallOf(request))?.enter(links.turn.monotonic)
-    request.options.stage?.sentTo(member)
+    if (request.options.stage !== undefined) this.#router.stageSentTo(request, member)
     try {
       const serve = this.#served(member)
       if (serve !== undefined) {
@@ -275,10 +275,16 @@ export class Caller {
     return peer === self ? serve : foreign.at(peer)?.serve
   }
 
-  #nextAttempt(request: OutgoingRequest, call: OpenCall, member: Member, error: unknown): OutgoingRequest | undefined {
+  #nextAttempt(
+    request: OutgoingRequest,
+    call: OpenCall,
+    member: Member,
+    error: unknown,
+    sentAt: number
+  ): OutgoingRequest | undefined {
     if (!hasCode(error, 'ERR_RETURNED'))
       this.#components.tracer?.failed(request.options.overrides?.parent, member.target.place.peer, error)
-    return failOver(this.#components, request, call, member, error)
+    return failOver(this.#components, request, call, member, error, sentAt)
   }
 
   /** Records the final failure and returns the error for the caller. */

@@ -4,7 +4,7 @@ import { type MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import { Charges, codeOf, type Outcome, outcomeOfError } from '../core/failure-policy.ts'
-import { acquitSurvivors, lossOf } from '../core/worker-loss.ts'
+import { acquitSurvivors, lossOf, wasAlreadyGone } from '../core/worker-loss.ts'
 import { hasCode } from '../failures.ts'
 import { attempted, type CallerComponents, type OpenCall, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
@@ -13,13 +13,18 @@ const MAX_MISSES = 4
 /** Workers that a request passes because they lack its type and have not announced that. */
 const MAX_LACKING = 16
 
-/** The outcome of a request that ended with this error. `started` is what the worker had reported. */
-export function outcomeOfRequest(error: unknown, started?: boolean): Outcome {
+/**
+ * The outcome of a request that ended with this error. `wasGone` says that the worker had fallen silent before the
+ * request was sent, and `started` is what the worker had reported.
+ */
+export function outcomeOfRequest(error: unknown, wasGone: boolean, started?: boolean): Outcome {
   if (!hasCode(error, 'ERR_LINK_CLOSED')) return outcomeOfError(error)
   const { details } = error as MeshError
   if (details?.['interrupted'] === true) return 'interrupted'
+  const report = started ?? details?.['started']
+  if (report !== undefined) return report === false ? 'disconnected' : 'crashed'
   // A start is reported only after a delay, so a worker that has reported nothing may have died of the request.
-  return (started ?? details?.['started']) === false ? 'disconnected' : 'crashed'
+  return wasGone ? 'disconnected' : 'unconfirmed'
 }
 
 /** Returns the request to send next, or undefined if a retry is useless or could run it twice. */
@@ -28,7 +33,8 @@ export function failOver(
   failed: OutgoingRequest,
   call: OpenCall,
   member: Member,
-  error: unknown
+  error: unknown,
+  sentAt: number
 ): OutgoingRequest | undefined {
   // A streamed request body cannot be replayed.
   if (streamOf(failed.data) !== undefined || wasThrown(error)) return undefined
@@ -56,7 +62,8 @@ export function failOver(
   acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
   const policy = { maxRetries: 0, maxCrashes: limits.maxCrashes, durable: false, repeatable: true }
   const worker = lossOf(member, request.attempt)
-  if (charges.judge(outcomeOfRequest(error, call.started), worker, now, policy) !== 'wait') return undefined
+  const outcome = outcomeOfRequest(error, wasAlreadyGone(member, now - sentAt, limits.failureTimeout), call.started)
+  if (charges.judge(outcome, worker, now, policy) !== 'wait') return undefined
   const attempt = request.attempt + 1
   const overrides = attempted(options.overrides, attempt)
   return { ...request, data: call.data, charges, attempt, misses: 0, options: { ...options, overrides } }

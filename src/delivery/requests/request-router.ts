@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { aborted, withDeadline } from '../../base/deadline.ts'
+import type { Template } from '../../messaging/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
@@ -13,6 +14,8 @@ import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoin
 /** A request waits for capacity until its deadline. Only the call of a pipeline stage waits for an absent worker. */
 export class RequestRouter {
   readonly #components: CallerComponents
+  /** The stages that an instance has announced a handler for. */
+  readonly #announced = new WeakSet<Template>()
   stopped = false
 
   constructor(components: CallerComponents) {
@@ -44,6 +47,12 @@ export class RequestRouter {
     }
   }
 
+  /** Records that the call of a pipeline stage goes to a member. */
+  stageSentTo({ template, options }: OutgoingRequest, member: Member): void {
+    if (member.operations?.has(template.operation.id)) this.#announced.add(template)
+    options.stage?.sentTo(member)
+  }
+
   #mustWait({ template, options, data }: OutgoingRequest): boolean {
     return this.#components.pools.mustWait(template, options.constraints) && streamOf(data) === undefined
   }
@@ -69,7 +78,7 @@ export class RequestRouter {
     const { template, options, error } = request
     await this.#bounded(request, Promise.resolve(resolver.widen(template.name)))
     if (router.handles(template, clock.monotonic(), options.constraints)) return
-    if (options.stage?.established !== true) throw error
+    if (options.stage?.established !== true && !this.#announced.has(template)) throw error
     await this.#stall(request, error)
   }
 

@@ -199,7 +199,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const { send, member, loss, run } = attempt
     const { history } = send
     history.error = error
-    if (loss === undefined && run !== 'unsent') history.loss = undefined
+    if (run === 'unsent') history.loss?.notSent(member)
+    else if (loss === undefined) history.loss = undefined
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else if (loss !== undefined) this.#lost(attempt, error)
     else if (error === LINK_FULL) this.#finder.find(send)
