@@ -7,6 +7,7 @@ import { deadLetters } from './dead-letters.ts'
 import { duplicates } from './duplicates.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
+import { jobEngine } from './job-engine.ts'
 import { keyOrder } from './key-order.ts'
 import { keys } from './keys.ts'
 import { messageLoss } from './message-loss.ts'
@@ -27,6 +28,7 @@ export const mutants: readonly Mutant[] = [
   ...causalOrder,
   ...deadLetters,
   ...workerPool,
+  ...jobEngine,
   ...gaps,
   ...queueGroups,
   ...raft,

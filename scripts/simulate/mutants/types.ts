@@ -16,6 +16,7 @@ export type Invariant =
   | 'committed entries are never lost'
   | 'total order'
   | 'a pool shares and finishes its jobs'
+  | 'only its own failures hold a job back'
   | 'a consensus group is consistent'
   | 'a group survives restores'
   | 'gossip converges'

@@ -60,6 +60,7 @@ const claims: readonly Scenario[] = [
   overlays,
   pipeline,
   workerPool,
+  jobEngine,
   flow,
   rateLimits,
   revocations,
@@ -72,5 +73,5 @@ const claims: readonly Scenario[] = [
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]
 
-/** Large experiments that report figures, and scenarios that do not hold yet. They run only when named. */
-export const experiments: readonly Scenario[] = [hyparview1000, hyparview10000, jobEngine]
+/** Large experiments that report figures. They run only when named. */
+export const experiments: readonly Scenario[] = [hyparview1000, hyparview10000]

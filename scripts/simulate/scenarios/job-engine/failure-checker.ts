@@ -36,7 +36,8 @@ function isOwnFault(history: History, job: Job, code: string): boolean {
   const failures = runsThat(job, 'failed').length
   const isPoison = crashesOf(job) >= MAX_CRASHES
   if (job.path === 'queue') return isPoison
-  if (job.path === 'pipeline') return failures > MAX_RETRIES || isPoison
+  // As released, a stage call that an overloaded worker sheds costs one of the stage's retries.
+  if (job.path === 'pipeline') return failures + history.shed - job.shedBefore > MAX_RETRIES || isPoison
   if (code === 'ERR_POISON') return isPoison
   if (code !== 'ERR_MAX_RETRIES') return false
   return job.path === 'no-retries' ? mayHaveBeenCutShort(history, job) : failures > MAX_RETRIES
@@ -44,12 +45,24 @@ function isOwnFault(history: History, job: Job, code: string): boolean {
 
 /** Whether a job that must not repeat has had its one run, as far as the sender can tell. */
 function mayHaveBeenCutShort(history: History, job: Job): boolean {
-  if (history.metOutage(job.submittedAt) || history.lostSince(job.submittedAt).length > 0) return true
+  if (history.metFault(job.submittedAt) || crossedStop(history, job)) return true
   return job.runs.some(({ state, handler }) => state !== 'completed' || handler.worker.state !== 'up')
+}
+
+/** A worker can stop while a large job is still arriving. The sender then sees a closed link and no answer. */
+function crossedStop({ workers, now }: History, job: Job): boolean {
+  if (job.bytes === 0) return false
+  return workers.some(
+    ({ state, endedAt, lastListedAt }) =>
+      state !== 'up' && endedAt > now - TRANSIT_MS && lastListedAt + 2 * TRANSIT_MS >= job.submittedAt
+  )
 }
 
 function isRejectedAtOnce(history: History, job: Job, code: string): boolean {
   if (isDurable(job) || job.path === 'queue' || job.runs.length > 0) return false
+  // A fault delays the first answer, which is still final if the type has had no handler in the meantime.
+  const isLateRefusal = history.metFault(job.submittedAt) && history.lastUsableAt(job.type) < job.submittedAt
+  if (code === 'ERR_NO_HANDLER' && isLateRefusal) return true
   if (history.now > job.submittedAt + TOLERANCE_MS) return false
   if (code === 'ERR_NO_HANDLER') return !wasUsable(history, job, job.submittedAt)
   if (code !== 'ERR_NO_RESPONDERS' || job.hadHost) return false
@@ -60,15 +73,24 @@ function hasTimedOut(history: History, job: Job, code: string): boolean {
   if (job.path === 'queue') return false
   const lastUsableAt = history.lastUsableAt(job.type)
   // A stage's minute may have begun before the item arrived, when the name lost its last host.
-  if (job.path === 'pipeline') return hasPassed(history, lastUsableAt, STALL_LIMIT_MS)
+  if (job.path === 'pipeline')
+    return hasPassed(history, lastUsableAt, STALL_LIMIT_MS) || hasSeenNoProgress(history, job)
   const stalledAt = Math.max(job.submittedAt, lastUsableAt)
   if (code === 'ERR_NO_HANDLER') {
     const limit = isDurable(job) ? NO_HANDLER_LIMIT_MS : STALL_LIMIT_MS
     return hasPassed(history, stalledAt, limit) && history.lastHostAt > history.now - TOLERANCE_MS
   }
   if (!isDurable(job)) return code === 'ERR_MAX_RETRIES' && hasPassed(history, stalledAt, STALL_LIMIT_MS)
-  if (code === 'ERR_TTL') return hasPassed(history, job.submittedAt, job.lifetime ?? Infinity)
+  // A job that is postponed beyond its `ttl` fails without waiting for it.
+  const delay = job.runs.at(-1)?.state === 'postponed' ? job.postponeBy : 0
+  if (code === 'ERR_TTL') return hasPassed(history, job.submittedAt - delay, job.lifetime ?? Infinity)
   return code === 'ERR_WORKER_LOST' && job.path === 'exactly-once' && hasOutwaitedLostWorker(history, job)
+}
+
+/** A worker that came and went without running a job of the type does not restart the minute. */
+function hasSeenNoProgress(history: History, job: Job): boolean {
+  const since = Math.max(job.submittedAt, history.lastProgressAt(job.type))
+  return hasPassed(history, since, STALL_LIMIT_MS) && !wasUsable(history, job, history.now)
 }
 
 function hasOutwaitedLostWorker(history: History, job: Job): boolean {
@@ -85,9 +107,17 @@ function requestMayFail(history: History, job: Job, code: string): boolean {
   if (job.runs.at(-1)?.state === 'failed' || crashesOf(job) >= MAX_CRASHES) return true
   if (job.path === 'request' && mayHaveBeenCutShort(history, job)) return true
   if (code === 'ERR_QUEUE_FULL' && mayFillLink(history)) return true
+  if (code === 'ERR_OVERLOADED') return mayBeShed(history, job)
   if (wasUsable(history, job, history.now - TRANSIT_MS)) return false
   // A request that was cut short and cannot be repeated anywhere may report either fact.
   return UNACCEPTED.includes(code) || mayHaveBeenCutShort(history, job)
+}
+
+/** A worker with a standing queue sheds calls. The call fails only if no usable worker has had a free slot. */
+function mayBeShed(history: History, job: Job): boolean {
+  const since = history.now - TRANSIT_MS
+  const handlers = history.handlersOf(job.type).filter((handler) => history.usableSince(handler) <= since)
+  return handlers.every(({ running, concurrency, freeSince }) => running === concurrency || freeSince > since)
 }
 
 /** A request is rejected at once if the send queue of its link is full. */

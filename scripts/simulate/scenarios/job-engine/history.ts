@@ -42,6 +42,7 @@ export class History {
   /** The intervals between two samples in which the sender listed an instance. */
   readonly #hosted: { from: number; to: number }[] = []
   #sampledAt = 0
+  #shedByEnded = 0
   /** Infinite during an outage. */
   #healedAt = -Infinity
   /** When the first worker was reachable again after the sender had lost all of them. Infinite until then. */
@@ -59,6 +60,14 @@ export class History {
 
   get inOutage(): boolean {
     return this.#healedAt === Infinity
+  }
+
+  /** How many calls all workers have shed so far. */
+  get shed(): number {
+    return this.workers.reduce(
+      (sum, worker) => (hasEnded(worker) ? sum : sum + this.#shedBy(worker)),
+      this.#shedByEnded
+    )
   }
 
   /** The peer IDs of the instances that the sender lists. */
@@ -84,6 +93,7 @@ export class History {
   }
 
   workerEnded(worker: Worker, state: 'stopped' | 'crashed'): void {
+    this.#shedByEnded += this.#shedBy(worker)
     worker.state = state
     worker.endedAt = this.now
     worker.reachableSince = Infinity
@@ -112,6 +122,7 @@ export class History {
     const worker = this.workers.find((one) => one.peer === peer)
     const fields = [worker && `node-${worker.node}`, type, duration ?? coolDown, reason, code]
     this.note(`event ${[kind, ...fields].filter((field) => field !== undefined).join(' ')}`)
+    if (kind === 'agent-down' && worker !== undefined) worker.lastLeftAt = this.now
     if (kind === 'jobs-waiting' && reason === 'worker-lost') this.lossReportedAt = this.now
     for (const handler of worker?.handlers ?? []) {
       if (type !== undefined && type !== handler.type) continue
@@ -150,6 +161,23 @@ export class History {
     return this.workers.filter(({ lost, lastListedAt }) => lost && lastListedAt + 2 * TRANSIT_MS >= since)
   }
 
+  /** Whether the sender has met an outage or a lost worker after `since`. */
+  metFault(since: number): boolean {
+    return this.metOutage(since) || this.lostSince(since).length > 0
+  }
+
+  /** Whether the sender gave the worker up for dead after `since` and kept another. That looks like a crash. */
+  leftAlone(worker: Worker, since: number): boolean {
+    const stayed = (other: Worker): boolean => !hasEnded(other) && other.lastLeftAt < worker.lastLeftAt - DETECTION_MS
+    return worker.lastLeftAt > since && this.workers.some(stayed)
+  }
+
+  /** The last time at which a job of the type was running. */
+  lastProgressAt(type: string): number {
+    const runs = this.jobs.flatMap((job) => (job.type === type ? job.runs : []))
+    return Math.min(this.now, Math.max(...runs.map(({ endedAt }) => endedAt)))
+  }
+
   /** The handlers of a type on workers that have not ended. */
   handlersOf(type: string): Handler[] {
     return this.workers.flatMap((worker) => (hasEnded(worker) ? [] : worker.handlers.filter((h) => h.type === type)))
@@ -183,6 +211,10 @@ export class History {
       workers: this.workers.filter((worker) => !hasEnded(worker)).map((worker) => describeWorker(worker, job)),
       events: this.#events.slice(-RECENT_EVENTS)
     })
+  }
+
+  #shedBy({ node }: Worker): number {
+    return this.#mesh.nodes[node]!.counters().shed
   }
 
   #sampleWorker(worker: Worker, listed: boolean): void {

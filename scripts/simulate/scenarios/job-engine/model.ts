@@ -53,6 +53,8 @@ export interface Job {
   readonly submittedAt: number
   /** Whether the sender listed an instance of the agent when the job was submitted. */
   readonly hadHost: boolean
+  /** How many calls the workers had shed when it was submitted. */
+  readonly shedBefore: number
   readonly runs: Run[]
   commits: number
   /** `'succeeded'` or an error code. */
@@ -84,6 +86,8 @@ export interface Worker {
   lastContactAt: number
   /** The last time at which the sender listed it. */
   lastListedAt: number
+  /** The last time at which the sender removed it from its view. */
+  lastLeftAt: number
   /** The last time at which it was still missing although the sender had waited for it after an outage. */
   overdueAt: number
   /** It ended without the sender's knowledge: it crashed, or it stopped while the two had no contact. */

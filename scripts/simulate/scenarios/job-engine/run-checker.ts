@@ -18,22 +18,25 @@ export function checkStart(history: History, job: Job, handler: Handler): void {
   const must = (holds: boolean, invariant: string): void =>
     history.must(holds, invariant, job, { startsOn: `node-${handler.worker.node}` })
   must(handler.running < handler.concurrency, 'a handler never exceeds its concurrency')
-  must(keepsKeyOrder(history, job) || metFault(history, job.submittedAt), 'jobs with one key run in order')
+  must(keepsKeyOrder(history, job) || history.metFault(job.submittedAt), 'jobs with one key run in order')
   const previous = job.runs.at(-1)
   if (previous === undefined) return
 
   must(job.path !== 'request' && job.path !== 'no-retries', 'a job that must not repeat starts once')
   if (job.path === 'exactly-once') must(mayMove(previous, handler), 'an exactly-once job stays with a silent worker')
   if (history.metOutage(previous.startedAt)) {
-    must(!mustBeAdopted(job, previous), 'a run that survived an outage is adopted')
+    const seemsCrashed = history.leftAlone(previous.handler.worker, previous.startedAt)
+    must(seemsCrashed || !mustBeAdopted(job, previous), 'a run that survived an outage is adopted')
     return
   }
   if (wasLost(previous)) return
+  // An outage can leave two copies in a worker's queue, and a worker keeps no record of a message that is not durable.
+  if (previous.state === 'completed' && !isDurable(job) && history.metOutage(job.submittedAt)) return
   must(!hasSurvived(previous), 'a job runs again only after a setback')
   if (previous.state === 'postponed') {
     must(history.now >= previous.endedAt + job.postponeBy - 1, 'a postponed job waits for its delay')
   }
-  if (job.path === 'queue' || metFault(history, job.submittedAt)) return
+  if (job.path === 'queue' || history.metFault(job.submittedAt)) return
   must(runsThat(job, 'failed').length <= MAX_RETRIES, 'a job has at most maxRetries retries')
   must(!overlooksWorker(history, job, handler, previous), 'a retry goes to a worker that has not failed the job')
 }
@@ -50,10 +53,6 @@ function keepsKeyOrder(history: History, job: Job): boolean {
 
 function isRunningUndisturbed({ state, handler }: Run): boolean {
   return state === 'running' && handler.worker.state === 'up'
-}
-
-function metFault(history: History, since: number): boolean {
-  return history.metOutage(since) || history.lostSince(since).length > 0
 }
 
 function mayMove(previous: Run, handler: Handler): boolean {

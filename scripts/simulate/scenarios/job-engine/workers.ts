@@ -68,6 +68,7 @@ export class Workers {
       reachableSince: Infinity,
       lastContactAt: history.now,
       lastListedAt: -Infinity,
+      lastLeftAt: -Infinity,
       overdueAt: -Infinity,
       lost: false
     }
@@ -170,7 +171,7 @@ export class Workers {
     history.endRun(run, state)
     if (state === 'failed') throw new JobError(`job ${job.number} failed`)
     if (state === 'aborted') throw ctx!.signal.reason
-    if (state === 'postponed') postpone(ctx!, job.postponeBy)
+    if (state === 'postponed') ctx!.postpone(job.postponeBy)
     else if (job.path === 'exactly-once') await this.#commit(job, run, ctx!)
     else if (job.path === 'queue') history.settle(job, 'succeeded')
   }
@@ -215,10 +216,4 @@ class JobError extends Error {}
 /** The code of a process that has ended does not continue. */
 function never(): Promise<never> {
   return new Promise(() => {})
-}
-
-/** Uses `nak`, which costs a retry, where the context has no `postpone`. */
-function postpone(ctx: Context & { postpone?: (ms: number) => void }, ms: number): void {
-  if (ctx.postpone === undefined) ctx.nak(ms)
-  else ctx.postpone(ms)
 }

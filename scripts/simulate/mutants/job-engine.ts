@@ -1,0 +1,57 @@
+/** Mutants of the job engine: jobs that fail without a fault of their own, and jobs that wait beside idle workers. */
+
+import type { Mutant } from './types.ts'
+
+const ENGINE = { guarantee: 'only its own failures hold a job back', scenario: 'job-engine' } as const
+
+/** The check in `failure-checker.ts` detects these. */
+const wrongFailures: readonly Mutant[] = [
+  {
+    ...ENGINE,
+    name: 'a graceful stop ends the job that it interrupts',
+    file: 'src/delivery/core/failure-policy.ts',
+    find: "return limits.repeatable ? 'wait' : 'exhausted'",
+    replace: "return 'exhausted'"
+  },
+  {
+    ...ENGINE,
+    name: 'a postponement costs a retry',
+    file: 'src/delivery/core/failure-policy.ts',
+    find: "['ERR_POSTPONED', 'postponed']",
+    replace: "['ERR_POSTPONED', 'failed']"
+  },
+  {
+    ...ENGINE,
+    name: 'a job waits only ten seconds for a worker',
+    file: 'src/delivery/core/failure-policy.ts',
+    find: 'STALL_LIMIT_MS = 60_000',
+    replace: 'STALL_LIMIT_MS = 10_000'
+  }
+]
+
+/** The check in `wait-checker.ts` detects these. */
+const idleWorkers: readonly Mutant[] = [
+  {
+    ...ENGINE,
+    name: 'a backlog reserves at one worker at a time',
+    file: 'src/delivery/sender/job-pools.ts',
+    find: 'else if (budget > 0 && this.#reserve(target))',
+    replace: 'else if (this.#reservations.size === 0 && this.#reserve(target))'
+  },
+  {
+    ...ENGINE,
+    name: 'a new worker does not wake the jobs that wait for one',
+    file: 'src/delivery/sender/stalled-jobs.ts',
+    find: 'const stalls = [...(this.#stalls.get(agent)?.values() ?? [])]',
+    replace: 'const stalls = []'
+  },
+  {
+    ...ENGINE,
+    name: 'a postponed job waits three times its delay',
+    file: 'src/delivery/sender/attempt-runner.ts',
+    find: 'Math.min(requested, MAX_RETRY_AFTER)',
+    replace: 'Math.min(3 * requested, MAX_RETRY_AFTER)'
+  }
+]
+
+export const jobEngine: readonly Mutant[] = [...wrongFailures, ...idleWorkers]
