@@ -17,7 +17,7 @@ export interface AgentNode {
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>
   /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
-  place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
+  nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   /** The instances known now. If `instance` is undefined, the receiving node chooses one. */
   members(name: string): { peer: string; instance: string | undefined }[]
   /** Looks the name up in the directory. Rejects with `ERR_NO_RESPONDERS`. */

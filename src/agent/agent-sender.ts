@@ -26,14 +26,14 @@ export class AgentSender {
     return this.#templates.source
   }
 
-  /** `place` is the total-order number of a `to: 'all'` send. */
-  one(target: Target, data: unknown, options: SendOptions, place?: number): Promise<Receipt> {
+  /** `sequence` is the total-order number of a `to: 'all'` send. */
+  one(target: Target, data: unknown, options: SendOptions, sequence?: number): Promise<Receipt> {
     checkSendOptions(options)
     const template = this.#templates.for(target, options)
     const overrides =
       template.group === undefined
         ? overridesOf(this.#node, template, options)
-        : orderedOverrides(this.#node, template, options, place)
+        : orderedOverrides(this.#node, template, options, sequence)
     if (options.signal?.aborted) throw aborted(options.signal)
     if (isScheduled(options)) {
       return this.#node.schedule(template, data, overrides, scheduleOf(options, this.#node.wallClock()))
@@ -54,22 +54,22 @@ export class AgentSender {
       return awaitedTogether(() => fanOut(this.#node, target, template, options, send))
     }
     const kept = cloneData(data)
-    const place = (): Promise<number> => this.#placeForAll(template, options)
+    const sequence = (): Promise<number> => this.#sequenceForAll(template, options)
     return fanOut(
       this.#node,
       target,
       template,
       options,
       (member, number) => this.one(member, kept, rest, number),
-      place
+      sequence
     )
   }
 
   /** Obtains one sequence number for all copies. */
-  #placeForAll(template: Template, options: SendOptions): Promise<number> {
+  #sequenceForAll(template: Template, options: SendOptions): Promise<number> {
     const { id, key = '', timeout = Number.POSITIVE_INFINITY, signal } = options
-    const place = this.#node.place(template, id, key, Math.min(timeout, template.timeout))
-    return this.#node.withDeadline(place, { signal })
+    const sequence = this.#node.nextSequence(template, id, key, Math.min(timeout, template.timeout))
+    return this.#node.withDeadline(sequence, { signal })
   }
 }
 

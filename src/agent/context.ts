@@ -44,7 +44,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   /** The handler's deadline in monotonic ms. `slot` is its index in the deadline heap. */
   at = Number.POSITIVE_INFINITY
   slot = -1
-  place = -1
+  setIndex = -1
   /** The handler, and its start in monotonic ms. The start is set once the run continues asynchronously. */
   owner: RunOwner | undefined
   startedAt: number | undefined
@@ -126,7 +126,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   again(): void {
     if (this.settled) return
     this.settled = true
-    if (this.inbound.place === undefined) this.inbound.done()
+    if (this.inbound.position === undefined) this.inbound.done()
     else this.inbound.again()
     this.#succeeded()
   }

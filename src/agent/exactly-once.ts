@@ -104,7 +104,7 @@ class Run implements Context {
   readonly #transaction: Transaction
   /** Records the delivery in the shared log before the sender gets its acknowledgement. */
   readonly #deliveryRecord: Transaction | undefined
-  #over = false
+  #finished = false
   /** A commit conflicted, and none has succeeded since. */
   #conflicted = false
   #commit: Promise<void> | undefined
@@ -117,7 +117,7 @@ class Run implements Context {
 
   /** Ends the run, waits for its commit and resolves with whether that conflicted. */
   async end(): Promise<boolean> {
-    this.#over = true
+    this.#finished = true
     await this.#commit?.catch(() => {})
     return this.#conflicted
   }
@@ -139,7 +139,7 @@ class Run implements Context {
   }
 
   ack(): void {
-    if (this.#over || this.#context.settled) return
+    if (this.#finished || this.#context.settled) return
     this.#conflicted = false
     if (this.#deliveryRecord === undefined) this.#context.ack()
     // On failure, `complete` has already rejected the message.
@@ -147,19 +147,19 @@ class Run implements Context {
   }
 
   nak(delay?: number): void {
-    if (!this.#over) this.#context.nak(delay)
+    if (!this.#finished) this.#context.nak(delay)
   }
 
   postpone(ms: number): void {
-    if (!this.#over) this.#context.postpone(ms)
+    if (!this.#finished) this.#context.postpone(ms)
   }
 
   term(reason?: string): void {
-    if (!this.#over) this.#context.term(reason)
+    if (!this.#finished) this.#context.term(reason)
   }
 
   working(): void {
-    if (!this.#over) this.#context.working()
+    if (!this.#finished) this.#context.working()
   }
 
   commit(changes: readonly StateChange[] = []): Promise<void> {
@@ -168,7 +168,7 @@ class Run implements Context {
   }
 
   async #complete(changes: readonly StateChange[]): Promise<void> {
-    if (this.#over)
+    if (this.#finished)
       throw new MeshError(
         'ERR_SETTLED',
         'Cannot commit after the handler has returned. Await `ctx.commit()` inside the handler.'

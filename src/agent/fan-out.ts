@@ -13,7 +13,7 @@ interface Instance {
 }
 
 /**
- * Sends to every known instance. `place` obtains the total-order number that all copies share. Rejects with
+ * Sends to every known instance. `nextSequence` obtains the total-order number that all copies share. Rejects with
  * `ERR_NO_RESPONDERS`, or as `receiptsOf` does.
  */
 export async function fanOut(
@@ -22,13 +22,13 @@ export async function fanOut(
   template: Template,
   wait: WaitOptions,
   send: (member: Target, number: number | undefined) => Promise<Receipt>,
-  place?: () => Promise<number>
+  nextSequence?: () => Promise<number>
 ): Promise<Receipt[]> {
   const { name } = partsOf(target)
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
   if (node.members(name).length === 0) await node.resolve(name, wait)
   const members = copyTargets(matchingMembers(node, target), template)
-  const number = place === undefined ? undefined : await place()
+  const number = nextSequence === undefined ? undefined : await nextSequence()
   // `async` keeps a synchronous throw from preventing the other sends.
   const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))
   return receiptsOf(members, await Promise.allSettled(results))

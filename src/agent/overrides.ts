@@ -38,16 +38,16 @@ export function overridesOf(node: Sender, template: Template, options: SendOptio
 }
 
 /**
- * In total order, messages without a key share the key `''` and so go to one instance. `place` is the sequence number
+ * In total order, messages without a key share the key `''` and so go to one instance. `sequence` is the sequence number
  * of a `to: 'all'` send.
  */
 export function orderedOverrides(
   node: Sender,
   template: Template,
   options: SendOptions,
-  place: number | undefined
+  sequence: number | undefined
 ): SendOverrides | undefined {
   const overrides = overridesOf(node, template, options.key === undefined ? { ...options, key: '' } : options)!
-  if (place === undefined) return overrides
-  return { ...overrides, extra: { ...overrides.extra, sequence: place, series: 'all' } }
+  if (sequence === undefined) return overrides
+  return { ...overrides, extra: { ...overrides.extra, sequence, series: 'all' } }
 }

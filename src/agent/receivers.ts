@@ -238,9 +238,9 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.#preparing = false
     const { cancelled } = inbound.lease!
     if (cancelled) inbound.refuse(CANCELLED)
-    const over = cancelled || this.#invoke(inbound, key, alone ? release : undefined)
-    if (over || !alone) release()
-    this.#proceed(over ? key : undefined)
+    const finished = cancelled || this.#invoke(inbound, key, alone ? release : undefined)
+    if (finished || !alone) release()
+    this.#proceed(finished ? key : undefined)
   }
 
   /** Calls the handler and returns whether the run is over. Otherwise `ended` is called when it ends or is aborted. */
@@ -315,11 +315,11 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.running++
     // The slot now bounds the message, so the sender can use its credit for others.
     if (context.inbound.lease !== undefined) context.inbound.release()
-    let over = false
+    let finished = false
     let tail = false
     let returned: (() => void) | undefined
     const finish = (): void => {
-      over = true
+      finished = true
       context.renew = undefined
       this.#stats.end(began)
       this.#host.timerQueue.remove(context)
@@ -344,7 +344,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     // The next handler sees what this one has committed, so it need not wait for the disk. The key stays taken.
     if (this.#exactlyOnce) {
       context.committed = () => {
-        if (over || tail || returned !== undefined || this.#committing >= MAX_COMMITTING) return
+        if (finished || tail || returned !== undefined || this.#committing >= MAX_COMMITTING) return
         tail = true
         this.#committing++
         this.running--

@@ -112,7 +112,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (this.#cancelled++ > 0) return
     this.#host.clock.endOfTurn(() => {
       this.#cancelled = 0
-      this.extract((call) => call.over)
+      this.extract((call) => call.finished)
       this.advance()
     })
   }
@@ -158,7 +158,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   #run(call: ServedCall): void {
     call.release()
-    if (call.over) return
+    if (call.finished) return
     const expires = call.message.qos?.deadline
     if (expires !== undefined && this.#host.clock.now() > expires) {
       call.fail(new MeshError('ERR_TTL', "The request's ttl expired before it was handled."))
@@ -178,7 +178,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       stopStream: undefined,
       owner: this,
       startedAt: undefined,
-      place: -1,
+      setIndex: -1,
       watched: undefined,
       unwatched: undefined
     }
@@ -215,14 +215,14 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #occupy(work: PromiseLike<void>, run: Run, began: number, startedAt: number): void {
     const { call } = run
     const timer = this.#limit(run)
-    let over = false
+    let finished = false
     let returned: (() => void) | undefined
     this.running++
     run.startedAt = startedAt
     this.#host.handling.calls.add(run)
     const finish = (): void => {
-      if (over) return
-      over = true
+      if (finished) return
+      finished = true
       timer?.cancel()
       returned?.()
       this.#stats.end(began)
@@ -239,7 +239,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     })
     call.onCancel = () => {
       if (run.phase === 'reply') finish()
-      if (over) return
+      if (finished) return
       // A generator that awaits a quiet source cannot be ended. Such streams must not use up the default limit.
       const release = run.phase === 'stream' && this.#defaultConcurrency ? finish : undefined
       returned = this.abandon(call.message, startedAt, call.signal.reason, release)
@@ -258,7 +258,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       this.#maxDuration === undefined && (run.phase === 'stream' || call.streamed === true)
     if (limit === Infinity || isExempt()) return undefined
     return this.#host.clock.after(limit, () => {
-      if (call.over || isExempt()) return
+      if (call.finished || isExempt()) return
       this.#stats.failed++
       call.abort(exceededMaxDuration(this.#host.name, limit))
     })
@@ -332,7 +332,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   }
 
   #reply(call: ServedCall, value: unknown): void {
-    if (call.over) return
+    if (call.finished) return
     const attributes = this.#host.attributes(call.message.type)
     try {
       if (call.stream) {
@@ -362,7 +362,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       )
     }
     const attributes = this.#host.attributes(call.message.type)
-    while (!call.over) {
+    while (!call.finished) {
       const { done, value } = await iterator.next()
       if (done === true) return call.end()
       try {

@@ -52,7 +52,7 @@ interface Offer {
   readonly timer: Timer
   slots: number
   /** Monotonic ms. Undefined once the first job has arrived. */
-  madeAt: number | undefined
+  offeredAt: number | undefined
 }
 
 export interface SlotOffersComponents {
@@ -100,8 +100,8 @@ export class SlotOffers {
     }
     const offer = this.#offers.get(flow)?.[0]
     if (offer === undefined || !isMovable(job)) return false
-    if (offer.madeAt !== undefined) offer.queue.prefetch.fetched(this.#clock.monotonic() - offer.madeAt)
-    offer.madeAt = undefined
+    if (offer.offeredAt !== undefined) offer.queue.prefetch.fetched(this.#clock.monotonic() - offer.offeredAt)
+    offer.offeredAt = undefined
     offer.slots--
     offer.queue.offered--
     offer.queue.pushOffered(job, offer.kept)
@@ -191,11 +191,11 @@ export class SlotOffers {
     } catch (error) {
       call.fail(error)
     }
-    if (call.over) return
+    if (call.finished) return
     const flow = flowOf(call)
     const withdraw = (): void => this.#withdraw(flow, offer)
     const timer = this.#clock.after(OFFER_TIMEOUT_MS, withdraw)
-    const offer: Offer = { call, queue, slots, kept, timer, madeAt: this.#clock.monotonic() }
+    const offer: Offer = { call, queue, slots, kept, timer, offeredAt: this.#clock.monotonic() }
     call.onCancel = withdraw
     queue.offered += slots
     this.#offers.set(flow, [...(this.#offers.get(flow) ?? []), offer])

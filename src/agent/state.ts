@@ -40,7 +40,7 @@ export class AgentStateStore implements AgentState {
     if (stateBackend.ordered) {
       for await (const key of this.keys(stateBackend)) {
         const value = await this.get(key)
-        if (stateBackend.version(this.place(key)) !== 0) yield [key, value]
+        if (stateBackend.version(this.storeKey(key)) !== 0) yield [key, value]
       }
     } else {
       for (const { key, value } of (await this.list(stateBackend)).values) yield [key, value]
@@ -51,39 +51,39 @@ export class AgentStateStore implements AgentState {
 
   /** Includes writes that are not yet on disk. */
   async peek(key: string): Promise<Payload | undefined> {
-    const bytes = await this.stateBackend.get(this.place(key))
+    const bytes = await this.stateBackend.get(this.storeKey(key))
     return bytes === undefined ? undefined : decoded(bytes)
   }
 
   async *keys(stateBackend: LocalStateBackend): AsyncGenerator<string> {
-    for await (const [place] of stateBackend.entries(this.prefix)) {
-      if (place !== this.prefix) yield place.slice(this.prefix.length)
+    for await (const [storeKey] of stateBackend.entries(this.prefix)) {
+      if (storeKey !== this.prefix) yield storeKey.slice(this.prefix.length)
     }
   }
 
   async read(
-    place: string,
+    storeKey: string,
     stateBackend: ReplicatedStateBackend
   ): Promise<{ value: Payload | undefined; version: number }> {
-    const { value, version } = await stateBackend.read(place)
+    const { value, version } = await stateBackend.read(storeKey)
     return { value: value && decoded(value), version }
   }
 
   /** Returns all entries and the version of the key-set marker. */
   async list(
     stateBackend: ReplicatedStateBackend
-  ): Promise<{ version: number; values: { place: string; key: string; value: Payload; version: number }[] }> {
+  ): Promise<{ version: number; values: { storeKey: string; key: string; value: Payload; version: number }[] }> {
     const values = []
     let keys = 0
-    for (const [place, { value, version }] of await stateBackend.list(this.prefix)) {
-      if (place === this.prefix) keys = version
-      else values.push({ place, key: place.slice(this.prefix.length), value: decoded(value!), version })
+    for (const [storeKey, { value, version }] of await stateBackend.list(this.prefix)) {
+      if (storeKey === this.prefix) keys = version
+      else values.push({ storeKey, key: storeKey.slice(this.prefix.length), value: decoded(value!), version })
     }
     return { version: keys, values }
   }
 
   /** Returns the storage key. Throws `ERR_CONFIG` if `key` is invalid. */
-  place(key: string): string {
+  storeKey(key: string): string {
     if (typeof key !== 'string' || key === '' || !key.isWellFormed() || Buffer.byteLength(key) > MAX_KEY_BYTES) {
       throw invalidOption('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
     }
@@ -95,7 +95,7 @@ export class AgentStateStore implements AgentState {
    * Encodes the changes, and updates the key-set marker if they may add or remove a key. Throws `ERR_CONFIG` or
    * `ERR_UNREPRESENTABLE`.
    */
-  encode(changes: readonly StateChange[], known: { version(place: string): number | undefined }): Change[] {
+  encode(changes: readonly StateChange[], known: { version(storeKey: string): number | undefined }): Change[] {
     if (!Array.isArray(changes)) throw invalidOption('changes', 'a list of puts and deletes')
     const encoded = changes.map((change: StateChange) => this.#encode(change))
     // If a version is unknown, assume that the key set changes.
@@ -110,9 +110,9 @@ export class AgentStateStore implements AgentState {
   #encode(change: StateChange): Change {
     switch (change?.type) {
       case 'put':
-        return { key: this.place(change.key), value: encodeData(change.value, 'messagepack') }
+        return { key: this.storeKey(change.key), value: encodeData(change.value, 'messagepack') }
       case 'delete':
-        return { key: this.place(change.key), value: undefined }
+        return { key: this.storeKey(change.key), value: undefined }
       default:
         throw invalidOption('changes', `a list of { type: 'put', key, value } and { type: 'delete', key }`)
     }

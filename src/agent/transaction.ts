@@ -32,13 +32,13 @@ export class Transaction implements AgentState {
 
   async get(key: string): Promise<Payload | undefined> {
     const stateBackend = this.#stateBackend
-    const place = this.#space.place(key)
+    const storeKey = this.#space.storeKey(key)
     if (stateBackend.ordered) {
-      this.#note(place, stateBackend.version(place))
+      this.#note(storeKey, stateBackend.version(storeKey))
       return this.#early ? this.#space.peek(key) : this.#space.get(key)
     }
-    const { value, version } = await this.#space.read(place, stateBackend)
-    this.#found(place, version)
+    const { value, version } = await this.#space.read(storeKey, stateBackend)
+    this.#found(storeKey, version)
     return value
   }
 
@@ -50,14 +50,14 @@ export class Transaction implements AgentState {
       this.#note(prefix, stateBackend.version(prefix))
       for await (const key of this.#space.keys(stateBackend)) {
         const value = await this.get(key)
-        if (stateBackend.version(this.#space.place(key)) !== 0) yield [key, value]
+        if (stateBackend.version(this.#space.storeKey(key)) !== 0) yield [key, value]
       }
       return
     }
     const { version: keys, values } = await this.#space.list(stateBackend)
     this.#found(prefix, keys)
-    for (const { place, key, value, version } of values) {
-      this.#found(place, version)
+    for (const { storeKey, key, value, version } of values) {
+      this.#found(storeKey, version)
       yield [key, value]
     }
   }
@@ -73,8 +73,8 @@ export class Transaction implements AgentState {
   }
 
   /** The version that was read, if any. */
-  version(place: string): number | undefined {
-    return this.#reads.get(place)
+  version(storeKey: string): number | undefined {
+    return this.#reads.get(storeKey)
   }
 
   /** Clears the read set. */
@@ -82,14 +82,14 @@ export class Transaction implements AgentState {
     this.#reads.clear()
   }
 
-  #note(place: string, version: number): void {
-    if (!this.#reads.has(place)) this.#reads.set(place, version)
+  #note(storeKey: string, version: number): void {
+    if (!this.#reads.has(storeKey)) this.#reads.set(storeKey, version)
   }
 
   /** Records a version. If two reads of one key disagree, the commit must conflict. */
-  #found(place: string, version: number): void {
-    const known = this.#reads.get(place)
-    this.#reads.set(place, known === undefined || known === version ? version : CHANGED)
+  #found(storeKey: string, version: number): void {
+    const known = this.#reads.get(storeKey)
+    this.#reads.set(storeKey, known === undefined || known === version ? version : CHANGED)
   }
 }
 

@@ -20,7 +20,7 @@ export interface InboundSink {
 export class DatagramInbound implements Inbound, OrderedMessage {
   readonly message: WireMessage
   readonly peer: string
-  readonly place = undefined
+  readonly position = undefined
   readonly attempt: number
   readonly bytes: number
   readonly published = false

@@ -23,7 +23,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   readonly bytes: number
   at: number
   slot = -1
-  over = false
+  finished = false
   onCancel: (() => void) | undefined
   readonly #owner: ReplySender
   #abort: AbortController | undefined
@@ -54,7 +54,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.over) this.#abort.abort(this.#reason ?? new MeshError('ERR_ABORTED', 'The request has ended'))
+      if (this.finished) this.#abort.abort(this.#reason ?? new MeshError('ERR_ABORTED', 'The request has ended'))
     }
     return this.#abort.signal
   }
@@ -65,7 +65,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   whenWritable(): undefined {}
 
   reply(attributes: AttributeSet, data: unknown): void {
-    if (this.over) return
+    if (this.finished) return
     this.#owner.reply(this, attributes, data)
     this.#finish()
   }
@@ -80,7 +80,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   }
 
   fail(error: unknown, thrown = false): void {
-    if (this.over) return
+    if (this.finished) return
     this.#owner.fail(this, { ...toRemoteShape(error), thrown })
     this.#finish()
   }
@@ -94,7 +94,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
 
   /** Aborts the handler without replying. */
   cancel(reason: MeshError): void {
-    if (this.over) return
+    if (this.finished) return
     this.#reason = reason
     this.#finish()
     this.#abort?.abort(reason)
@@ -102,7 +102,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   }
 
   #finish(): void {
-    this.over = true
+    this.finished = true
     this.#owner.served(this)
   }
 }

@@ -158,7 +158,7 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
     protect,
     feed,
     deliver: (inbound) => {
-      if (inbound.place === undefined) registry.deliver(inbound)
+      if (inbound.position === undefined) registry.deliver(inbound)
       else receiver.receive(inbound)
     },
     nonce: () => Buffer.from(rng.bytes(16)).toString('base64url')

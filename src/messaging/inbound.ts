@@ -29,7 +29,7 @@ export interface Inbound {
   readonly target: string
   readonly instance: string | undefined
   /** Its epoch and sequence number, if it needs duplicate detection. */
-  readonly place: ProducerSequence | undefined
+  readonly position: ProducerSequence | undefined
   /** 1 for the first transmission. */
   readonly attempt: number
   /** The sending node's peer ID. */

@@ -22,14 +22,14 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   readonly bytes = 256
   at: number
   slot = -1
-  place = -1
-  over = false
+  setIndex = -1
+  finished = false
   streamed = false
   /** Undefined for a host outside the mesh, which reports nothing. */
   started: boolean | undefined
   onCancel: (() => void) | undefined
   /** Called on any completion. Set by the writer of a streamed request body. */
-  onOver: (() => void) | undefined
+  onFinished: (() => void) | undefined
   /** Set if the caller expects a stream. */
   readonly reader: PartReader | undefined
   readonly #messageBuilder: MessageBuilder
@@ -80,7 +80,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.over) this.#abort.abort(this.#why)
+      if (this.finished) this.#abort.abort(this.#why)
     }
     return this.#abort.signal
   }
@@ -109,32 +109,32 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   release(): void {}
 
   reply(attributes: AttributeSet, data: unknown): void {
-    if (this.over) return
+    if (this.finished) return
     const message = this.#message(attributes, data)
     this.#finish()
     this.#bus.post(() => this.#asker.replied(message))
   }
 
   whenWritable(): Promise<void> | undefined {
-    return this.over || this.#window?.open !== false ? undefined : this.#window.wait()
+    return this.finished || this.#window?.open !== false ? undefined : this.#window.wait()
   }
 
   part(attributes: AttributeSet, data: unknown): void {
-    if (this.over) return
+    if (this.finished) return
     const message = this.#message(attributes, data)
     this.#window?.spend(PART_BYTES)
     this.#bus.post(() => this.reader?.push(message, PART_BYTES))
   }
 
   end(): void {
-    if (this.over) return
+    if (this.finished) return
     this.#finish()
     this.#bus.post(() => this.reader?.end())
   }
 
   /** A handler's error is reduced to class, code and message, without a stack, as over a link. */
   fail(error: unknown, thrown = false): void {
-    if (this.over) return
+    if (this.finished) return
     this.#finish()
     // The node's own errors keep their details.
     const own = !thrown && error instanceof MeshError
@@ -151,7 +151,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
 
   /** Cancels the call. The handler sees `reason`, and the caller `reported`. */
   cancel(reason: MeshError, reported: unknown = reason): void {
-    if (this.over) return
+    if (this.finished) return
     this.#reason = reason
     this.#finish()
     this.#abort?.abort(reason)
@@ -173,9 +173,9 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   }
 
   #finish(): void {
-    this.over = true
+    this.finished = true
     this.#window?.close(this.#reason)
-    this.onOver?.()
+    this.onFinished?.()
     this.#settled(this)
   }
 }

@@ -21,7 +21,7 @@ export class LocalInbound implements Inbound, Lease {
   /** An estimate, because local messages are not measured. */
   readonly bytes = 256
   readonly orphaned = false
-  readonly place: ProducerSequence | undefined
+  readonly position: ProducerSequence | undefined
   /** Reports the rejection of an at-most-once message. */
   lost: ((error: unknown) => void) | undefined
   readonly #tracked: Tracked | undefined
@@ -35,12 +35,12 @@ export class LocalInbound implements Inbound, Lease {
     attempt: number,
     tracked: Tracked | undefined,
     paused: PausedFlows,
-    place?: ProducerSequence,
+    position?: ProducerSequence,
     window?: Window,
     from = self
   ) {
     this.#window = window
-    this.place = place
+    this.position = position
     this.message = message
     this.peer = from
     this.#self = self

@@ -100,13 +100,19 @@ export class PointToPoint implements LinkHandler {
   }
 
   /** Like `track`, with a sequence number for duplicate detection. */
-  trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: ProducerSequence, entry: Tracked): void {
+  trackNumbered(
+    link: StreamLink,
+    message: Outgoing,
+    attempt: number,
+    position: ProducerSequence,
+    entry: Tracked
+  ): void {
     const state = this.#stateOf(link)
     if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
     let at = link.begin(Kind.numbered | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
-    at = writeProducerSequence(link.buffer, at, place)
+    at = writeProducerSequence(link.buffer, at, position)
     link.end(link.encoder.write(link.buffer, at, message), true)
     this.#follow(link, state, entry, bound)
   }
@@ -270,11 +276,11 @@ export class PointToPoint implements LinkHandler {
     const state = this.#stateOf(link)
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
-    const place = readProducerSequence(cursor)
+    const position = readProducerSequence(cursor)
     const message: WireMessage = link.decoder.read(body, cursor.position)
     void message.data
     const sequence = this.#opened(state, message)
-    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length, place)
+    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length, position)
     this.#arrived(link, inbound, this.#onwardNumbered)
   }
 

@@ -31,7 +31,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   readonly attempt: number
   readonly bytes: number
   readonly suspect: boolean
-  readonly place: ProducerSequence | undefined
+  readonly position: ProducerSequence | undefined
   /** Set if the message passes through causal ordering. */
   onward: Forwarding | undefined
   readonly #link: StreamLink
@@ -50,7 +50,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     sequence: number,
     attempt: number,
     bytes: number,
-    place?: ProducerSequence
+    position?: ProducerSequence
   ) {
     this.#link = link
     this.#linkState = linkState
@@ -58,7 +58,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     this.#sequence = sequence
     this.attempt = attempt
     this.bytes = bytes
-    this.place = place
+    this.position = position
     this.suspect = linkState?.suspect === sequence
   }
 
@@ -115,7 +115,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     linkState.acks.flush()
     link.flush()
     // QUIC writes from another thread, so only a round trip shows that the report has left.
-    return link.carrier === 'quic' && this.attempt > 1 && this.place !== undefined
+    return link.carrier === 'quic' && this.attempt > 1 && this.position !== undefined
       ? link.echo().catch(() => {})
       : undefined
   }

@@ -18,8 +18,8 @@ import { ClientCall, type Requester, timeLeft } from './client-call.ts'
 import type { Draft, MessageBuilder } from './message-builder.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
-import { RemoteCall, whenWritable, writeMessage } from './remote-call.ts'
 import type { Serve } from './served-call.ts'
+import { ServedRemoteCall, whenWritable, writeMessage } from './served-remote-call.ts'
 
 /** Calls that are answered faster than this mostly cost no progress report. */
 const REPORT_DELAY_MS = 25
@@ -29,7 +29,7 @@ interface Calls {
   /** Unanswered calls sent by this node. */
   client: IdTable<ClientCall>
   /** Unanswered calls received from the peer. */
-  server: IdTable<RemoteCall>
+  server: IdTable<ServedRemoteCall>
   /** A report on the open calls is scheduled. */
   reporting: boolean
 }
@@ -52,7 +52,7 @@ export class RequestResponse implements LinkHandler {
   readonly #random: Random
   readonly #messageBuilder: MessageBuilder
   readonly #serve: Serve
-  readonly #timerQueue: TimerQueue<ClientCall | RemoteCall>
+  readonly #timerQueue: TimerQueue<ClientCall | ServedRemoteCall>
   readonly #cursor = new Cursor()
 
   constructor(clock: Clock, random: Random, messageBuilder: MessageBuilder, serve: Serve) {
@@ -186,7 +186,7 @@ export class RequestResponse implements LinkHandler {
     if (calls.server.get(id) !== undefined) throw new MeshError('ERR_PROTOCOL', `call ${id} is already open`)
     if (calls.server.size >= MAX_CALLS) throw new MeshError('ERR_LIMIT', `more than ${MAX_CALLS} calls at once`)
     const due = timeout === 0 ? Number.POSITIVE_INFINITY : this.#clock.monotonic() + timeout
-    const call = new RemoteCall(
+    const call = new ServedRemoteCall(
       link,
       id,
       message,
@@ -203,7 +203,7 @@ export class RequestResponse implements LinkHandler {
     calls.server.add(call)
     if (timeout !== 0) this.#timerQueue.add(call)
     this.#serve(call)
-    if (!call.over && !calls.reporting) this.#scheduleReport(link, calls)
+    if (!call.finished && !calls.reporting) this.#scheduleReport(link, calls)
   }
 
   #scheduleReport(link: StreamLink, calls: Calls): void {
@@ -215,7 +215,7 @@ export class RequestResponse implements LinkHandler {
     })
   }
 
-  readonly #served = (call: RemoteCall): void => {
+  readonly #served = (call: ServedRemoteCall): void => {
     this.#timerQueue.remove(call)
     this.#callsOf(call.link).server.delete(call.number)
   }
@@ -279,8 +279,9 @@ export class RequestResponse implements LinkHandler {
     }, cancel)
   }
 
-  #late(call: ClientCall | RemoteCall): void {
-    if (call instanceof RemoteCall) call.cancel(new MeshError('ERR_TIMEOUT', 'the deadline of the call has passed'))
+  #late(call: ClientCall | ServedRemoteCall): void {
+    if (call instanceof ServedRemoteCall)
+      call.cancel(new MeshError('ERR_TIMEOUT', 'the deadline of the call has passed'))
     else this.cancel(call, new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
   }
 }

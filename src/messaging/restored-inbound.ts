@@ -27,8 +27,8 @@ export class RestoredInbound implements Inbound {
   get instance(): string | undefined {
     return this.message.attributes.routing?.instance
   }
-  get place(): ProducerSequence | undefined {
-    return this.#first?.place
+  get position(): ProducerSequence | undefined {
+    return this.#first?.position
   }
   get attempt(): number {
     return this.#first?.attempt ?? 1

@@ -19,7 +19,7 @@ export interface ServedCall {
   /** Aborted on cancellation, at the deadline or when the client disconnects. */
   readonly signal: AbortSignal
   /** The call was answered or cancelled. */
-  readonly over: boolean
+  readonly finished: boolean
   /** Called if the call is cancelled before it is answered. Cheaper than `signal`. */
   onCancel: (() => void) | undefined
   readonly bytes: number

@@ -240,7 +240,7 @@ export class PipelineDriver {
       // A gateway that reports a lost worker is alive itself, so each report counts.
       const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)
       const isLoss = outcome === 'crashed' || outcome === 'unconfirmed'
-      const worker = isLoss ? process : member?.target.place.peer
+      const worker = isLoss ? process : member?.target.locality.peer
       if (isLoss && charges !== undefined && this.#owners.has(sequence))
         this.#suspects.set(sequence, { agent: stage.agent, charges })
       input = { kind: 'failed', sequence, attempt, error, outcome, worker }

@@ -5,7 +5,7 @@ import type { PublishResult } from '../messaging/types.ts'
 
 /** Collects the acknowledgements of one publication and settles its result. */
 export class PendingPublish implements IntrusiveSetMember {
-  place = -1
+  setIndex = -1
   readonly result: PublishResult
   readonly settled = Promise.withResolvers<PublishResult>()
   /** The error code to use on timeout. */

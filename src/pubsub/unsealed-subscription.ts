@@ -12,7 +12,7 @@ import type { LogOffset, LogProgress, SubscribeOptions, Subscription, Subscripti
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
 export interface ReadObserver {
-  has(message: Message): void
+  started(message: Message): void
   ended(): void
 }
 
@@ -121,7 +121,7 @@ export class UnsealedSubscription implements Subscription {
       return inner.next().then(opened)
     }
     const handed = (result: IteratorResult<Message>) => {
-      reading?.has(result.value)
+      reading?.started(result.value)
       return result
     }
     const opened = (result: IteratorResult<Message>) => {

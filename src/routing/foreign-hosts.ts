@@ -36,7 +36,7 @@ export class ForeignTable implements ForeignHosts {
     const known = this.#hosts.get(peer)
     if (known === undefined) this.#hosts.set(peer, { host, agents: new Set() })
     else known.host = host
-    this.#router.place({ peer, region, zone, foreign: true })
+    this.#router.locate({ peer, region, zone, foreign: true })
   }
 
   announce(peer: string, agent: string): void {
@@ -65,7 +65,7 @@ export class ForeignTable implements ForeignHosts {
 
   measured(peer: string, rtt: number): void {
     const host = this.at(peer)
-    if (host !== undefined) this.#router.place({ ...host, foreign: true }).rtt = rtt
+    if (host !== undefined) this.#router.locate({ ...host, foreign: true }).rtt = rtt
   }
 
   down(peer: string): void {

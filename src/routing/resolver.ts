@@ -188,7 +188,7 @@ export class Resolver {
   /** The known instances. A node from the directory has one entry, without an instance. */
   members(name: string): { peer: string; instance: string | undefined }[] {
     return Array.from(this.#components.router.group(name)?.members() ?? [], ({ target, instance }) => ({
-      peer: target.place.peer,
+      peer: target.locality.peer,
       instance: instance === ANY_INSTANCE ? undefined : instance
     }))
   }
@@ -197,10 +197,10 @@ export class Resolver {
   failed({ instance, target }: Member, error: unknown): void {
     if (instance !== ANY_INSTANCE || wasThrown(error) || !isAbsence(error)) return
     const { router, directory, clock } = this.#components
-    const { agent, place } = target
-    router.remove(agent, place.peer, ANY_INSTANCE)
-    this.#refused.set(`${place.peer}/${agent}`, true, clock.monotonic() + NEGATIVE_TTL_MS)
-    directory.forget(agent, place.peer)
+    const { agent, locality } = target
+    router.remove(agent, locality.peer, ANY_INSTANCE)
+    this.#refused.set(`${locality.peer}/${agent}`, true, clock.monotonic() + NEGATIVE_TTL_MS)
+    directory.forget(agent, locality.peer)
   }
 
   /** Waits for the name to appear in the membership view. */

@@ -116,7 +116,7 @@ export class RouteSync {
     const { peer, name } = record
     switch (event.kind) {
       case 'member-up':
-        this.#router.place(record).rtt = this.#membership.rtt(peer)
+        this.#router.locate(record).rtt = this.#membership.rtt(peer)
         this.#emit({ kind: 'peer-joined', peer, name })
         break
       case 'member-down':
@@ -140,7 +140,7 @@ export class RouteSync {
 
   #entry(member: Member, entry: Entry): void {
     if (entry.key === 'load') {
-      if (isLoad(entry.value)) this.#router.place(member.record).load = entry.value
+      if (isLoad(entry.value)) this.#router.locate(member.record).load = entry.value
       return
     }
     const agent = parse(entry.key)
@@ -166,7 +166,7 @@ export class RouteSync {
       this.#router.remove(name, peer, instance)
       if (known) this.#down(name, instance, peer)
     } else {
-      this.#router.place(record).ephemeral = (value as { ephemeral?: unknown } | null)?.ephemeral === true
+      this.#router.locate(record).ephemeral = (value as { ephemeral?: unknown } | null)?.ephemeral === true
       this.#add(name, instance, peer, value)
     }
   }
@@ -193,7 +193,7 @@ export class RouteSync {
 
   #refresh(): void {
     for (const { record } of this.#membership.members()) {
-      this.#router.place(record).rtt = this.#membership.rtt(record.peer)
+      this.#router.locate(record).rtt = this.#membership.rtt(record.peer)
     }
     this.#timer = this.#clock.after(REFRESH_MS, () => this.#refresh())
   }

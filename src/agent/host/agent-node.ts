@@ -79,7 +79,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     sendReliably: (template, data, overrides) => delivery.sendReliably(template, data, overrides),
     schedule: (template, data, overrides, when) => delivery.scheduler.schedule(template, data, overrides, when),
     cancel: (source, id) => delivery.cancel(source, id),
-    place: (template, id, key, timeout) => delivery.place(template, id, key, timeout),
+    nextSequence: (template, id, key, timeout) => delivery.nextSequence(template, id, key, timeout),
     members: (name) => resolver.members(name),
     resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),
     withDeadline: (promise, options) => withDeadline(promise, clock, options),

@@ -11,7 +11,7 @@ export class TracedReader {
     this.#tracer = tracer
   }
 
-  has(message: Message): void {
+  started(message: Message): void {
     if (!isTraced(message) || !this.#tracer.samples(message.trace)) return
     const operation = { role: 'consumer', name: 'process', type: 'process', attributes: attributesOf(message) } as const
     this.#span = this.#tracer.start({ ...operation, destination: message.routing?.topic ?? '' }, message.trace)

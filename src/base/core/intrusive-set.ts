@@ -1,8 +1,8 @@
 /** An unordered intrusive set for short-lived objects. */
 
-/** `place` is the member's index in its set, or -1 outside one. */
+/** `setIndex` is the member's index in its set, or -1 outside one. */
 export interface IntrusiveSetMember {
-  place: number
+  setIndex: number
 }
 
 /** Replaces `Set` on hot paths, where V8's discarded hash tables would keep deleted members alive. */
@@ -14,19 +14,19 @@ export class IntrusiveSet<T extends IntrusiveSetMember> {
   }
 
   add(member: T): void {
-    member.place = this.#members.length
+    member.setIndex = this.#members.length
     this.#members.push(member)
   }
 
   /** Does nothing if the member is in no set. */
   delete(member: T): void {
-    const { place } = member
-    if (place < 0) return
-    member.place = -1
+    const { setIndex } = member
+    if (setIndex < 0) return
+    member.setIndex = -1
     const last = this.#members.pop()!
     if (last === member) return
-    this.#members[place] = last
-    last.place = place
+    this.#members[setIndex] = last
+    last.setIndex = setIndex
   }
 
   /** Returns a copy, so members can be deleted during iteration. */

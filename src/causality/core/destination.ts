@@ -49,7 +49,7 @@ export class Mark {
   readonly previous: number
   /** The receiver's dependencies at the first attempt, plus the publications in the history at that time. */
   readonly told: readonly Dependency[]
-  place = -1
+  setIndex = -1
 
   constructor(target: Destination, number: number, previous: number, told: readonly Dependency[]) {
     this.target = target

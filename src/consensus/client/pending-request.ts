@@ -30,7 +30,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
   readonly call: Call
   readonly route: RequestRoute
   settled = false
-  place = -1
+  setIndex = -1
   /** The replica of the current attempt. Undefined while queued. */
   peer: string | undefined
   /** All replicas that it was sent to. Responses from other peers are ignored. */

@@ -121,7 +121,7 @@ export class ReplicaRoute implements RequestRoute {
 
   /** Removes the request from those in flight. Returns whether it was there. */
   #take(ask: PendingRequest): boolean {
-    if (ask.place < 0) return false
+    if (ask.setIndex < 0) return false
     this.#inFlight.delete(ask)
     return true
   }

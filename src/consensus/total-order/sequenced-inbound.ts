@@ -46,8 +46,8 @@ export class SequencedInbound implements Inbound, SequencedItem {
   get instance(): string | undefined {
     return this.#inner.instance
   }
-  get place(): ProducerSequence | undefined {
-    return this.#inner.place
+  get position(): ProducerSequence | undefined {
+    return this.#inner.position
   }
   get attempt(): number {
     return this.#inner.attempt

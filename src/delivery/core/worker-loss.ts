@@ -8,7 +8,7 @@ const REJOIN_GRACE_MS = 10_000
 
 /** Identifies one process of a worker, because an instance id is valid for one run. Undefined if that is unknown. */
 export function processOf({ instance, target }: Member): string | undefined {
-  return instance === ANY_INSTANCE ? undefined : `${target.place.peer}/${instance}`
+  return instance === ANY_INSTANCE ? undefined : `${target.locality.peer}/${instance}`
 }
 
 /**
@@ -83,7 +83,7 @@ export class WorkerLoss {
     deciding: boolean,
     failureTimeout: number
   ): Member | 'wait' | 'move' {
-    const current = group?.member(this.#member.target.place.peer, this.#member.instance)
+    const current = group?.member(this.#member.target.locality.peer, this.#member.instance)
     if (current?.rejoined && current !== this.#member) {
       this.#member = current
       this.#asked = false

@@ -79,7 +79,7 @@ export class DeliveryRecord {
   }
 
   /** Call once the latest changes are submitted to the store. */
-  given(): void {
+  submitted(): void {
     this.#stale = false
   }
 

@@ -23,7 +23,7 @@ export interface DeliveryRecorder {
  * `again`, `commit` or `refuse`.
  */
 export class NumberedInbound implements Inbound, DedupEntry {
-  readonly place: ProducerSequence
+  readonly position: ProducerSequence
   readonly #first: Inbound
   readonly #recorder: DeliveryRecorder
   /** Beyond `MAX_FREE_COPIES`, each copy keeps its sender's credit, which bounds this list. */
@@ -31,17 +31,17 @@ export class NumberedInbound implements Inbound, DedupEntry {
   #settled = false
   #recognised = false
 
-  constructor(first: Inbound, place: ProducerSequence, recorder: DeliveryRecorder) {
+  constructor(first: Inbound, position: ProducerSequence, recorder: DeliveryRecorder) {
     this.#first = first
-    this.place = place
+    this.position = position
     this.#recorder = recorder
   }
 
   get epoch(): number {
-    return this.place.epoch
+    return this.position.epoch
   }
   get number(): number {
-    return this.place.number
+    return this.position.number
   }
   get message(): Message {
     return this.#first.message

@@ -94,21 +94,21 @@ export class Producer implements DeliveryRecorder {
   }
 
   #classify(deliveries: DedupWindow<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
-    const place = inbound.place!
-    switch (deliveries.begin(place)) {
+    const position = inbound.position!
+    switch (deliveries.begin(position)) {
       case 'new': {
         if (diskFailure !== undefined) {
           inbound.refuse(diskFailure)
           break
         }
-        const delivery = new NumberedInbound(inbound, place, this)
+        const delivery = new NumberedInbound(inbound, position, this)
         this.#open++
         deliveries.start(delivery)
         this.#host.deliver(delivery)
         break
       }
       case 'under-way':
-        deliveries.inFlight(place.number)!.join(inbound)
+        deliveries.inFlight(position.number)!.join(inbound)
         break
       case 'done':
         inbound.again()
@@ -117,7 +117,7 @@ export class Producer implements DeliveryRecorder {
         inbound.refuse(
           new MeshError(
             'ERR_FENCED',
-            `Epoch ${place.epoch} of sender ${inbound.peer} has been replaced by a newer one.`
+            `Epoch ${position.epoch} of sender ${inbound.peer} has been replaced by a newer one.`
           )
         )
         break
@@ -177,7 +177,7 @@ export class Producer implements DeliveryRecorder {
   /** Call once the record is submitted to the store. */
   written(): void {
     this.#version = this.#host.store.version(this.#record.key)
-    this.#record.given()
+    this.#record.submitted()
   }
 
   /** Call once the record is on disk. */

@@ -249,7 +249,7 @@ export class Caller {
   #send(member: Member, request: OutgoingRequest, asker: Requester): OpenCall {
     const { template } = request
     const { type } = template.attributes
-    const { peer } = member.target.place
+    const { peer } = member.target.locality
     const { router, links } = this.#components
     router.began(member, type)
     if (member.target.timeoutCircuits?.size)
@@ -271,7 +271,7 @@ export class Caller {
   /** The handler for calls that use no link: those to local agents and external hosts. */
   #served({ target }: Member): Serve | undefined {
     const { self, serve, foreign } = this.#components
-    const { peer } = target.place
+    const { peer } = target.locality
     return peer === self ? serve : foreign.at(peer)?.serve
   }
 
@@ -283,7 +283,7 @@ export class Caller {
     sentAt: number
   ): OutgoingRequest | undefined {
     if (!hasCode(error, 'ERR_RETURNED'))
-      this.#components.tracer?.failed(request.options.overrides?.parent, member.target.place.peer, error)
+      this.#components.tracer?.failed(request.options.overrides?.parent, member.target.locality.peer, error)
     return failOver(this.#components, request, call, member, error, sentAt)
   }
 

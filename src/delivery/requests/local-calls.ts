@@ -42,7 +42,7 @@ export class LocalCalls {
     this.#open.add(call)
     if (deadline !== undefined) this.#deadlines.add(call)
     bus.post(() => {
-      if (!call.over) serve(call)
+      if (!call.finished) serve(call)
     })
     return call
   }
@@ -55,7 +55,7 @@ export class LocalCalls {
 
 function lent(source: AsyncIterable<unknown>, call: LocalCall): AsyncIterable<unknown> {
   const items = source[Symbol.asyncIterator]()
-  call.onOver = () => leave(items)
+  call.onFinished = () => leave(items)
   return { [Symbol.asyncIterator]: () => items }
 }
 
@@ -70,7 +70,7 @@ async function* copies(
 ): AsyncIterable<unknown> {
   try {
     const items = source[Symbol.asyncIterator]()
-    call.onOver = () => leave(items)
+    call.onFinished = () => leave(items)
     for await (const item of { [Symbol.asyncIterator]: () => items }) yield messageBuilder.copy(item)
   } catch (error) {
     const reason = new MeshError('ERR_ABORTED', "The request's data stream failed.")

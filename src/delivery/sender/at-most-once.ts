@@ -60,7 +60,7 @@ export class AtMostOnce {
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
     if (member === undefined) return this.#postLater(template, kept(), overrides, deadlines)
     router.unanswered(member)
-    const { peer } = member.target.place
+    const { peer } = member.target.locality
     const ordered = template.ordering === 'causal'
     const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.whenWritable() : undefined)
     if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, deadlines)

@@ -54,7 +54,7 @@ export class Attempt<S extends Attempted> implements Tracked {
   }
 
   get peer(): string {
-    return this.member.target.place.peer
+    return this.member.target.locality.peer
   }
 
   get timeout(): number {

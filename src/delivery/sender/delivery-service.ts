@@ -165,7 +165,7 @@ export class DeliveryService {
   }
 
   /** Obtains the total-order number of a `to: 'all'` send, in call order. */
-  place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
+  nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
     return this.#sequencer.forAll(template, id, key, timeout)
   }
 

@@ -46,7 +46,7 @@ export class Forwarder {
     const message = inbound.message as WireMessage
     const hops = (message.routing?.hops ?? 0) + 1
     // A key belongs to one instance, and a sequence number to one node.
-    if (hops > MAX_HOPS || message.routing?.key !== undefined || inbound.place !== undefined) return false
+    if (hops > MAX_HOPS || message.routing?.key !== undefined || inbound.position !== undefined) return false
     if (inbound.instance !== undefined) return false
     const name = to.name ?? inbound.target
     const now = links.turn.monotonic
@@ -57,7 +57,7 @@ export class Forwarder {
     const constraints = { peer: to.peer, instance: to.instance, avoid: full, full: paused }
     const member = router.choose(name, inbound.timeout === undefined ? undefined : message.type, now, constraints)
     if (member === undefined) return false
-    const { peer } = member.target.place
+    const { peer } = member.target.locality
     if (member === full || paused?.(peer)) {
       router.unanswered(member)
       return false
@@ -72,7 +72,7 @@ export class Forwarder {
   #carry(inbound: Inbound, draft: Draft, member: Member): boolean {
     const { router, links, pointToPoint, messageBuilder, self, bus, deliver, foreign, paths, protect } =
       this.#components
-    const { peer } = member.target.place
+    const { peer } = member.target.locality
     const outside = foreign.at(peer)
     const { type, said, security } = inbound.message as WireMessage
     // The forwarding agent protects the message with its own key.

@@ -173,7 +173,7 @@ class JobPool {
 
   changed(peer: string): void {
     // A reservation covers only the instances that its node had when it arrived.
-    for (const target of this.#reservations.keys()) if (target.place.peer === peer) this.cancelReservation(target)
+    for (const target of this.#reservations.keys()) if (target.locality.peer === peer) this.cancelReservation(target)
     this.#membersChanged = true
     this.schedule()
   }
@@ -212,7 +212,7 @@ class JobPool {
     const { router, clock } = this.#components
     const now = clock.monotonic()
     const all = [...(router.group(this.agent)?.targets.values() ?? [])]
-    return all.filter((target) => admits(target, now, undefined)).sort((a, b) => a.place.tier - b.place.tier)
+    return all.filter((target) => admits(target, now, undefined)).sort((a, b) => a.locality.tier - b.locality.tier)
   }
 
   #update(): void {
@@ -284,7 +284,7 @@ class JobPool {
   }
 
   #isPushOnly(target: Target): boolean {
-    return target.place.foreign === true || this.#pushOnly.has(target)
+    return target.locality.foreign === true || this.#pushOnly.has(target)
   }
 
   /** Keeps a worker that makes no offers as busy as the busiest worker that does. */
@@ -310,7 +310,7 @@ class JobPool {
     const jobs = Math.min(MAX_SLOTS, this.#backlog.length)
     let call: ReservationCall | undefined
     try {
-      call = reserve(target.place.peer, reservationTemplate(template), { jobs, age: clock.monotonic() - since })
+      call = reserve(target.locality.peer, reservationTemplate(template), { jobs, age: clock.monotonic() - since })
       this.#reservations.set(target, call)
       const offer = await call.reader!.next()
       if (this.#reservations.get(target) !== call) return

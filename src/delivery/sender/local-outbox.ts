@@ -73,7 +73,7 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
       numbers.abandon(numbering)
       numbering.assign(numbers.for(peer).take(), peer)
     }
-    numbering.ephemeral = member.target.place.ephemeral === true
+    numbering.ephemeral = member.target.locality.ephemeral === true
     const { claim, storedClaim } = numbering
     const may = claim === undefined || numbers.for(peer).maySend(claim)
     // Check the reservation too, because a failed write may have left it unconfirmed.

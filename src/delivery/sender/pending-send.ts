@@ -42,7 +42,7 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   attempts = 0
   at = 0
   slot = -1
-  place = -1
+  setIndex = -1
   ticket = 0
   since = 0
   /** The pool has had a place for it, so it waits for a worker instead of failing like a call to an unknown name. */

@@ -54,13 +54,13 @@ export class SequencerClient {
     const unique = id === undefined ? this.#nonce() : `${attributes.source}\n${id}`
     const line = `${group}\n${sequence}`
     const before = this.#turns.get(line)
-    const place = Promise.resolve(before).then(() => this.#next(group!, sequence, unique, timeout))
-    const turn: Promise<void> = place.then(over, over)
+    const numbered = Promise.resolve(before).then(() => this.#next(group!, sequence, unique, timeout))
+    const turn: Promise<void> = numbered.then(ignored, ignored)
     this.#turns.set(line, turn)
     void turn.then(() => {
       if (this.#turns.get(line) === turn) this.#turns.delete(line)
     })
-    return place
+    return numbered
   }
 
   /** Idempotent for a given id. */
@@ -97,4 +97,4 @@ export class SequencerClient {
   }
 }
 
-function over(): void {}
+function ignored(): void {}

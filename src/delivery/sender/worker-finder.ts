@@ -56,7 +56,7 @@ export class WorkerFinder<S extends PendingSend> implements JobOwner<S> {
       this.#resolve(send, route)
       return
     }
-    const { peer } = member.target.place
+    const { peer } = member.target.locality
     const wait =
       this.#owner.blocked?.(send) ??
       (template.ordering === 'causal' && peer !== self ? order.whenWritable() : undefined)

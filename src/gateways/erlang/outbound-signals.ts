@@ -129,7 +129,7 @@ export class OutboundSignals {
   serve(call: ServedCall): void {
     call.release()
     // The call may have been cancelled while the connection was being set up.
-    if (call.over) return
+    if (call.finished) return
     const { message, target } = call
     const payload = typedPayloadOf(message)
     if (isStream(payload.data)) {

@@ -38,7 +38,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   onClosed: (() => void) | undefined
   /** Monotonic time since which the server has been waiting for the client, or infinity. */
   waitingSince = Number.POSITIVE_INFINITY
-  place = -1
+  setIndex = -1
   isReset = false
   readonly #host: HttpExchangeHost
   #held = 0

@@ -55,8 +55,8 @@ export class Candidates {
   allowing(failedOn: readonly string[] = []): (member: Member) => boolean {
     if (failedOn.length === 0) return this.#isHealthy
     const isFresh = (member: Member): boolean => {
-      const { place, members } = member.target
-      return this.#isHealthy(member) && failedOn.filter((peer) => peer === place.peer).length < members.length
+      const { locality, members } = member.target
+      return this.#isHealthy(member) && failedOn.filter((peer) => peer === locality.peer).length < members.length
     }
     return this.#someReachable(isFresh) ? isFresh : this.#isHealthy
   }

@@ -35,29 +35,29 @@ export function explainChoice(
   keyed: boolean
 ): RoutingExplanation {
   const candidates = [...group.members()].map((member): CandidateExplanation => {
-    const { place, circuit } = member.target
+    const { locality, circuit } = member.target
     return {
-      peer: place.peer,
+      peer: locality.peer,
       instance: member.instance,
-      tier: TIER_NAMES[place.tier],
-      rtt: place.rtt,
-      load: place.load,
+      tier: TIER_NAMES[locality.tier],
+      rtt: locality.rtt,
+      load: locality.load,
       inFlight: member.inFlight,
       circuit: circuit?.state ?? 'closed',
-      score: group.cost(member) + penalties[place.tier]!,
+      score: group.cost(member) + penalties[locality.tier]!,
       reason: reason(group, member, chosen, now, keyed)
     }
   })
   return {
-    chosen: chosen === undefined ? undefined : { peer: chosen.target.place.peer, instance: chosen.instance },
+    chosen: chosen === undefined ? undefined : { peer: chosen.target.locality.peer, instance: chosen.instance },
     coordinated: chosen?.coordinated,
     candidates
   }
 }
 
 function reason(group: TargetGroup, member: Member, chosen: Member | undefined, now: number, keyed: boolean): string {
-  const { place, circuit } = member.target
-  const tier = TIER_NAMES[place.tier]
+  const { locality, circuit } = member.target
+  const tier = TIER_NAMES[locality.tier]
   if (circuit !== undefined && !circuit.admits(now)) {
     const wait = Math.max(0, Math.ceil(circuit.retryAt - now))
     return circuit.state === 'open' ? `circuit open for another ${wait} ms` : 'circuit half open, probes in flight'
@@ -66,9 +66,9 @@ function reason(group: TargetGroup, member: Member, chosen: Member | undefined, 
   if (member === chosen)
     return group.busy(member) ? `${tier}, lowest cost among busy instances` : `${tier}, nearest free instance`
   if (chosen === undefined) return 'does not match the target'
-  const nearer = chosen.target.place.tier
-  if (place.tier > nearer) return `farther away than the chosen one (${TIER_NAMES[nearer]})`
+  const nearer = chosen.target.locality.tier
+  if (locality.tier > nearer) return `farther away than the chosen one (${TIER_NAMES[nearer]})`
   if (group.busy(member)) return `${tier}, busy`
-  if (place.tier < nearer) return `${tier}, does not match the target`
+  if (locality.tier < nearer) return `${tier}, does not match the target`
   return group.cost(member) > group.cost(chosen) ? `${tier}, costs more` : `${tier}, not sampled this time`
 }

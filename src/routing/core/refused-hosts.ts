@@ -22,14 +22,14 @@ export class RefusedHosts {
 
   /** Records a rejection. Returns whether another node is worth trying at once. */
   add({ target }: Member, type: string, now: number, constraints: RouteConstraints | undefined): boolean {
-    const { place, group } = target
-    if (this.#hosts.has(place.peer)) return false
-    this.#hosts.add(place.peer)
+    const { locality, group } = target
+    if (this.#hosts.has(locality.peer)) return false
+    this.#hosts.add(locality.peer)
     if (this.#hosts.size === MAX_HOSTS || (constraints !== undefined && only(group, constraints) !== undefined))
       return false
     const flow = group.flows.of(type)
     for (const member of group.members()) {
-      const { peer } = member.target.place
+      const { peer } = member.target.locality
       if (
         fits(member, constraints) &&
         !this.#hosts.has(peer) &&

@@ -54,7 +54,7 @@ function pick(
     return group.pick(now, flow, avoided)
   }
   const member =
-    (full && among((one) => one === avoid || full(one.target.place.peer))) ??
+    (full && among((one) => one === avoid || full(one.target.locality.peer))) ??
     (avoid && among((one) => one === avoid)) ??
     among()
   return member !== undefined && fits(member, constraints) ? member : undefined
@@ -74,7 +74,7 @@ export function only(group: TargetGroup, constraints: RouteConstraints): Target 
 export function fits({ instance, target, coordinated }: Member, constraints: RouteConstraints | undefined): boolean {
   if (constraints?.instance !== undefined && instance !== constraints.instance) return false
   if (constraints?.coordinated !== undefined && coordinated !== constraints.coordinated) return false
-  return constraints?.peer === undefined || target.place.peer === constraints.peer
+  return constraints?.peer === undefined || target.locality.peer === constraints.peer
 }
 
 /** Like `fits`, and the member is eligible. */

@@ -37,7 +37,7 @@ export interface RouterOptions {
 }
 
 /**
- * Pure state. The owner reports topology (`place`, `add`, `remove`) and calls (`began`, `ended`), and passes the time
+ * Pure state. The owner reports topology (`locality`, `add`, `remove`) and calls (`began`, `ended`), and passes the time
  * in monotonic ms.
  *
  * @example
@@ -55,7 +55,7 @@ export class Router {
   readonly #draws: RandomIntegers
   readonly #events: Sink<CircuitEvent | EjectionEvent>
   readonly #defer: Defer
-  readonly #places = new Map<string, Locality>()
+  readonly #localities = new Map<string, Locality>()
   /** Target counts of nodes known only through `add`. Such a node is forgotten with its last target. */
   readonly #assumed = new Map<string, number>()
   /** The instances that left together with their node. */
@@ -77,16 +77,16 @@ export class Router {
     this.#events = options.events
     this.#defer = options.defer
     this.timeouts = new TimeoutCircuits(this.settings, options.random, options.events)
-    this.place(options.self)
+    this.locate(options.self)
   }
 
   /** Adds or updates a node. Write measurements to the result's `rtt` and `load`. */
-  place(location: Location): Locality {
+  locate(location: Location): Locality {
     this.#assumed.delete(location.peer)
-    const known = this.#places.get(location.peer)
+    const known = this.#localities.get(location.peer)
     if (known !== undefined && known.region === location.region && known.zone === location.zone) return known
     const { peer, region, zone, foreign } = location
-    const place: Locality = {
+    const locality: Locality = {
       peer,
       region,
       zone,
@@ -96,13 +96,13 @@ export class Router {
       load: known?.load ?? 0,
       ephemeral: known?.ephemeral === true
     }
-    this.#places.set(peer, place)
-    if (known !== undefined) this.#relocate(known, place)
-    return place
+    this.#localities.set(peer, locality)
+    if (known !== undefined) this.#relocate(known, locality)
+    return locality
   }
 
   /**
-   * An unknown node is in the farthest tier until `place` is called. An unlisted member is chosen only when its node is
+   * An unknown node is in the farthest tier until `locality` is called. An unlisted member is chosen only when its node is
    * named. For a known member, only `operations` is updated.
    */
   add(
@@ -113,9 +113,9 @@ export class Router {
     listed = true,
     operations?: ReadonlySet<number>
   ): Member {
-    let place = this.#places.get(peer)
-    if (place === undefined) {
-      place = this.place({ peer, region: undefined, zone: undefined })
+    let locality = this.#localities.get(peer)
+    if (locality === undefined) {
+      locality = this.locate({ peer, region: undefined, zone: undefined })
       this.#assumed.set(peer, 0)
     }
     let group = this.#groups.get(name)
@@ -124,7 +124,7 @@ export class Router {
     const known = group.targets.has(peer)
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
     const { size } = group
-    const member = group.add(place, instance, coordinated, listed)
+    const member = group.add(locality, instance, coordinated, listed)
     member.rejoined ||= this.#departed.delete(`${peer}/${instance}`)
     const changed = group.announce(member, operations) || group.size > size
     // A new target adds capacity, and no completion would wake the waiters.
@@ -148,17 +148,17 @@ export class Router {
     for (const group of this.#groups.values()) {
       const instances = group.targets.get(peer)?.members.map((member) => member.instance) ?? []
       for (const instance of instances) {
-        if (instance !== ANY_INSTANCE && !group.targets.get(peer)?.place.foreign)
+        if (instance !== ANY_INSTANCE && !group.targets.get(peer)?.locality.foreign)
           this.#departed.add(`${peer}/${instance}`)
         this.remove(group.name, peer, instance)
       }
     }
-    if (peer !== this.#self.peer) this.#places.delete(peer)
+    if (peer !== this.#self.peer) this.#localities.delete(peer)
   }
 
   /** The number of known nodes, including this one, for leak tests. */
-  get places(): number {
-    return this.#places.size
+  get localities(): number {
+    return this.#localities.size
   }
 
   has(name: string): boolean {
@@ -197,7 +197,7 @@ export class Router {
     const owner = peer === undefined && instance === undefined ? group.owner(key!, candidates.handles) : undefined
     return {
       ...constraints,
-      ...(owner && { peer: owner.target.place.peer, instance: owner.instance }),
+      ...(owner && { peer: owner.target.locality.peer, instance: owner.instance }),
       eligible: inTime
     }
   }
@@ -231,7 +231,7 @@ export class Router {
 
   /** Reports the result of a handler, for outlier detection. Leave out the jobs that had no choice of worker. */
   handled({ target }: Member, { operation }: Route, failed: boolean, now: number): void {
-    const { group, agent, place } = target
+    const { group, agent, locality } = target
     if (group.targets.size < 2 || target.members.length === 0) return
     const { outliers } = group.flows.of(operation.type)
     if (!failed) {
@@ -243,7 +243,7 @@ export class Router {
     const duration = outliers.failed(target, now, pool)
     if (duration === undefined) return
     group.exceptionsUntil = Math.max(group.exceptionsUntil, now + duration)
-    this.#events.push({ kind: 'worker-ejected', agent, type: operation.type, peer: place.peer, duration })
+    this.#events.push({ kind: 'worker-ejected', agent, type: operation.type, peer: locality.peer, duration })
   }
 
   /** Reports a request that timed out, after `ended`. */
@@ -390,11 +390,11 @@ export class Router {
 
   #failed(target: Target, now: number, began: number | undefined, cause: unknown): void {
     // A late failure must not create a breaker for a removed target, because it would leak.
-    if (this.#groups.get(target.agent)?.targets.get(target.place.peer) !== target) return
+    if (this.#groups.get(target.agent)?.targets.get(target.locality.peer) !== target) return
     this.troubled.delete(target)
     if (this.troubled.size >= this.settings.maxCircuits) this.#forget(this.troubled.values().next().value!)
     this.troubled.add(target)
-    const { peer } = target.place
+    const { peer } = target.locality
     const { settings } = this
     target.circuit ??= new CircuitBreaker(
       peer,
@@ -414,13 +414,13 @@ export class Router {
     for (const { outliers } of target.group.flows.all()) outliers.forget(target)
     this.#wakeAll(target.flows)
     this.#wakeAll(target.group.flows.all())
-    const { peer } = target.place
+    const { peer } = target.locality
     const targets = this.#assumed.get(peer)
     if (targets === undefined) return
     if (targets > 1) this.#assumed.set(peer, targets - 1)
     else {
       this.#assumed.delete(peer)
-      this.#places.delete(peer)
+      this.#localities.delete(peer)
     }
   }
 

@@ -22,7 +22,7 @@ export interface TimeoutCircuit {
 /** An agent name on one node. Circuit breakers and concurrency limits apply per target. */
 export interface Target {
   readonly agent: string
-  readonly place: Locality
+  readonly locality: Locality
   readonly members: Member[]
   /** Undefined unless contact was lost recently. */
   circuit: CircuitBreaker | undefined
@@ -115,12 +115,12 @@ export class TargetGroup {
   }
 
   /** Adds a member, or returns the existing one. */
-  add(place: Locality, instance: string, coordinated?: string, listed = true): Member {
-    let target = this.targets.get(place.peer)
+  add(locality: Locality, instance: string, coordinated?: string, listed = true): Member {
+    let target = this.targets.get(locality.peer)
     if (target === undefined) {
       target = {
         agent: this.name,
-        place,
+        locality,
         members: [],
         circuit: undefined,
         probedAt: undefined,
@@ -129,11 +129,11 @@ export class TargetGroup {
         group: this,
         flows: []
       }
-      this.targets.set(place.peer, target)
+      this.targets.set(locality.peer, target)
     }
     const known = target.members.find((member) => member.instance === instance)
     if (known !== undefined) return known
-    const hash = memberHash(place.peer, instance)
+    const hash = memberHash(locality.peer, instance)
     const member: Member = {
       instance,
       target,
@@ -147,7 +147,7 @@ export class TargetGroup {
     }
     this.#uniform = undefined
     target.members.push(member)
-    if (listed) this.#tiers[place.tier].push(member)
+    if (listed) this.#tiers[locality.tier].push(member)
     this.#size++
     return member
   }
@@ -158,7 +158,7 @@ export class TargetGroup {
     const member = target?.members.find((candidate) => candidate.instance === instance)
     if (target === undefined || member === undefined) return undefined
     take(target.members, member)
-    if (member.listed) take(this.#tiers[target.place.tier], member)
+    if (member.listed) take(this.#tiers[target.locality.tier], member)
     this.#size--
     this.#uniform = undefined
     if (target.members.length > 0) return undefined
@@ -231,13 +231,13 @@ export class TargetGroup {
    * The expected wait in ms: round trip plus service time for each call in flight, scaled by load as in an M/M/1 queue.
    */
   cost(member: Member): number {
-    const { rtt, load, tier } = member.target.place
+    const { rtt, load, tier } = member.target.locality
     const once = (rtt ?? this.#settings.assumedRtt[tier]) + this.#settings.serviceTime
     return (once * (1 + member.inFlight)) / (1 - Math.min(Math.max(load, 0), 0.99))
   }
 
   busy(member: Member): boolean {
-    return member.inFlight >= this.#settings.busyInFlight || member.target.place.load >= this.#settings.busyLoad
+    return member.inFlight >= this.#settings.busyInFlight || member.target.locality.load >= this.#settings.busyLoad
   }
 
   #draw(
@@ -290,7 +290,7 @@ export function flowAt(target: Target, flow: Flow, settings: RoutingSettings): T
 
 /** 0 for a member of the view, 1 for a directory result, and 2 for an external host. */
 function rankOf({ target, instance }: Member): number {
-  return target.place.foreign === true ? 2 : Number(instance === ANY_INSTANCE)
+  return target.locality.foreign === true ? 2 : Number(instance === ANY_INSTANCE)
 }
 
 function sameOperations(a: ReadonlySet<number> | undefined, b: ReadonlySet<number> | undefined): boolean {
@@ -298,9 +298,9 @@ function sameOperations(a: ReadonlySet<number> | undefined, b: ReadonlySet<numbe
 }
 
 function precedes(a: Member, b: Member): boolean {
-  return a.target.place.peer === b.target.place.peer
+  return a.target.locality.peer === b.target.locality.peer
     ? a.instance < b.instance
-    : a.target.place.peer < b.target.place.peer
+    : a.target.locality.peer < b.target.locality.peer
 }
 
 /** Removes a member by moving the last one into its slot. */

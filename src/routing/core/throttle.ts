@@ -1,7 +1,7 @@
 /** An adaptive limit on the calls in flight to one target, driven by latency and rejections. */
 
 export interface ThrottleSettings {
-  /** The limit for a new target. It doubles in each busy window while latency stays below `calm`. */
+  /** The limit for a new target. It doubles in each busy window while latency stays below `harmlessLatency`. */
   initial: number
   /** The minimum and maximum limit. Netflix's Gradient2 has a minimum of 20. */
   least: number
@@ -10,14 +10,14 @@ export interface ThrottleSettings {
   window: number
   samples: number
   /** The mean latency in ms below which the limit is not reduced. Such a short queue is harmless and helps batching. */
-  calm: number
+  harmlessLatency: number
   /** The slowdown factor that is not yet attributed to queueing. Gradient2 uses 1.5. */
   tolerance: number
   /** The fraction of rejected or lost calls above which the limit is cut, regardless of latency. */
   errors: number
   /** The factor of that cut, as in Netflix's `AIMDLimit`. */
   backOff: number
-  /** The number of windows above `calm` after which the base latency is measured again. */
+  /** The number of windows above `harmlessLatency` after which the base latency is measured again. */
   probeEvery: number
 }
 
@@ -27,7 +27,7 @@ export const THROTTLE_DEFAULTS: ThrottleSettings = {
   most: 65_536,
   window: 100,
   samples: 10,
-  calm: 50,
+  harmlessLatency: 50,
   tolerance: 1.2,
   errors: 0.05,
   backOff: 0.9,
@@ -126,16 +126,16 @@ export class Throttle {
 
   /** `mean` is the window's mean latency in ms. */
   #onWindow(mean: number): void {
-    const { calm, probeEvery } = this.#settings
-    if (this.#phase === 'draining' && mean > calm) {
+    const { harmlessLatency, probeEvery } = this.#settings
+    if (this.#phase === 'draining' && mean > harmlessLatency) {
       this.#phase = 'measuring'
-    } else if (this.#phase === 'measuring' && mean > calm) {
+    } else if (this.#phase === 'measuring' && mean > harmlessLatency) {
       this.#phase = 'steady'
       this.#base = mean
       this.#queued = mean < QUEUE_RATIO * this.#before
       this.#stale = this.#queued ? probeEvery : 0
       this.#steer(this.#before)
-    } else if (this.#phase !== 'steady' || mean <= calm) {
+    } else if (this.#phase !== 'steady' || mean <= harmlessLatency) {
       this.#phase = 'steady'
       this.#base = mean
       this.#stale = 0

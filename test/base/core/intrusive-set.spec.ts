@@ -6,8 +6,8 @@ describe('IntrusiveSet', () => {
   it('matches a Set', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (picks) => {
-        const members = Array.from({ length: 21 }, () => ({ place: -1 }))
-        const roster = new IntrusiveSet<{ place: number }>()
+        const members = Array.from({ length: 21 }, () => ({ setIndex: -1 }))
+        const roster = new IntrusiveSet<{ setIndex: number }>()
         const model = new Set<object>()
         for (const pick of picks) {
           const member = members[pick]!
@@ -18,7 +18,7 @@ describe('IntrusiveSet', () => {
           }
           assert.deepEqual(new Set<object>(roster.values()), model)
         }
-        roster.delete({ place: -1 })
+        roster.delete({ setIndex: -1 })
         assert.equal(roster.values().length, model.size)
       })
     )

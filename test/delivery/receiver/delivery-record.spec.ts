@@ -43,7 +43,7 @@ describe('DeliveryRecord', () => {
             deliveries.start(delivery)
             deliveries.done(delivery)
             const changes = record.changes(deliveries, [delivery])
-            record.given()
+            record.submitted()
             if (deed === 'fail') {
               deliveries.undone(delivery)
               record.failed()
@@ -69,7 +69,7 @@ describe('DeliveryRecord', () => {
       const delivery = { epoch: 1, number }
       deliveries.done(delivery)
       const size = record.changes(deliveries, [delivery]).reduce((bytes, { value }) => bytes + value!.length, 0)
-      record.given()
+      record.submitted()
       most = Math.max(most, size)
       sum += size
     }

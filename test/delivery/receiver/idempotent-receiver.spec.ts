@@ -22,12 +22,12 @@ class Copy implements Inbound {
   readonly bounded = true
   readonly orphaned = false
   readonly peer: string
-  readonly place: ProducerSequence
+  readonly position: ProducerSequence
   answers: string[] = []
 
   constructor(peer: string, number: number, floor = 1, epoch = EPOCH) {
     this.peer = peer
-    this.place = { epoch, number, floor }
+    this.position = { epoch, number, floor }
   }
   detach(): void {}
   release(): void {}
@@ -180,7 +180,7 @@ describe('the idempotent receiver', () => {
     await settled()
     await arrive(new Copy('a', 3))
     assert.deepEqual(
-      begun.map(({ place }) => place!.number),
+      begun.map(({ position }) => position!.number),
       [1, 2, 3]
     )
     assert.equal(store.reads, 1)

@@ -22,7 +22,7 @@ const atOnce = (deed: () => void): void => deed()
 function setUp(settings: Partial<RoutingSettings> = {}, seed = 1, defer = atOnce) {
   const events: (CircuitEvent | EjectionEvent)[] = []
   const router = new Router({ self, random: seeded(seed), events, defer, settings })
-  for (const place of Object.values(places)) router.place(place)
+  for (const place of Object.values(places)) router.locate(place)
   return { router, events }
 }
 
@@ -63,7 +63,7 @@ describe('Router', () => {
       events: [],
       defer: atOnce
     })
-    assert.equal(router.place({ peer: 'other', region: undefined, zone: undefined }).tier, 3)
+    assert.equal(router.locate({ peer: 'other', region: undefined, zone: undefined }).tier, 3)
   })
 
   for (const [where, peers] of [
@@ -73,7 +73,7 @@ describe('Router', () => {
     it(`spreads evenly over equal members ${where}`, () => {
       const { router } = setUp()
       for (const [i, peer] of peers.entries()) {
-        router.place({ ...places.zone, peer })
+        router.locate({ ...places.zone, peer })
         router.add('worker', peer, `w${i}`)
       }
       // 16.27 is χ² with 3 degrees of freedom at p = 0.001. The seed makes the test deterministic.
@@ -83,8 +83,8 @@ describe('Router', () => {
 
   it('treats round trips that differ by jitter as equal', () => {
     const { router } = setUp()
-    router.place({ ...places.zone, peer: 'z1' }).rtt = 0.3
-    router.place({ ...places.zone, peer: 'z2' }).rtt = 0.4
+    router.locate({ ...places.zone, peer: 'z1' }).rtt = 0.3
+    router.locate({ ...places.zone, peer: 'z2' }).rtt = 0.4
     router.add('worker', 'z1', 'a')
     router.add('worker', 'z2', 'b')
     assert.ok(chiSquared(spread(router, 10_000), 2, 10_000) < 10.83)
@@ -93,7 +93,7 @@ describe('Router', () => {
   it('keeps the distribution even among the other members when a circuit is open', () => {
     const { router } = setUp()
     for (const peer of ['z1', 'z2', 'z3', 'z4', 'z5']) {
-      router.place({ ...places.zone, peer })
+      router.locate({ ...places.zone, peer })
       router.add('worker', peer, peer)
     }
     trip(router, router.group('worker')!.member('z2', 'z2')!)
@@ -111,12 +111,12 @@ describe('Router', () => {
 
   it('prefers the less loaded and the closer of two in a tier', () => {
     const { router } = setUp()
-    router.place({ ...places.far, peer: 'f1' }).rtt = 20
-    router.place({ ...places.far, peer: 'f2' }).rtt = 80
+    router.locate({ ...places.far, peer: 'f1' }).rtt = 20
+    router.locate({ ...places.far, peer: 'f2' }).rtt = 80
     router.add('worker', 'f1', 'near')
     router.add('worker', 'f2', 'far')
     assert.deepEqual([...spread(router, 100).keys()], ['near'])
-    router.place({ ...places.far, peer: 'f1' }).load = 0.95
+    router.locate({ ...places.far, peer: 'f1' }).load = 0.95
     assert.deepEqual([...spread(router, 100).keys()], ['far'])
   })
 
@@ -124,14 +124,14 @@ describe('Router', () => {
     const { router } = setUp()
     const near = router.add('worker', 'self', 'near')
     router.add('worker', 'zone', 'neighbour')
-    router.place(places.zone).rtt = 0.5
+    router.locate(places.zone).rtt = 0.5
     near.inFlight = 256
     assert.equal(router.choose('worker', 'job', 0)!.instance, 'neighbour')
     near.inFlight = 0
-    router.place(self).load = 1
+    router.locate(self).load = 1
     assert.equal(router.choose('worker', 'job', 0)!.instance, 'neighbour')
-    router.place(self).load = 0.85
-    router.place(places.zone).rtt = 500
+    router.locate(self).load = 0.85
+    router.locate(places.zone).rtt = 500
     assert.equal(router.choose('worker', 'job', 0)!.instance, 'near')
   })
 
@@ -211,26 +211,26 @@ describe('Router', () => {
   it('moves the members of a node that moved', () => {
     const { router } = setUp()
     router.add('worker', 'late', 'w')
-    router.place({ peer: 'late', region: 'eu', zone: 'eu-a' }).rtt = 2
-    assert.equal(router.choose('worker', 'job', 0)!.target.place.tier, 1)
+    router.locate({ peer: 'late', region: 'eu', zone: 'eu-a' }).rtt = 2
+    assert.equal(router.choose('worker', 'job', 0)!.target.locality.tier, 1)
     assert.equal(router.group('worker')!.size, 1)
   })
 
   it('forgets an implicitly added node with its last agent, but keeps an explicit one', () => {
     const { router } = setUp()
-    const before = router.places
+    const before = router.localities
     router.add('worker', 'stranger', 'a')
     router.add('worker', 'stranger', 'b')
     router.add('writer', 'stranger', 'c')
     router.remove('worker', 'stranger', 'a')
     router.remove('worker', 'stranger', 'b')
-    assert.equal(router.places, before + 1)
+    assert.equal(router.localities, before + 1)
     router.remove('writer', 'stranger', 'c')
-    assert.equal(router.places, before)
+    assert.equal(router.localities, before)
     router.add('worker', 'stranger', 'a')
-    router.place({ peer: 'stranger', region: 'eu', zone: 'eu-a' })
+    router.locate({ peer: 'stranger', region: 'eu', zone: 'eu-a' })
     router.remove('worker', 'stranger', 'a')
-    assert.equal(router.places, before + 1)
+    assert.equal(router.localities, before + 1)
   })
 
   it('matches a reference list under arbitrary additions and removals', () => {
@@ -250,7 +250,7 @@ describe('Router', () => {
         }
         for (const name of ['x', 'y'] as const) {
           const members = [...(router.group(name)?.members() ?? [])]
-          const ids = members.map((member) => `${member.target.place.peer}/${member.instance}`)
+          const ids = members.map((member) => `${member.target.locality.peer}/${member.instance}`)
           assert.deepEqual(ids.sort(), [...model[name]].sort())
         }
       })
@@ -300,7 +300,7 @@ describe('Router: keys', () => {
     const { router } = setUp()
     const members = ['zone', 'far'].map((peer) => router.add('worker', peer, peer))
     const owner = router.choose('worker', 'job', 0, { key: 'k' })!
-    router.place(owner.target.place).load = 1
+    router.locate(owner.target.locality).load = 1
     assert.equal(router.choose('worker', 'job', 0, { key: 'k' }), owner)
     trip(router, owner)
     assert.equal(router.choose('worker', 'job', 0, { key: 'k' }), undefined)
@@ -420,7 +420,7 @@ describe('Router: concurrency limits', () => {
     for (const peer of Object.keys(places)) router.add('worker', peer, peer)
     const owner = router.choose('worker', 'job', 0, { key: 'k' })!
     trip(router, owner)
-    for (const constraints of [{ key: 'k' }, { peer: owner.target.place.peer }, { instance: owner.instance }]) {
+    for (const constraints of [{ key: 'k' }, { peer: owner.target.locality.peer }, { instance: owner.instance }]) {
       assert.equal(router.choose('worker', 'job', 0, constraints), undefined)
       // No call is in flight there, so a waiter would never be woken.
       assert.equal(router.throttled('worker', 'job', 0, constraints), false)

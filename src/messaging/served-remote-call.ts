@@ -18,7 +18,7 @@ import { PartWindow } from './part-window.ts'
 import type { ServedCall } from './served-call.ts'
 
 /** The server's state for a request received over a link, until it is answered. */
-export class RemoteCall implements ServedCall, Due, HasId {
+export class ServedRemoteCall implements ServedCall, Due, HasId {
   readonly number: number
   readonly link: StreamLink
   readonly message: WireMessage
@@ -28,10 +28,10 @@ export class RemoteCall implements ServedCall, Due, HasId {
   reader: PartReader | undefined
   at: number
   slot = -1
-  over = false
+  finished = false
   onCancel: (() => void) | undefined
   readonly #messageBuilder: MessageBuilder
-  readonly #settled: (call: RemoteCall) => void
+  readonly #settled: (call: ServedRemoteCall) => void
   #abort: AbortController | undefined
   #reason: unknown
   #window: PartWindow | undefined
@@ -47,7 +47,7 @@ export class RemoteCall implements ServedCall, Due, HasId {
     at: number,
     bytes: number,
     messageBuilder: MessageBuilder,
-    settled: (call: RemoteCall) => void
+    settled: (call: ServedRemoteCall) => void
   ) {
     this.link = link
     this.number = number
@@ -75,7 +75,7 @@ export class RemoteCall implements ServedCall, Due, HasId {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.over) this.#abort.abort(this.reason)
+      if (this.finished) this.#abort.abort(this.reason)
     }
     return this.#abort.signal
   }
@@ -118,29 +118,29 @@ export class RemoteCall implements ServedCall, Due, HasId {
   }
 
   reply(attributes: AttributeSet, data: unknown): void {
-    if (this.over) return
+    if (this.finished) return
     writeMessage(this.link, Kind.reply, this.number, this.#messageBuilder.compose(attributes, data, this.link))
     this.finish()
   }
 
   part(attributes: AttributeSet, data: unknown): void {
-    if (this.over) return
+    if (this.finished) return
     const message = this.#messageBuilder.compose(attributes, data, this.link)
     this.window.spend(writeMessage(this.link, Kind.part, this.number, message))
   }
 
   whenWritable(): Promise<void> | undefined {
-    return this.over ? undefined : whenWritable(this.#window, this.link)
+    return this.finished ? undefined : whenWritable(this.#window, this.link)
   }
 
   end(): void {
-    if (this.over) return
+    if (this.finished) return
     this.link.sendInOrder(Kind.end, encodeNumber(this.number))
     this.finish()
   }
 
   fail(error: unknown, thrown = false): void {
-    if (this.over) return
+    if (this.finished) return
     const shape = { ...toRemoteShape(error), thrown }
     if (!this.link.closed) this.link.sendInOrder(Kind.fail, encodeFail(this.number, shape))
     this.finish()
@@ -154,14 +154,14 @@ export class RemoteCall implements ServedCall, Due, HasId {
   }
 
   interrupt(answer: MeshError, reason: MeshError): void {
-    if (this.over || !supportsInterruptions(this.link.remote)) return
+    if (this.finished || !supportsInterruptions(this.link.remote)) return
     this.link.sendInOrder(Kind.fail, encodeFail(this.number, { ...toRemoteShape(answer), thrown: false }))
     this.cancel(reason)
   }
 
   /** Ends the call without a reply, and aborts its handler. */
   cancel(reason: MeshError): void {
-    if (this.over) return
+    if (this.finished) return
     this.#reason = reason
     this.finish()
     this.#abort?.abort(reason)
@@ -169,8 +169,8 @@ export class RemoteCall implements ServedCall, Due, HasId {
   }
 
   finish(): void {
-    if (this.over) return
-    this.over = true
+    if (this.finished) return
+    this.finished = true
     this.release()
     this.#window?.close(this.#reason)
     this.reader?.fail(this.reason)
