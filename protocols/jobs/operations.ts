@@ -14,6 +14,8 @@ export interface Operation {
   readonly id: number
   /** The id of the catch-all handler of the same kind. */
   readonly catchAll: number
+  /** The id of the other kind of handler for the same type. */
+  readonly counterpart: number
 }
 
 /** A checksum instead of the name, so that announcements stay small. `type` is `*` for a catch-all handler. */
@@ -22,7 +24,8 @@ export function operationId(kind: HandlerKind, type: string): number {
 }
 
 export function operationOf(kind: HandlerKind, type: string): Operation {
-  return { type, id: operationId(kind, type), catchAll: operationId(kind, '*') }
+  const counterpart = operationId(kind === 'receive' ? 'handle' : 'receive', type)
+  return { type, id: operationId(kind, type), catchAll: operationId(kind, '*'), counterpart }
 }
 
 /** Reads the `types` of an agent's announcement. Returns undefined if they are missing or invalid. */

@@ -44,8 +44,10 @@ export interface JobsWaitingEvent {
 
 const WAIT_MESSAGES: Readonly<Record<JobsWaitingEvent['reason'], string>> = {
   busy: 'All workers are busy. Add workers or raise their concurrency.',
-  'no-worker': 'No matching instance of the agent is running. The jobs continue when one starts.',
-  'no-handler': 'No instance of the agent handles this type. Check the type, or deploy a worker that handles it.',
+  'no-worker':
+    'No matching instance of the agent is running. Start one. Jobs that are not durable fail after a minute.',
+  'no-handler':
+    'No instance of the agent handles this type. Check the type, use request() for a `handle` handler, or deploy a worker that handles it.',
   unreachable: 'The workers cannot be reached or take no jobs. The jobs continue when one recovers.',
   'worker-lost': 'The worker of an exactly-once message is gone and may have handled it, so no other worker gets it.'
 }

@@ -80,6 +80,11 @@ export function messageOf(event: NodeEvent): string {
         'too. Each host has its own copy, so the state splits, and a new host starts without it. Register the agent ' +
         'with "coordinated" or "placed" on every host, keep the state in a database, or run the agent on one node only.'
       )
+    case 'worker-ejected':
+      return (
+        `worker-ejected: agent "${event.agent}" on ${event.peer} fails "${event.type}" far more often than its other ` +
+        `instances, and gets no such jobs for ${event.duration} ms unless they have a key. See that node's log.`
+      )
     case 'event-loop-blocked':
       return (
         `event-loop-blocked: the event loop was blocked for ${event.blockedMs} ms, longer than ` +

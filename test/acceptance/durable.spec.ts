@@ -161,7 +161,7 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(await letters(await life('a')), [])
   })
 
-  it('wait for the host that exactly-once delivery pinned them to', async () => {
+  it('move with exactly-once delivery when their host stops gracefully', async () => {
     const a = await life('a')
     const first = await life('b', [a])
     const held = Promise.withResolvers<void>()
@@ -173,14 +173,9 @@ describe('durable messages over loopback, with data folders', () => {
     const c = await life('c', [a])
     await c.agent('worker', { receive: ({ data }) => void heardElsewhere.push(data) })
     await end(first)
-    await until('its host to be gone', () => a.agents('worker').every(({ peer }) => peer === c.peerId.toString()))
-    assert.equal((await (await sender.send('worker', 'other', { ...DURABLE, ...ONCE })).settled).status, 'delivered')
-    const heard: unknown[] = []
-    const second = await life('b', [a, c])
-    await second.agent('worker', { receive: ({ data }) => void heard.push(data) })
-    assert.equal((await receipt.settled).peer, second.peerId.toString())
-    assert.deepEqual([heard, heardElsewhere], [['mine'], ['other']])
+    assert.equal((await receipt.settled).peer, c.peerId.toString())
     held.resolve()
+    assert.deepEqual(heardElsewhere, ['mine'])
   })
 
   it('are deduplicated by id while pending, after settling and after a restart', async () => {

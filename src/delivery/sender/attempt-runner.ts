@@ -23,6 +23,8 @@ import { WorkerFinder, type WorkerFinderOwner } from './worker-finder.ts'
 const MAX_MISS_DELAY_MS = 1_000
 /** How often a message checks whether the worker that it has lost is back. */
 const LOSS_REVIEW_MS = 250
+/** A retry that is due within this time still fits into a default drain. */
+const DUE_SOON_MS = 20_000
 
 /** What differs between the send paths. The listener's methods end by calling their counterparts of the runner. */
 export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListener<S> {
@@ -57,9 +59,14 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     this.#wakeup = new Wakeup(components.clock, next, (now) => this.#tick(now))
   }
 
-  /** Whether a handler is running a message that would be lost with this process. */
+  /** Whether a message that would be lost with this process is running, waits for a busy worker or is due soon. */
   get awaitsHandler(): boolean {
-    return this.open.values().some(({ attempt, template }) => attempt?.running && !attempt.ended && !template.durable)
+    const soon = this.#components.clock.monotonic() + DUE_SOON_MS
+    return this.open.values().some(({ template, state, attempt, accepted, at, setbacks }) => {
+      if (template.durable) return false
+      if (state === 'delayed') return at < soon && setbacks?.misses === 0 && setbacks.loss === undefined
+      return state === 'in-flight' && (attempt === undefined || attempt.ended ? accepted : attempt.running)
+    })
   }
 
   add(send: S): void {
@@ -306,7 +313,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const delay = isValid
       ? Math.min(requested, MAX_RETRY_AFTER)
       : failureDelay(template.policy, history.charges.retries, random)
-    if (clock.monotonic() + delay >= send.expires) this.#fail(send, 'ERR_TTL', 'its ttl expired', error)
+    if (clock.monotonic() + delay >= send.expires)
+      this.#fail(send, 'ERR_TTL', 'its ttl expires before its next attempt', error)
     else this.#suspend(send, true, delay)
   }
 

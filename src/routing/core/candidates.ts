@@ -6,7 +6,7 @@ import { fits, type RouteConstraints } from './route-constraints.ts'
 import { admits, type Member, type TargetGroup } from './target-group.ts'
 
 /** Whether an instance handles an operation. A higher value is preferred. */
-const Support = { lacking: 0, starting: 1, possible: 2 } as const
+const Support = { lacking: 0, counterpart: 1, starting: 2, possible: 3 } as const
 
 /** An instance that has announced nothing may handle any type, until it answers that it does not. */
 export function mayHandle({ operations, lacks }: Member, operation: Operation, now: number): boolean {
@@ -17,7 +17,9 @@ export function mayHandle({ operations, lacks }: Member, operation: Operation, n
 /** An instance without handlers keeps what it is sent until its first handler is registered. */
 function supportOf(member: Member, operation: Operation, now: number): number {
   if (mayHandle(member, operation, now)) return Support.possible
-  return member.operations?.size === 0 ? Support.starting : Support.lacking
+  if (member.operations?.size === 0) return Support.starting
+  // Its answer tells the caller to use the other method.
+  return member.operations?.has(operation.counterpart) ? Support.counterpart : Support.lacking
 }
 
 /**
@@ -45,7 +47,7 @@ export class Candidates {
     this.#now = now
     this.#constraints = constraints
     const supports = (level: number): boolean => this.#some((member) => supportOf(member, operation, now) === level)
-    this.#support = [Support.possible, Support.starting].find(supports) ?? Support.lacking
+    this.#support = [Support.possible, Support.starting, Support.counterpart].find(supports) ?? Support.lacking
   }
 
   /** Applies the first preference only. */

@@ -135,6 +135,7 @@ describe('routing by type', () => {
 
   it('fails a new call at once and names the right method', async () => {
     await using t = await setUp(1)
+    await t.nodes[0].agent('worker', { receive: { other: () => {} } })
     await t.nodes[1].agent('worker', { handle: { ask: () => 1 }, receive: { tell: () => {} } })
     await assert.rejects(t.app.send('worker', 0, { type: 'ask' }), {
       code: 'ERR_NO_HANDLER',
@@ -229,7 +230,39 @@ describe('an outage of the sender', () => {
   }
 })
 
+describe('a sender that stops', () => {
+  it('waits for its jobs that are behind busy workers or postponed briefly', async () => {
+    await using t = await setUp(2)
+    const receive = ({ data }, ctx) =>
+      data === 'later' && ctx.attempt === 1 ? ctx.postpone(12_000) : t.mesh.sleep(data === 'long' ? 8_000 : 1)
+    for (const node of t.nodes.slice(1)) await node.agent('worker', { receive })
+    const jobs = [watch(t.app.send('worker', 'later', JOB))]
+    const other = await t.nodes[1].agent('other')
+    await t.mesh.advance(100)
+    for (const { peerId } of t.nodes.slice(1)) watch(other.send({ name: 'worker', peer: String(peerId) }, 'long', JOB))
+    await t.mesh.advance(100)
+    jobs.push(watch(t.app.send('worker', 'short', JOB)))
+    await t.mesh.advance(500)
+    await t.nodes[0].stop()
+    assert.deepEqual(codes(jobs), ['ok'])
+  })
+})
+
 describe('an exactly-once job', () => {
+  it('waits for a silent worker and never goes to another', async () => {
+    await using t = await setUp(2)
+    const handled = []
+    await t.nodes[1].agent('worker', { receive: () => t.mesh.sleep(5_000).then(() => handled.push(1)) })
+    const job = watch(t.app.send('worker', 0, { ...DURABLE, delivery: 'exactly-once' }))
+    await t.mesh.advance(1_000)
+    await t.nodes[2].agent('worker', { receive: () => void handled.push(2) })
+    t.mesh.partition([1], [0, 2])
+    await t.mesh.advance(30_000)
+    t.mesh.heal()
+    await t.mesh.advance(20_000)
+    assert.deepEqual([job.code, handled], ['ok', [1]])
+  })
+
   it('whose diskless worker dies raises an event, becomes a dead letter and frees its key', async () => {
     await using t = await setUp(2)
     const handled = []
@@ -305,6 +338,14 @@ describe('retryDelay and maxRetryDelay', () => {
     const seen = []
     for (const ms of [9_900, 3_000, 17_000, 3_000, 17_000, 3_000]) seen.push(await t.mesh.advance(ms).then(() => runs))
     assert.deepEqual([seen, job.code], [[1, 2, 2, 3, 3, 4], 'ERR_MAX_RETRIES'])
+  })
+
+  it('fail a message at once if its ttl ends before the retry', async () => {
+    await using t = await setUp(1)
+    await t.nodes[1].agent('worker', { receive: () => assert.fail() })
+    const job = watch(t.app.send('worker', 0, { ...JOB, retryDelay: 10_000, ttl: 5_000 }))
+    await t.mesh.advance(100)
+    assert.equal(job.code, 'ERR_TTL')
   })
 
   it('reject invalid values', async () => {
