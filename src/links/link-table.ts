@@ -156,6 +156,13 @@ export class LinkTable implements Links, LinkOwner {
     for (const link of this.all()) link.flush()
   }
 
+  /** Whether part of a message or request for an agent has arrived. */
+  get receiving(): boolean {
+    return [...this.all()].some(
+      (link) => link.direction === 'inbound' && link.carriesAgentTraffic && link.unfinishedSince >= 0
+    )
+  }
+
   /** Flushes and closes every link. The caller applies the timeout. */
   async stop(): Promise<void> {
     this.#stopped = true

@@ -12,6 +12,8 @@ import type { Services } from './services.ts'
 
 /** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */
 const WITHDRAW_TIMEOUT_MS = 1_000
+/** How long a stopping node waits for the rest of the messages that have begun to arrive. */
+const ARRIVAL_TIMEOUT_MS = 500
 const IDLE_POLL_MS = 5
 
 export class Lifecycle {
@@ -116,6 +118,14 @@ export class Lifecycle {
     while (!this.#closing && busy()) await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
   }
 
+  /** A large job that is cut off gets no refusal, so its sender would have to assume that it has started. */
+  async #finishArrivals(): Promise<void> {
+    const { links, clock } = this.#services
+    const deadline = clock.monotonic() + ARRIVAL_TIMEOUT_MS
+    while (links.receiving && clock.monotonic() < deadline)
+      await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
+  }
+
   /** Leaves the mesh and releases all resources. Each step enforces its own timeout. */
   async close(): Promise<void> {
     const services = this.#services
@@ -141,6 +151,7 @@ export class Lifecycle {
     services.directory.stop()
     services.overlay.stop()
     await services.membership.stop({ leave: true }).catch(() => {})
+    if (services.links.receiving) await this.#finishArrivals()
     services.agents.stop()
     services.load?.stop()
     services.shedder.stop()
