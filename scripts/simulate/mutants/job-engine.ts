@@ -16,6 +16,7 @@ const wrongFailures: readonly Mutant[] = [
   {
     ...ENGINE,
     name: 'a postponement costs a retry',
+    soon: true,
     file: 'src/delivery/core/failure-policy.ts',
     find: "['ERR_POSTPONED', 'postponed']",
     replace: "['ERR_POSTPONED', 'failed']"

@@ -14,8 +14,8 @@ import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoin
 /** A request waits for capacity until its deadline. Only the call of a pipeline stage waits for an absent worker. */
 export class RequestRouter {
   readonly #components: CallerComponents
-  /** The stages that an instance has announced a handler for. */
-  readonly #announced = new WeakSet<Template>()
+  /** The stages that wait for a missing handler: an instance has announced it, or their pool is being replaced. */
+  readonly #expected = new WeakSet<Template>()
   stopped = false
 
   constructor(components: CallerComponents) {
@@ -42,6 +42,7 @@ export class RequestRouter {
       } catch (failure) {
         const absent = hasCode(failure, 'ERR_NO_RESPONDERS') && (waited || this.#wasHosted(request))
         if (request.options.stage === undefined || !(absent || hasCode(failure, 'ERR_CIRCUIT_OPEN'))) throw failure
+        this.#expected.add(request.template)
         await this.#stall(request, failure)
       }
     }
@@ -49,7 +50,7 @@ export class RequestRouter {
 
   /** Records that the call of a pipeline stage goes to a member. */
   stageSentTo({ template, options }: OutgoingRequest, member: Member): void {
-    if (member.operations?.has(template.operation.id)) this.#announced.add(template)
+    if (member.operations?.has(template.operation.id)) this.#expected.add(template)
     options.stage?.sentTo(member)
   }
 
@@ -78,7 +79,7 @@ export class RequestRouter {
     const { template, options, error } = request
     await this.#bounded(request, Promise.resolve(resolver.widen(template.name)))
     if (router.handles(template, clock.monotonic(), options.constraints)) return
-    if (options.stage?.established !== true && !this.#announced.has(template)) throw error
+    if (options.stage?.established !== true && !this.#expected.has(template)) throw error
     await this.#stall(request, error)
   }
 

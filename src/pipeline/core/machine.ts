@@ -215,7 +215,8 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     const verdict = item.charges.judge(outcome, worker, now, { maxRetries, maxCrashes, durable: false, repeatable })
     const poison = verdict === 'poison'
     if (verdict === 'wait' || verdict === 'retry') {
-      const longest = backoff(plan.retryDelay, attempts - 1, plan.maxRetryDelay)
+      // Only the item's own failures lengthen its delay.
+      const longest = backoff(plan.retryDelay, verdict === 'retry' ? item.charges.retries - 1 : 0, plan.maxRetryDelay)
       endCall(stageOf(item))
       item.state = 'pausing'
       effects.push({ kind: 'set-timer', sequence, delay: longest * this.#random() })

@@ -33,6 +33,19 @@ describe('faults that the job-engine simulation has found', () => {
       assert.deepEqual(new Set(await Promise.all(outcomes)), new Set(['done']))
     }))
 
+  it('a stage that has waited for a worker also waits for its late handler', () =>
+    withMesh({ nodes: 3 }, async (mesh) => {
+      await mesh.nodes[1]!.agent('worker', { handle: { job: () => 'done' } })
+      const pipeline = await mesh.nodes[0]!.pipeline('line', { stages: [STAGE] })
+      await mesh.nodes[1]!.stop()
+      const outcome = pipeline.send(1).catch(({ code }) => code)
+      await mesh.advance(5_000)
+      const replacement = await mesh.nodes[2]!.agent('worker', { handle: { ping: () => {} } })
+      await mesh.advance(5_000)
+      replacement.handle('job', () => 'done')
+      assert.equal(await outcome, 'done')
+    }))
+
   it('losses without a confirmed start are not added to confirmed crashes, and have the same limit', () => {
     const limits = { maxRetries: 3, maxCrashes: 3, durable: false, repeatable: true }
     const verdictAfter = (...outcomes: Outcome[]) => {

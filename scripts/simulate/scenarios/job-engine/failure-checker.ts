@@ -45,28 +45,23 @@ function isOwnFault(history: History, job: Job, code: string): boolean {
 
 /** Whether a job that must not repeat has had its one run, as far as the sender can tell. */
 function mayHaveBeenCutShort(history: History, job: Job): boolean {
-  if (history.metFault(job.submittedAt) || crossedStop(history, job)) return true
+  if (history.metFault(job.submittedAt)) return true
   return job.runs.some(({ state, handler }) => state !== 'completed' || handler.worker.state !== 'up')
-}
-
-/** A worker can stop while a large job is still arriving. The sender then sees a closed link and no answer. */
-function crossedStop({ workers, now }: History, job: Job): boolean {
-  if (job.bytes === 0) return false
-  return workers.some(
-    ({ state, endedAt, lastListedAt }) =>
-      state !== 'up' && endedAt > now - TRANSIT_MS && lastListedAt + 2 * TRANSIT_MS >= job.submittedAt
-  )
 }
 
 function isRejectedAtOnce(history: History, job: Job, code: string): boolean {
   if (isDurable(job) || job.path === 'queue' || job.runs.length > 0) return false
-  // A fault delays the first answer, which is still final if the type has had no handler in the meantime.
-  const isLateRefusal = history.metFault(job.submittedAt) && history.lastUsableAt(job.type) < job.submittedAt
-  if (code === 'ERR_NO_HANDLER' && isLateRefusal) return true
+  if (code === 'ERR_NO_HANDLER' && isLateRefusal(history, job)) return true
   if (history.now > job.submittedAt + TOLERANCE_MS) return false
   if (code === 'ERR_NO_HANDLER') return !wasUsable(history, job, job.submittedAt)
   if (code !== 'ERR_NO_RESPONDERS' || job.hadHost) return false
   return job.path !== 'pipeline' || hasPassed(history, history.lastHostAt, STALL_LIMIT_MS)
+}
+
+/** A fault delays the first answer. It is still final if the agent always had an instance, and none had the type. */
+function isLateRefusal(history: History, { submittedAt, type }: Job): boolean {
+  const wasHosted = history.hostedFor(submittedAt) >= history.now - submittedAt - TOLERANCE_MS
+  return wasHosted && history.metFault(submittedAt) && history.lastUsableAt(type) < submittedAt
 }
 
 function hasTimedOut(history: History, job: Job, code: string): boolean {
