@@ -219,7 +219,13 @@ export type {
   /** @deprecated Use `ProposeResult`. */
   ProposeResult as Proposed
 } from './consensus/types.ts'
-export type { DeliveryEvent, JobsWaitingEvent, SchedulerEvent, SequenceResetEvent } from './delivery/events.ts'
+export type {
+  DeliveryEvent,
+  JobsWaitingEvent,
+  SchedulerEvent,
+  SequenceResetEvent,
+  WaitReason
+} from './delivery/events.ts'
 export type { WriteFailedEvent } from './delivery/receiver/idempotent-receiver.ts'
 export type {
   /** @deprecated Use `DeadLetter`. */

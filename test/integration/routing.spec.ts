@@ -118,11 +118,14 @@ describe('routing between nodes', () => {
       String(server.peerId),
       'patient'
     ])
-    await assert.rejects(caller.request('patient', 0, who), { code: 'ERR_CIRCUIT_OPEN', retryable: true })
-    assert.equal(client.explain({ data: 1 }, 'patient').member, undefined)
+    await assert.rejects(caller.request('patient', 0, { ...who, timeout: 100 }), {
+      code: 'ERR_CIRCUIT_OPEN',
+      retryable: true
+    })
+    assert.notEqual(client.explain({ data: 1 }, 'patient').member, undefined, 'the circuit concerns this caller only')
     well = true
     await until('the circuit to let a call through', () =>
-      caller.request('patient', 0, who).then(
+      caller.request('patient', 0, { ...who, timeout: 100 }).then(
         ({ data }) => data === 'well',
         () => false
       )
