@@ -3,8 +3,10 @@ import { existsSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** The latest release. Upgrade tests and benchmarks compare the working tree with it. */
+/** Upgrade tests compare the working tree with the first release, whose formats and protocols differ the most. */
 const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
+/** Benchmarks compare it with the latest release. */
+export const LATEST_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'
@@ -16,22 +18,22 @@ const COMPLETE_MARKER = '.installed'
  * The first call needs the git history and the npm registry. The copy is cached in the temporary directory, because
  * Node.js does not run TypeScript under `node_modules/.cache`. Several processes may call this at the same time.
  */
-export function releaseRoot(): string {
+export function releaseRoot(commit = RELEASED_COMMIT): string {
   // Fail without these programs even if the copy is cached. Otherwise a test that does not declare them would fail
   // only when it is the first caller.
   for (const program of ['git', 'tar']) execFileSync(program, ['--version'])
-  const root = join(tmpdir(), `phoenix-release-${RELEASED_COMMIT}`)
-  if (!existsSync(join(root, COMPLETE_MARKER))) install(root)
+  const root = join(tmpdir(), `phoenix-release-${commit}`)
+  if (!existsSync(join(root, COMPLETE_MARKER))) install(root, commit)
   if (process.getuid !== undefined && statSync(root).uid !== process.getuid()) {
     throw new Error(`${root} belongs to another user. Set TMPDIR to a directory of your own.`)
   }
   return root
 }
 
-function install(root: string): void {
+function install(root: string, commit: string): void {
   const staging = mkdtempSync(`${root}-`)
   try {
-    execFileSync('tar', ['-x', '-C', staging], { input: archive() })
+    execFileSync('tar', ['-x', '-C', staging], { input: archive(commit) })
     execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: staging })
     writeFileSync(join(staging, COMPLETE_MARKER), '')
     publish(staging, root)
@@ -40,11 +42,11 @@ function install(root: string): void {
   }
 }
 
-function archive(): Buffer {
+function archive(commit: string): Buffer {
   try {
-    return execFileSync('git', ['archive', RELEASED_COMMIT], { cwd: REPOSITORY, maxBuffer: Infinity, stdio: 'pipe' })
+    return execFileSync('git', ['archive', commit], { cwd: REPOSITORY, maxBuffer: Infinity, stdio: 'pipe' })
   } catch (cause) {
-    throw new Error(`Cannot read commit ${RELEASED_COMMIT}. In a shallow clone, run "git fetch --unshallow".`, {
+    throw new Error(`Cannot read commit ${commit}. In a shallow clone, run "git fetch --unshallow".`, {
       cause
     })
   }

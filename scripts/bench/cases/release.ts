@@ -1,11 +1,11 @@
-import { releaseRoot } from '../../release.ts'
+import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
 import { measurePair } from '../harness/pair.ts'
 import type { Job, Measurement, Pattern } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'
 
 function measure(asked: Job): Promise<Measurement> {
   // Installs the release, if necessary, before the child processes and their deadlines start.
-  releaseRoot()
+  releaseRoot(LATEST_RELEASE)
   return measurePair({ ...asked, used: false })
 }
 

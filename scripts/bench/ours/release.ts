@@ -2,11 +2,11 @@
 import { registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { releaseRoot } from '../../release.ts'
+import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
 import type { Contender } from '../harness/types.ts'
 
 const current = import.meta.resolve('../../../src/index.ts')
-const released = pathToFileURL(join(releaseRoot(), 'src/index.ts')).href
+const released = pathToFileURL(join(releaseRoot(LATEST_RELEASE), 'src/index.ts')).href
 let redirected = false
 
 const hooks = registerHooks({
