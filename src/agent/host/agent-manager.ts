@@ -167,8 +167,9 @@ export class AgentManager {
     const { membership, directory, clock } = this.#components
     const { name, instance, inbox } = local
     inbox.onHandler = () => void this.#publish(local)
-    const version = this.#publish(local)
+    // The directory announces at a limited rate, so the name goes before its tags and types.
     directory.provide(name)
+    const version = this.#publish(local)
     await withDeadline(membership.announced(version), clock, options)
     // Nodes outside the membership view can find it only through the directory.
     if (!membership.crowded) return

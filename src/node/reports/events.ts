@@ -23,6 +23,8 @@ export function reportEvent(event: NodeEvent, peer: string, reporter: Reporter):
         : { type: ControlType[change], ...placement, from }
     )
   }
+  // Observers learn of these backlogs from the metric reports.
+  if (event.kind === 'jobs-waiting' && (event.reason === 'no-worker' || event.reason === 'busy')) return
   const level = levelOf(event.kind)
   if (level === 'warn' || level === 'error') reporter.log(logReportOf(event, peer, level))
 }
