@@ -174,7 +174,8 @@ function triedOnce(message: Message): Message {
   const attributes = attributesOf(addressed(message)) as unknown as Message
   const { guarantee } = attributes
   if (guarantee === undefined) return attributes
-  return { ...attributes, guarantee: { ...requestedGuarantee(guarantee), maxRetries: 0 } }
+  const { retryDelay: _, maxRetryDelay: __, ...requested } = requestedGuarantee(guarantee)
+  return { ...attributes, guarantee: { ...requested, maxRetries: 0 } }
 }
 
 function withoutData(message: Message): Message {

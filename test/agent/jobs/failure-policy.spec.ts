@@ -307,6 +307,19 @@ describe('isolation', () => {
     assert.deepEqual(codes(slow), ['ok'])
   })
 
+  it('opens no circuit for timeouts of requests that began before an answered one', async () => {
+    await using t = await setUp(1)
+    await t.nodes[1].agent('worker', { handle: { ask: ({ data }) => t.mesh.sleep(data) } })
+    const ask = (ms: number) => watch(t.app.request('worker', ms, { type: 'ask' }))
+    const lost = range(10).map(() => ask(60_000))
+    await t.mesh.advance(1_000)
+    ask(0)
+    await t.mesh.advance(4_100)
+    const next = ask(0)
+    await t.mesh.advance(100)
+    assert.deepEqual([codes(lost), next.code, t.eventsOf('circuit-opened')], [['ERR_TIMEOUT'], 'ok', []])
+  })
+
   it('opens a circuit for timeouts only to the same caller, type and deadline', async () => {
     await using t = await setUp(1)
     await t.nodes[1].agent('worker', { handle: { slow: ({ data }) => t.mesh.sleep(data), quick: () => 1 } })
