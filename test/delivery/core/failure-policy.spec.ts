@@ -107,6 +107,7 @@ describe('Charges', () => {
     disconnected: ['wait 0 0', 'wait 0 0', 'exhausted 0 0'],
     failed: ['retry 1 0', 'retry 1 0', 'exhausted 1 0'],
     crashed: ['wait 0 1', 'wait 0 1', 'exhausted 0 1'],
+    unconfirmed: ['wait 0 0', 'wait 0 0', 'exhausted 0 0'],
     refused: ['fail 0 0', 'fail 0 0', 'fail 0 0'],
     invalid: ['fail 0 0', 'fail 0 0', 'fail 0 0']
   }
