@@ -219,6 +219,7 @@ export interface DeadLetterReport {
   at: number
   traceId?: string | undefined
   pipeline?: { id: string; stage: string; sequence: number } | undefined
+  queue?: { name: string; topic: string } | undefined
 }
 
 /** The type and data of a report. */

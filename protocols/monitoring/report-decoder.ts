@@ -145,7 +145,8 @@ const letter = v.object({
   reason: cut(MAX_REASON_CHARS),
   ...amounts('attempts', 'at'),
   traceId: v.optional(traceId),
-  pipeline: v.optional(v.object({ id: text, stage: text, sequence: amount }))
+  pipeline: v.optional(v.object({ id: text, stage: text, sequence: amount })),
+  queue: v.optional(v.object({ name: text, topic: text }))
 })
 
 const answer = v.object({

@@ -64,10 +64,10 @@ function row({ id, agent, type, code, attempts, at }: PrintedLetter): string[] {
 }
 
 function formatDeadLetter(letter: PrintedLetter): string {
-  const { id, agent, type, source, code, reason, attempts, at, pipeline, data } = letter
+  const { id, agent, type, source, code, reason, attempts, at, pipeline, queue, data } = letter
   const lines = [
     ['id', id],
-    ['agent', agent],
+    queue ? ['queue', `${queue.name}, topic ${queue.topic}`] : ['agent', agent],
     ['type', type],
     ['source', source],
     ['why', `${code}: ${reason}`],

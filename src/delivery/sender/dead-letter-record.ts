@@ -22,6 +22,8 @@ export interface DeadLetterHeader {
   coordinated?: string | undefined
   /** Set for a failed pipeline item. */
   pipeline?: [id: string, stage: string, sequence: number] | undefined
+  /** Set for a publication that a queue group gave up on. `agent` is then the name of the group. */
+  topic?: string | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
 }

@@ -3,6 +3,7 @@
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
 import { isSampled } from '../../../protocols/envelope/trace.ts'
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
@@ -27,7 +28,7 @@ import type { TrackedSend } from './tracked-send.ts'
 export interface DeadLetter {
   /** The id to pass to `replay()` or `drop()`: the message id, with a suffix such as `#2` if that is taken. */
   readonly id: string
-  /** The target agent, or the agent of the failed pipeline stage. */
+  /** The target agent, the agent of the failed pipeline stage, or the name of the queue group. */
   readonly agent: string
   readonly type: string
   readonly source: string
@@ -44,6 +45,8 @@ export interface DeadLetter {
   readonly at: number
   /** Set if a pipeline stage with `onError: 'dead-letter'` failed. `data` is then the original input item. */
   readonly pipeline: { readonly id: string; readonly stage: string; readonly sequence: number } | undefined
+  /** Set if a queue group gave up on a publication. */
+  readonly queue?: { readonly name: string; readonly topic: string } | undefined
 }
 
 /**
@@ -62,8 +65,9 @@ export interface DeadLetters {
    * Sends a dead letter again, with a fresh retry budget and without its old `ttl`. It keeps any sequence number, so
    * the receiver can still detect a duplicate. The send is durable if the node has a `dataDir`.
    *
-   * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. Rejects
-   * with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE` or any error of `send()`.
+   * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. A
+   * publication goes to its queue group only, and the call resolves with undefined once a member has processed it.
+   * Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE` or any error of `send()`.
    */
   replay(id: string): Promise<Receipt | undefined>
   /** Deletes a dead letter. Rejects with `ERR_NO_SUCH_LETTER` or `ERR_STORAGE`. */
@@ -78,6 +82,14 @@ export interface Undelivered {
   readonly attempts: number
   readonly copy?: Pick<StoredCopy, 'key'> & Partial<Pick<StoredCopy, 'body' | 'replaces'>>
   readonly numbering?: Numbering
+}
+
+/** What the dead letters of publications need from publish-subscribe, which is a higher layer. */
+export interface QueueGroupLetters {
+  /** Resolves when a member has processed it. If it became a dead letter again, `details.reason` is `dead-lettered`. */
+  replay(queue: string, message: WireMessage): Promise<void>
+  /** Decrypts the data in place if this node has encrypted it. */
+  reveal(message: WireMessage): void
 }
 
 export interface DeadLettersComponents {
@@ -101,6 +113,8 @@ export interface DeadLettersComponents {
 
 export class DeadLetterQueue implements DeadLetters {
   readonly #components: DeadLettersComponents
+  /** Set while the node is assembled. */
+  queueGroups: QueueGroupLetters | undefined
 
   constructor(components: DeadLettersComponents) {
     this.#components = components
@@ -170,6 +184,17 @@ export class DeadLetterQueue implements DeadLetters {
     }
   }
 
+  /** Stores a publication that a queue group gave up on. Never rejects. */
+  async addPublication(queue: string, message: WireMessage, error: MeshError, attempts: number): Promise<void> {
+    const letter = { agent: queue, code: error.code, reason: error.message, attempts }
+    try {
+      const head = { ...letter, id: message.id, peer: '', number: 0, topic: message.routing!.topic }
+      await this.#add(head, Draft.of(message.outgoing()), undefined, [])
+    } catch (cause) {
+      this.#unkept(letter, cause)
+    }
+  }
+
   async #add(
     given: Omit<DeadLetterHeader, 'at'>,
     draft: Draft,
@@ -224,11 +249,13 @@ export class DeadLetterQueue implements DeadLetters {
       const letter = await letterStore.read(entry)
       if (letter === undefined) continue
       const { head, message } = letter
-      const { id, code, reason, attempts, at } = head
+      const { id, agent, code, reason, attempts, at, topic } = head
+      if (topic !== undefined) this.queueGroups!.reveal(message)
+      const group = topic === undefined ? undefined : { queue: { name: agent, topic } }
       const { type, source, data } = message
       const [pipeline, stage = '', sequence = 0] = head.pipeline ?? []
       const where = pipeline === undefined ? undefined : { id: pipeline, stage, sequence }
-      yield { id, agent: head.agent, type, source, data, message, code, reason, attempts, at, pipeline: where }
+      yield { id, agent, type, source, data, message, code, reason, attempts, at, pipeline: where, ...group }
     }
   }
 
@@ -239,7 +266,9 @@ export class DeadLetterQueue implements DeadLetters {
       const letter = await letterStore.read(entry)
       if (letter === undefined) throw new Error('Internal error: an indexed dead letter has no record.')
       const { head, message } = letter
-      if (head.pipeline !== undefined) return await this.#feed(entry, head.pipeline[0], message.data)
+      const { pipeline, topic } = head
+      if (pipeline !== undefined) return await this.#feed(entry, () => this.#components.feed(pipeline[0], message.data))
+      if (topic !== undefined) return await this.#feed(entry, () => this.queueGroups!.replay(head.agent, message))
       const draft = Draft.of(message.outgoing())
       draft.extra = { ...draft.extra, deadline: undefined }
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
@@ -290,14 +319,13 @@ export class DeadLetterQueue implements DeadLetters {
     return receipt
   }
 
-  /** If the item fails again it has a new dead letter, so the old one is deleted. */
-  async #feed({ record }: StoredDeadLetter, pipeline: string, item: unknown): Promise<undefined> {
+  /** If the item or publication fails again it has a new dead letter, so the old one is deleted. */
+  async #feed({ record }: StoredDeadLetter, process: () => Promise<unknown>): Promise<undefined> {
     const forget = () => this.#components.store().write([{ key: record, value: undefined }])
     try {
-      await this.#components.feed(pipeline, item)
+      await process()
     } catch (error) {
-      const { code, details } = error as MeshError
-      if (code === 'ERR_PIPELINE' && details?.['reason'] === 'dead-lettered') await forget()
+      if ((error as MeshError).details?.['reason'] === 'dead-lettered') await forget()
       throw error
     }
     await forget()

@@ -51,8 +51,8 @@ export async function perform(
 }
 
 function reportOf(peer: string, letter: DeadLetter): DeadLetterReport {
-  const { id, agent, type, code, attempts, at, pipeline, message } = letter
+  const { id, agent, type, code, attempts, at, pipeline, queue, message } = letter
   const [source, reason] = [letter.source.slice(0, MAX_REASON_CHARS), letter.reason.slice(0, MAX_REASON_CHARS)]
   const traceId = message.trace && parseTraceparent(message.trace.traceparent)?.traceId
-  return { peer, id, agent, type, source, code, reason, attempts, at, traceId, pipeline }
+  return { peer, id, agent, type, source, code, reason, attempts, at, traceId, pipeline, ...(queue && { queue }) }
 }

@@ -115,10 +115,12 @@ function columnsOf(mesh: Mesh): Column<DeadLetterReport>[] {
     {
       title: 'To',
       sortBy: ({ agent }) => agent,
-      cell: ({ agent, type, pipeline }) => (
+      cell: ({ agent, type, pipeline, queue }) => (
         <>
-          <AgentLink name={agent} />
-          <small>{pipeline ? `${pipeline.id}, stage ${pipeline.stage}, item ${pipeline.sequence}` : type}</small>
+          {queue ? `Queue group ${queue.name}` : <AgentLink name={agent} />}
+          <small>
+            {pipeline ? `${pipeline.id}, stage ${pipeline.stage}, item ${pipeline.sequence}` : (queue?.topic ?? type)}
+          </small>
         </>
       )
     },
