@@ -96,6 +96,11 @@ export class GroupSecrets {
     return { id: Buffer.from(id, 'latin1'), number, key: this.#derive(group, id) }
   }
 
+  /** The key of a message that `peer` has published, if that is this host. */
+  own(peer: string, group: Group, id: Uint8Array): Uint8Array | undefined {
+    return peer === this.#components.self ? this.#derive(group, Buffer.from(id).toString('latin1')) : undefined
+  }
+
   /** Rotates keys whose holders have lost access. */
   review(): void {
     const { clock, keys, refusal } = this.#components

@@ -19,7 +19,7 @@ import { PromiseCache } from './promise-cache.ts'
 
 export interface OpenerComponents {
   readonly keys: Pick<Keys, 'admit' | 'byId' | 'isGood'>
-  readonly secrets: Pick<GroupSecrets, 'take'>
+  readonly secrets: Pick<GroupSecrets, 'take' | 'own'>
   readonly ask: (peer: string, question: SealedRequest) => Promise<SealedResponse>
 }
 
@@ -70,6 +70,17 @@ export class Opener {
     message.proven = { protection, of }
   }
 
+  /** Decrypts in place a message that this host has encrypted. Any other message is left as it is. */
+  reveal(message: WireMessage, { peer, agent }: Author): void {
+    const proof = message.said?.proof
+    if (proof === undefined) return
+    const { time, seal } = decodeProtection(proof)
+    if (seal === undefined || seal.tag !== undefined) return
+    const key = this.#components.secrets.own(peer, { agent, topic: message.routing?.topic ?? '' }, seal.id)
+    const plain = key && unseal(statedBy(message), seal, time, key)
+    if (plain !== undefined) message.carry(readData(plain, seal.code))
+  }
+
   /**
    * Returns undefined if the key has expired or was revoked. Logged messages can outlive keys, and then count as
    * unsigned.
@@ -110,19 +121,29 @@ export class Opener {
   async #unseal(
     message: WireMessage,
     said: Outgoing,
-    { id, number, code, tag }: GroupSeal,
+    seal: GroupSeal,
     time: number,
     reader: string,
     { peer, agent }: Author
   ): Promise<void> {
     const topic = message.routing?.topic ?? ''
-    const key = await this.#components.secrets.take(reader, peer, { agent, topic }, id)
-    const leaf = leafOfMessage(tag === undefined ? { ...said, code, data: EMPTY } : said)
-    const plain = decrypt(key, nonceOf(time, number), tag ?? said.data, leaf)
+    const key = await this.#components.secrets.take(reader, peer, { agent, topic }, seal.id)
+    const plain = unseal(said, seal, time, key)
     if (plain === undefined)
       throw untrusted(`A sealed message from ${agent} of ${peer} failed authentication`, { peer, agent })
-    if (tag === undefined) message.carry(readData(plain, code))
+    if (seal.tag === undefined) message.carry(readData(plain, seal.code))
   }
+}
+
+/** Returns undefined if authentication fails. */
+function unseal(
+  said: Outgoing,
+  { number, code, tag }: GroupSeal,
+  time: number,
+  key: Uint8Array
+): Uint8Array | undefined {
+  const leaf = leafOfMessage(tag === undefined ? { ...said, code, data: EMPTY } : said)
+  return decrypt(key, nonceOf(time, number), tag ?? said.data, leaf)
 }
 
 /** A unique value: the group key id and message number, or else the signature and batch index. */

@@ -3,7 +3,7 @@ import { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { describeProtection } from '../../base/core/protection.ts'
 import type { Clock } from '../../base/ports.ts'
-import { agentOf } from '../../messaging/source.ts'
+import { agentOf, authorOf } from '../../messaging/source.ts'
 import type { ProtectionPolicy } from '../core/policy.ts'
 import type { RefusalReason } from './core/refusal.ts'
 import { KeyWaiter } from './key-waiter.ts'
@@ -11,7 +11,7 @@ import type { Author, Opener } from './opener.ts'
 
 export interface UnsealerComponents {
   readonly clock: Clock
-  readonly opener: Pick<Opener, 'open'>
+  readonly opener: Pick<Opener, 'open' | 'reveal'>
   readonly policy: ProtectionPolicy
   readonly refused: (peer: string, reason: RefusalReason) => void
 }
@@ -31,6 +31,11 @@ export class Unsealer {
   /** Whether the message needs opening or a policy check. */
   concerns(message: Message): boolean {
     return !this.#components.policy.empty || (message instanceof WireMessage && message.said?.proof !== undefined)
+  }
+
+  /** Decrypts one of this node's own publications in place, for its dead letter. */
+  reveal(message: WireMessage): void {
+    this.#components.opener.reveal(message, authorOf(message.source))
   }
 
   /** Fetches the keys for a publisher's unread messages while it can still be asked. Never rejects. */
