@@ -265,7 +265,7 @@ export type { PipelineSource } from './pipeline/process.ts'
 export type { ItemOptions } from './pipeline/submission.ts'
 export type { WaitOptions as PipelineWaitOptions } from './pipeline/wait.ts'
 export type { Reader as SubscriberExplanation } from './pubsub/core/explain.ts'
-export type { QueueDropReason } from './pubsub/core/queue-group.ts'
+export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-group.ts'
 export type { OrderedEvent } from './pubsub/ordered/types.ts'
 export type {
   /** @deprecated Use `LogOffset`. */

@@ -42,6 +42,8 @@ export const MAX_BATCH_BYTES = 65_536
 export const MAX_BATCH_MESSAGES = 1_024
 /** The hello feature of nodes that read runs: consecutive publications that share one causal stamp. */
 export const RUNS_FEATURE = 'publication-runs'
+/** The value of the `queue-groups` entry. Publishers from version 2 bound retries and read the state `unread`. */
+export const QUEUE_GROUPS_VERSION = 2
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */

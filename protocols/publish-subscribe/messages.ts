@@ -214,7 +214,8 @@ export interface QueueReport {
   readonly member: number
   /** The latest round that the member has received. */
   readonly round: number
-  readonly state: 'active' | 'draining' | 'closed'
+  /** `unread`: no loop reads the member. It is sent only to publishers of queue group version 2. */
+  readonly state: 'active' | 'draining' | 'closed' | 'unread'
   /** The number of messages requested; 0 if the report is not a request. */
   readonly want: number
   /** Whether `outcomes` lists every message that the member holds. */

@@ -6,7 +6,7 @@ import type { AssignedMessage, QueueAssignment, QueueOutcome, QueueReport } from
 
 // Each of these is written as its index.
 const MODES = ['work', 'empty', 'probe', 'handover'] as const
-const STATES = ['active', 'draining', 'closed'] as const
+const STATES = ['active', 'draining', 'closed', 'unread'] as const
 const OUTCOMES = ['done', 'returned', 'failed', 'declined', 'held', 'interrupted'] as const
 
 export function encodeAssignment({ session, member, round, mode, messages }: QueueAssignment): Uint8Array {

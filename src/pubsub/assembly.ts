@@ -9,9 +9,10 @@ import { Backpressure } from './backpressure.ts'
 import { BroadcastChannels } from './broadcast-channels.ts'
 import { BroadcastPublisher } from './broadcast-publisher.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
+import type { AnnouncedVacancy } from './core/queue-vacancies.ts'
 import { Drain } from './drain.ts'
 import { IncidentReporter } from './incident-reporter.ts'
-import { InterestView } from './interest.ts'
+import { InterestView, VACANCIES_KEY } from './interest.ts'
 import { InterestAnnouncer } from './interest-announcer.ts'
 import { DEFAULT_LIMITS } from './limits.ts'
 import { LocalSubscriptions } from './local-subscriptions.ts'
@@ -22,6 +23,7 @@ import { PublishAckTracker } from './publish-ack-tracker.ts'
 import { Publisher } from './publisher.ts'
 import { PublisherLinks } from './publisher-links.ts'
 import { QueueDispatcher } from './queue-dispatcher.ts'
+import { QueueLetters } from './queue-letters.ts'
 import { QueueMembers } from './queue-members.ts'
 import { PubSubReceiver } from './receiver.ts'
 import { ReliablePublisher } from './reliable-publisher.ts'
@@ -46,6 +48,7 @@ export class PubSubAssembly {
   readonly drain: Drain
   readonly queues: QueueDispatcher
   readonly queueMembers: QueueMembers
+  readonly queueLetters: QueueLetters
   readonly freshness: ReplayGuard
   readonly #components: PubSubComponents
   readonly #stopped = new AbortController()
@@ -66,6 +69,7 @@ export class PubSubAssembly {
   readonly #reliablePublisher: ReliablePublisher
   readonly #reliableReceiver: ReliableReceiver
   readonly #receiver: PubSubReceiver
+  #announcesVacancies = false
 
   constructor(components: PubSubComponents) {
     const { membership, links, broadcast, host, clock, rng, codec, order, admission = ALLOW_ALL } = components
@@ -79,13 +83,23 @@ export class PubSubAssembly {
     const reliablePressure = (this.#reliablePressure = new Backpressure(clock, limits.retention, emit))
     const self = host.peer
     const dropped = incidents.queueDropped.bind(incidents)
+    const letters = (this.queueLetters = new QueueLetters({
+      ...components,
+      dispatcher: () => this.queues,
+      members: () => this.queueMembers
+    }))
     const queues = (this.queues = new QueueDispatcher({
       self,
       clock,
       rng,
       limits,
       dropped,
-      poisoned: (queue, job) => incidents.queuePoisoned(queue, job, codec.decode(job.bytes, self).id),
+      gaveUp: (queue, job, code) => letters.add(queue, job, job.charges!, code),
+      stalled: (queue, reason, messages) => incidents.queueStalled(queue, reason, messages),
+      ejected: (queue, peer, duration) => emit({ kind: 'queue-member-ejected', queue, peer, duration }),
+      writable: (peer) => peer === self || this.#outbound.ready([peer]),
+      isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
+      announce: (vacancies) => this.#announceVacancies(vacancies),
       send: (peer, assignment) => {
         if (peer === self) this.queueMembers.assigned(self, assignment)
         else this.#outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
@@ -99,6 +113,7 @@ export class PubSubAssembly {
       coalescer,
       limits,
       dropped,
+      gaveUp: (queue, task, charges) => letters.add(queue, task, charges, 'ERR_MAX_RETRIES'),
       dispatcher: queues,
       stopped: this.#stopped.signal
     }))
@@ -244,10 +259,10 @@ export class PubSubAssembly {
       this.#channels.review()
       this.ackTracker.changed()
     }
-    this.#view.onDown = (peer) => {
+    this.#view.onDown = (peer, mayReturn) => {
       this.#outbound.discard(peer)
       this.#acknowledgements.gone(peer)
-      this.queueMembers.down(peer)
+      this.queueMembers.down(peer, mayReturn)
       this.#reliableReceiver.repair.down(peer)
     }
     this.#view.onNewIncarnation = (peer) => {
@@ -261,6 +276,18 @@ export class PubSubAssembly {
     this.#view.onUnwanted = (peer) => this.#reliablePublisher.forget(peer)
     links.register(this.#receiver)
     broadcast.onMessage = (name, bytes) => this.#receiver.broadcast(name, bytes)
+  }
+
+  #announceVacancies(vacancies: AnnouncedVacancy[]): void {
+    const { membership } = this.#components
+    try {
+      if (vacancies.length > 0) membership.set(VACANCIES_KEY, vacancies)
+      else if (this.#announcesVacancies) membership.delete(VACANCIES_KEY)
+      this.#announcesVacancies = vacancies.length > 0
+    } catch (error) {
+      // This node's entries are at their limit. It still collects, and the other nodes announce the same vacancies.
+      if (!(error instanceof MeshError)) throw error
+    }
   }
 
   #connectOrder(order: CausalDriver): void {

@@ -1,3 +1,4 @@
+import { StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Broadcast } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
@@ -51,7 +52,9 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const { limits } = config
   const codec = publicationCodec(limits.messageBytes)
   const admission = topicAuthorizer(components.authority, codec, host.peer)
-  return createPubSub({
+  const { letters } = components.delivery
+  const decoder = new StandaloneDecoder()
+  const pubsub = createPubSub({
     membership,
     links,
     broadcast,
@@ -66,6 +69,8 @@ export function createPublishSubscribe(config: Config, components: Components): 
     prefetchKeys: (publisher, unread) => components.unsealing().prefetch(publisher, unread),
     ordering: { groups, number: numberPublication, admission },
     published: (message, result) => components.sent.published((message as PublishedMessage).draft, result),
+    deadLetter: (queue, bytes, error, attempts) =>
+      letters.addPublication(queue, decoder.decode(bytes), error, attempts),
     overflow: subscriptionOverflow({
       self: host.peer,
       lineage,
@@ -82,9 +87,14 @@ export function createPublishSubscribe(config: Config, components: Components): 
       directFanout: limits.directFanout,
       messageBytes: limits.messageBytes,
       subscriptions: limits.subscriptions,
-      queue: { ...DEFAULT_LIMITS.queue, maxCrashes: limits.maxCrashes },
+      queue: { ...DEFAULT_LIMITS.queue, maxRetries: limits.maxRetries, maxCrashes: limits.maxCrashes },
       recency: { ...DEFAULT_LIMITS.recency, skew: config.security.clockSkew },
       log: { ...DEFAULT_LIMITS.log, retention: limits.retention }
     }
   })
+  letters.queueGroups = {
+    replay: (queue, message) => pubsub.replay(queue, message),
+    reveal: (message) => components.unsealing().reveal(message)
+  }
+  return pubsub
 }

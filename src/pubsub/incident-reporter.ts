@@ -1,9 +1,14 @@
 import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
-import type { Job } from './core/queue-backlog.ts'
-import type { QueueDropReason } from './core/queue-group.ts'
+import type { QueueDropReason, QueueWaitReason } from './core/queue-group.ts'
 import type { PubSubStats } from './stats.ts'
 import type { PubSubComponents } from './types.ts'
+
+const WAIT_MESSAGES: Readonly<Record<QueueWaitReason, string>> = {
+  'no-members': 'The group has no member. Publications are kept for 10 minutes after the last one left.',
+  'backlog-full': 'The backlog is full, so publish() waits. Add members or publish more slowly.',
+  'no-progress': 'No member has finished a publication for a minute. Check that their loops are running.'
+}
 
 /** Counts dropped and refused messages, and reports each kind at most once a second. */
 export class IncidentReporter {
@@ -28,12 +33,8 @@ export class IncidentReporter {
     )
   }
 
-  /** Not coalesced, because each event identifies one publication. */
-  queuePoisoned(queue: string, { topic, crashed = [] }: Job, id: string): void {
-    const crashes = crashed.length
-    const message = `${crashes} members failed on this publication (limits.maxCrashes), so it is not delivered again.`
-    this.#components.overflow.dropped(1)
-    this.#components.emit({ kind: 'queue-poisoned', queue, topic, id, crashes, message })
+  queueStalled(queue: string, reason: QueueWaitReason, messages: number): void {
+    this.#components.emit({ kind: 'queue-waiting', queue, reason, messages, message: WAIT_MESSAGES[reason] })
   }
 
   refused(peer: string, reason: RefusalReason): void {

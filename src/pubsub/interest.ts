@@ -10,6 +10,7 @@ import {
   readInterest,
   readQueueInterest
 } from './core/interest.ts'
+import { readVacancies } from './core/queue-vacancies.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 
@@ -17,6 +18,10 @@ export const SUBSCRIPTION_PREFIX = 'subscription/'
 export const CHANNELS_KEY = 'subscription-channels'
 /** Announced by every node that dispatches its publications to queue groups. */
 export const QUEUES_KEY = 'queue-groups'
+/** Lists the queue groups that collect publications while they have no member. */
+export const VACANCIES_KEY = 'queue-vacancies'
+
+type Queues = Pick<QueueDispatcher, 'set' | 'up' | 'down' | 'vacate'>
 
 export class InterestView {
   /** At-most-once subscriptions. */
@@ -24,7 +29,7 @@ export class InterestView {
   /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetReliable`. */
   readonly reliable: InterestTable
   readonly #membership: Membership
-  readonly #queues: Pick<QueueDispatcher, 'set' | 'down'>
+  readonly #queues: Queues
   readonly #admission: Pick<TopicAuthorizer, 'reads'>
   readonly #unsubscribe: () => void
   readonly #peers = new Set<string>()
@@ -32,7 +37,8 @@ export class InterestView {
   readonly #incarnations = new Map<string, number>()
   #partial: boolean
   onChange: () => void = () => {}
-  onDown: (peer: string) => void = () => {}
+  /** `mayReturn` is true if the peer may only be cut off. */
+  onDown: (peer: string, mayReturn: boolean) => void = () => {}
   /** A peer was declared dead. */
   onAway: (peer: string) => void = () => {}
   /** A peer returned with the same incarnation. */
@@ -51,7 +57,7 @@ export class InterestView {
     membership: Membership,
     patternsPerPeer: number,
     admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>,
-    queues: Pick<QueueDispatcher, 'set' | 'down'>
+    queues: Queues
   ) {
     this.#queues = queues
     this.#admission = admission
@@ -125,18 +131,20 @@ export class InterestView {
     this.#incarnations.set(peer, incarnation)
     this.reliable.generation++
     this.#peers.add(peer)
+    this.#queues.up(peer, incarnation)
     for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
     this.onUp(peer, incarnation)
   }
 
   #down(member: Member, reason: string): void {
-    const { peer } = member.record
+    const { peer, incarnation } = member.record
+    const mayReturn = reason === 'dead' || reason === 'evicted'
     this.#peers.delete(peer)
-    this.#queues.down(peer, reason !== 'left')
+    this.#queues.down(peer, incarnation, reason !== 'left')
     this.table.removePeer(peer)
     this.reliable.generation++
-    this.onDown(peer)
-    if ((reason === 'dead' || reason === 'evicted') && this.reliable.has(peer)) this.onAway(peer)
+    this.onDown(peer, mayReturn)
+    if (mayReturn && this.reliable.has(peer)) this.onAway(peer)
     else this.forgetReliable(peer)
   }
 
@@ -155,7 +163,10 @@ export class InterestView {
   #entry(peer: string, key: string, value: unknown): boolean {
     if (peer === this.#membership.self.peer) return false
     if (key === CHANNELS_KEY) this.table.setChannels(peer, readChannels(value))
-    else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
+    else if (key === VACANCIES_KEY) {
+      for (const vacancy of readVacancies(value))
+        if (this.#admission.reads(peer, vacancy[1])) this.#queues.vacate(vacancy)
+    } else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
     else {
       const entry = readInterest(value)
       const allowed = entry !== undefined && this.#admission.reads(peer, entry.pattern)

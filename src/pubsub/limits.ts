@@ -96,7 +96,7 @@ export const DEFAULT_LIMITS: PubSubLimits = {
   recency: { validity: 60_000, skew: 60_000 },
   unverifiedBytes: 8 * 2 ** 20,
   stream: DEFAULT_STREAM_LIMITS,
-  queue: { messages: 100_000, bytes: 32 * 2 ** 20, retention: 600_000, maxCrashes: 3 },
+  queue: { messages: 100_000, bytes: 32 * 2 ** 20, retention: 600_000, maxRetries: 3, maxCrashes: 3 },
   log: {
     recent: { messages: 16_384, bytes: 8 * 2 ** 20 },
     retention: { messages: 10_000_000, bytes: 64 * 2 ** 20, age: 7 * 24 * 3_600_000 },

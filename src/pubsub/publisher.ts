@@ -95,6 +95,7 @@ export class Publisher {
     components.outbound.onWritable = () => {
       components.reliable.pump()
       components.logs.pump()
+      components.queues.pump()
       this.pump()
     }
     components.reliable.onOpen = pump
@@ -179,7 +180,8 @@ export class Publisher {
   #wait(publication: Publication, tokens: Tokens | undefined, options: PublishOptions): Promise<Handed> {
     const { topic, bytes } = publication
     const { promise, resolve, reject } = Promise.withResolvers<Handed>()
-    const { signal, timeout } = options
+    // The members of a queue group may never read their backlog.
+    const { signal, timeout = this.#c.queues.blocked(topic) ? this.#c.limits.queue.retention : undefined } = options
     const go = () => resolve(this.#dispatch(publication, tokens))
     const waiting = { topic, size: bytes.length + WAITING_OVERHEAD, cancelled: false, go, fail: reject }
     this.#buffer.enter(waiting)

@@ -1,8 +1,10 @@
 import type { Message } from '../../protocols/envelope/message.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { PubSubAssembly } from './assembly.ts'
 import type { RouteExplanation } from './core/explain.ts'
+import type { QueueGroupStatus } from './core/queue-group.ts'
 import { checkPublish } from './options.ts'
 import { isOrdered } from './ordered/ordered-publisher.ts'
 import type { PubSubStats } from './stats.ts'
@@ -113,6 +115,15 @@ class MeshPubSub implements PubSub {
 
   backlogs(): [queue: string, messages: number][] {
     return this.#assembly.queues.backlogs()
+  }
+
+  queueStatuses(): [queue: string, status: QueueGroupStatus][] {
+    return this.#assembly.queues.statuses()
+  }
+
+  replay(queue: string, message: WireMessage): Promise<void> {
+    this.#check()
+    return this.#assembly.queueLetters.replay(queue, message)
   }
 
   flush(): void {

@@ -1,12 +1,22 @@
 /** Drives the publisher side of queue groups. */
 
 import type { QueueAssignment, QueueReport } from '../../protocols/publish-subscribe/messages.ts'
+import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Clock, RandomSource, Timer } from '../base/ports.ts'
 import { TopicCache } from './core/cache.ts'
 import type { Reader } from './core/explain.ts'
 import type { QueueInterest } from './core/interest.ts'
-import type { Job } from './core/queue-backlog.ts'
-import { memberKey, type QueueDropReason, QueueGroup, type QueueMember } from './core/queue-group.ts'
+import type { Job, Settled } from './core/queue-backlog.ts'
+import {
+  memberKey,
+  type QueueDropReason,
+  type QueueFailure,
+  QueueGroup,
+  type QueueGroupStatus,
+  type QueueMember,
+  type QueueWaitReason
+} from './core/queue-group.ts'
+import { type AnnouncedVacancy, fittingVacancies } from './core/queue-vacancies.ts'
 import type { PubSubLimits } from './limits.ts'
 
 export interface QueueDispatcherComponents {
@@ -16,7 +26,13 @@ export interface QueueDispatcherComponents {
   readonly limits: PubSubLimits
   send(peer: string, assignment: QueueAssignment): void
   dropped(queue: string, messages: number, reason: QueueDropReason): void
-  poisoned(queue: string, job: Job): void
+  gaveUp(queue: string, job: Job, code: QueueFailure): void
+  stalled(queue: string, reason: QueueWaitReason, messages: number): void
+  ejected(queue: string, peer: string, duration: number): void
+  writable(peer: string): boolean
+  isolated(): boolean
+  /** Replaces the vacancies that this node announces. */
+  announce(vacancies: AnnouncedVacancy[]): void
   /** Publishers that wait for room in a backlog may try again. */
   relieved(): void
 }
@@ -24,6 +40,9 @@ export interface QueueDispatcherComponents {
 const TICK_MS = 500
 /** ms for which a stopping publisher lets members pull before it splits the rest among them. */
 const HANDOVER_DELAY_MS = 1_000
+/** Bounds the groups that other nodes' reports of vacancies can create. */
+const MAX_GROUPS = 4_096
+const MAX_LOST_PEERS = 1_024
 const NO_GROUPS: readonly QueueGroup[] = []
 
 /** Publisher side of queue groups: tracks the announced members and drives one `QueueGroup` for each name. */
@@ -36,6 +55,11 @@ export class QueueDispatcher {
   readonly #groupOf = new Map<string, QueueGroup>()
   readonly #routes: TopicCache<readonly QueueGroup[]>
   readonly #changed = new Set<QueueGroup>()
+  /** The incarnations of the peers that were declared dead. */
+  readonly #lostPeers = new BoundedMap<string, number>(MAX_LOST_PEERS)
+  /** The drops since the last dispatch, by reason and queue. */
+  readonly #drops = new Map<string, { queue: string; reason: QueueDropReason; messages: number }>()
+  #vacanciesChanged = false
   #generation = 0
   #serial = 0
   #session: number | undefined
@@ -69,12 +93,36 @@ export class QueueDispatcher {
     else this.#entries.delete(peer)
   }
 
-  down(peer: string, failed: boolean): void {
+  /** Call before `set` for the peer's entries. */
+  up(peer: string, incarnation: number): void {
+    const hasSurvived = this.#lostPeers.get(peer) === incarnation
+    this.#lostPeers.delete(peer)
+    if (!hasSurvived) return
+    for (const group of this.#groups.values()) this.#touch(group).reconnected(peer, this.#c.clock.monotonic())
+  }
+
+  /** Records a vacancy that another node announces. */
+  vacate([queue, pattern, until]: AnnouncedVacancy): void {
+    const { clock } = this.#c
+    const remaining = until - clock.now()
+    if (remaining < TICK_MS || (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS)) return
+    const now = clock.monotonic()
+    this.#generation++
+    this.#touch(this.#group(queue)).vacate(pattern, now + remaining, now)
+  }
+
+  down(peer: string, incarnation: number, failed: boolean): void {
+    if (failed) this.#lostPeers.touch(peer, incarnation)
     for (const key of this.#entries.get(peer)?.keys() ?? []) this.set(peer, key, undefined, failed)
   }
 
   unlinked(peer: string): void {
     for (const { queue } of this.#entries.get(peer)?.values() ?? []) this.#touch(this.#group(queue)).unlinked(peer)
+  }
+
+  /** A link has room again. */
+  pump(): void {
+    for (const group of this.#groups.values()) if (group.waiting > 0) this.#touch(group)
   }
 
   report(peer: string, report: QueueReport): void {
@@ -88,22 +136,41 @@ export class QueueDispatcher {
     return this.#groups.get(queue)?.membersFor(topic) ?? []
   }
 
-  /** The number of groups with a member for the topic. Each counts as one subscription. */
+  /** The number of groups that count as a subscription to the topic. */
   count(topic: string): number {
     let count = 0
-    for (const group of this.#route(topic)) if (group.serves(topic)) count++
+    for (const group of this.#route(topic)) if (group.counts(topic)) count++
     return count
   }
 
   blocked(topic: string): boolean {
-    return this.#groups.size > 0 && this.#route(topic).some((group) => group.blocked)
+    return this.#groups.size > 0 && this.#route(topic).some((group) => group.blocks(topic))
   }
 
   /** Adds a publication to the backlog of each group that wants it. Returns `count(topic)`. */
   push(topic: string, bytes: Uint8Array): number {
     if (this.#groups.size === 0) return 0
-    for (const group of this.#route(topic)) this.#touch(group).push(topic, bytes)
+    for (const group of this.#route(topic)) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic())
     return this.count(topic)
+  }
+
+  /**
+   * A totally ordered publication bypasses the backlogs, so a group without a member would miss it. Returns a function
+   * that adds it to the backlogs of those groups once it is committed.
+   */
+  collectOrdered(topic: string, bytes: Uint8Array): () => void {
+    const vacant = this.#route(topic).filter((group) => !group.serves(topic))
+    return () => {
+      for (const group of vacant) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic())
+    }
+  }
+
+  /** Adds a dead letter to the backlog of one group. Returns false if that group does not want the topic. */
+  replay(queue: string, topic: string, bytes: Uint8Array, settled: Settled): boolean {
+    const group = this.#groups.get(queue)
+    if (group?.wants(topic) !== true) return false
+    this.#touch(group).push(topic, bytes, this.#c.clock.monotonic(), settled)
+    return true
   }
 
   /** Whether a member on another node may get publications of the topic. */
@@ -127,6 +194,10 @@ export class QueueDispatcher {
     return Array.from(this.#groups, ([queue, group]) => [queue, group.waiting])
   }
 
+  statuses(): [queue: string, status: QueueGroupStatus][] {
+    return Array.from(this.#groups, ([queue, group]) => [queue, group.status(this.#c.clock.monotonic())])
+  }
+
   /** Advances the handover of a stopping node. Returns the number of publications that members have yet to confirm. */
   drain(): number {
     const now = this.#c.clock.monotonic()
@@ -141,7 +212,8 @@ export class QueueDispatcher {
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
-    for (const [queue, { waiting }] of this.#groups) if (waiting > 0) this.#c.dropped(queue, waiting, 'closed')
+    for (const group of this.#groups.values()) group.close()
+    this.#reportDrops()
     this.#groups.clear()
     this.#groupOf.clear()
   }
@@ -166,12 +238,44 @@ export class QueueDispatcher {
       group = new QueueGroup(this.#c.limits.queue, {
         serial: () => ++this.#serial,
         send: (peer, assignment) => this.#c.send(peer, { ...assignment, session }),
-        dropped: (messages, reason) => this.#c.dropped(queue, messages, reason),
-        poisoned: (job) => this.#c.poisoned(queue, job)
+        writable: this.#c.writable,
+        isolated: this.#c.isolated,
+        dropped: (job, reason) => this.#dropped(queue, job, reason),
+        gaveUp: (job, code) => this.#c.gaveUp(queue, job, code),
+        stalled: (reason, messages) => this.#c.stalled(queue, reason, messages),
+        ejected: (peer, duration) => this.#c.ejected(queue, peer, duration),
+        vacanciesChanged: () => {
+          this.#vacanciesChanged = true
+        }
       })
       this.#groups.set(queue, group)
     }
     return group
+  }
+
+  #dropped(queue: string, { settled }: Job, reason: QueueDropReason): void {
+    // A replay that fails leaves its dead letter in place, so nothing is lost.
+    if (settled !== undefined) {
+      settled(reason === 'closed' ? 'closed' : 'dropped')
+      return
+    }
+    const key = `${reason} ${queue}`
+    this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + 1 })
+  }
+
+  #reportDrops(): void {
+    for (const { queue, reason, messages } of this.#drops.values()) this.#c.dropped(queue, messages, reason)
+    this.#drops.clear()
+  }
+
+  #announce(): void {
+    const { clock, announce } = this.#c
+    this.#vacanciesChanged = false
+    const offset = clock.now() - clock.monotonic()
+    const vacancies = [...this.#groups].flatMap(([queue, group]) =>
+      group.vacancies().map(([pattern, until]): AnnouncedVacancy => [queue, pattern, Math.floor(until + offset)])
+    )
+    announce(fittingVacancies(vacancies))
   }
 
   /** Schedules a dispatch for the end of the turn. */
@@ -187,6 +291,8 @@ export class QueueDispatcher {
     const groups = [...this.#changed]
     this.#changed.clear()
     for (const group of groups) group.dispatch(clock.monotonic(), this.#handoverAt === undefined ? undefined : self)
+    this.#reportDrops()
+    if (this.#vacanciesChanged) this.#announce()
     this.#timer ??= clock.after(TICK_MS, () => this.#tick())
     relieved()
   }

@@ -1,13 +1,17 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { readBatch } from '../../protocols/publish-subscribe/codec.ts'
-import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
+import { FRAME, QUEUE_GROUPS_VERSION } from '../../protocols/publish-subscribe/constants.ts'
 import type { QueueAssignment, QueueReport } from '../../protocols/publish-subscribe/messages.ts'
 import { decodeAssignment, encodeReport } from '../../protocols/publish-subscribe/queue-codec.ts'
 import { affinity, hashText, memberHash } from '../base/core/hash.ts'
+import { matches } from '../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
+import type { Charges } from '../delivery/core/failure-policy.ts'
 import type { Link } from '../links/types.ts'
 import type { QueueInterest } from './core/interest.ts'
+import type { Settled } from './core/queue-backlog.ts'
 import type { QueueDropReason } from './core/queue-group.ts'
+import type { Task } from './core/queue-worker.ts'
 import { QUEUES_KEY, SUBSCRIPTION_PREFIX } from './interest.ts'
 import type { PubSubLimits } from './limits.ts'
 import type { MessageFilterComponents } from './message-filter.ts'
@@ -26,6 +30,7 @@ export interface QueueMembersComponents
   readonly dispatcher: QueueDispatcher
   readonly stopped: AbortSignal
   dropped(queue: string, messages: number, reason: QueueDropReason): void
+  gaveUp(queue: string, task: Task, charges: Charges): void
 }
 
 /** Subscriber side of queue groups: announces this node's members and routes frames to and from them. */
@@ -38,7 +43,7 @@ export class QueueMembers {
 
   constructor(components: QueueMembersComponents) {
     this.#c = components
-    components.membership.set(QUEUES_KEY, true)
+    components.membership.set(QUEUES_KEY, QUEUE_GROUPS_VERSION)
   }
 
   get size(): number {
@@ -66,6 +71,8 @@ export class QueueMembers {
       ...this.#c,
       report: (peer, report) => this.#report(peer, report),
       isChosen: (topic, bytes) => this.#choose(queue, topic, bytes) === member,
+      hasPeers: (topic) => dispatcher.members(queue, topic).length > 1,
+      gaveUp: (task, charges) => this.#c.gaveUp(queue, task, charges),
       dropped: (messages, reason) => this.#c.dropped(queue, messages, reason),
       closed: () => {
         this.#members.delete(member)
@@ -107,12 +114,24 @@ export class QueueMembers {
     // Handovers ignore credit, so they need a bound of their own.
     const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
     if (subscription !== undefined && hasCapacity) {
-      subscription.assigned(peer, assignment)
+      subscription.assigned(peer, assignment, this.#judges(peer))
       return
     }
     const state = subscription === undefined ? 'closed' : 'draining'
     const outcomes = messages.map(({ tag }) => [tag, 'returned'] as const)
     this.#report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
+  }
+
+  #judges(peer: string): boolean {
+    const version = this.#c.membership.member(peer)?.entries.get(QUEUES_KEY)?.value
+    return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_VERSION)
+  }
+
+  /** Gives another node's publication to a member of the group on this node. Returns false if there is none. */
+  replay(queue: string, publisher: string, topic: string, bytes: Uint8Array, settled: Settled): boolean {
+    const member = this.#members.values().find((one) => one.queue === queue && matches(one.pattern, topic))
+    member?.replay(publisher, topic, bytes, settled)
+    return member !== undefined
   }
 
   /**
@@ -136,8 +155,8 @@ export class QueueMembers {
     for (const member of this.#members.values()) member.unlinked(link.peer)
   }
 
-  down(peer: string): void {
-    for (const member of this.#members.values()) member.forget(peer)
+  down(peer: string, mayReturn: boolean): void {
+    for (const member of this.#members.values()) member.down(peer, mayReturn)
   }
 
   /** Stops the members from taking work from other nodes. */

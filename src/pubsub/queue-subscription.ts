@@ -2,21 +2,23 @@
 
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { QueueAssignment, QueueReport } from '../../protocols/publish-subscribe/messages.ts'
+import type { QueueAssignment, QueueOutcome, QueueReport } from '../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import { PendingReads } from '../base/pending-reads.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { QueueInterest } from './core/interest.ts'
-import type { QueueDropReason } from './core/queue-group.ts'
-import { QueueWorker, type Task } from './core/queue-worker.ts'
+import type { Settled } from './core/queue-backlog.ts'
+import type { QueueDropReason, QueueGroupLimits } from './core/queue-group.ts'
+import { QueueWorker, type QueueWorkerPorts, type Task } from './core/queue-worker.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered/ordered-subscription.ts'
 import type { Publication } from './subscription-spill.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
 
-export interface QueueSubscriptionComponents extends MessageFilterComponents {
+export interface QueueSubscriptionComponents extends MessageFilterComponents, QueueWorkerPorts {
+  readonly limits: { readonly queue: QueueGroupLimits }
   readonly self: string
   readonly clock: Clock
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
@@ -30,13 +32,24 @@ export interface QueueSubscriptionComponents extends MessageFilterComponents {
 export interface QueueIterator extends AsyncIterator<Message> {
   /** Passes the current message to the other members, because this member may not read it or filters it out. */
   decline(): void
+  /** Returns the current message without a charge, because its keys are out of reach. */
+  release(): void
 }
 
 type Loop = QueueIterator
 
+interface Run {
+  readonly task: Task
+  readonly message: Message
+  readonly since: number
+  /** A graceful stop began during the run, and may be why its loop throws. */
+  interrupted: boolean
+}
+
 /** A member of a queue group. It connects the application's loops to a `QueueWorker`. */
 export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly pattern: string
+  readonly queue: string
   readonly owner: string
   readonly position = undefined
   readonly paced = true
@@ -50,7 +63,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   /** Whether a message that a loop leaves unfinished is delivered again. */
   readonly #redelivers: boolean
   readonly #idle = new PendingReads<Message, Loop>()
-  readonly #running = new Map<Loop, { task: Task; since: number }>()
+  readonly #running = new Map<Loop, Run>()
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** Set by `finish`. Resolves when the subscription has closed. */
@@ -59,18 +72,25 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   #timer: Timer | undefined
 
   constructor(
-    { pattern, member, delivery }: QueueInterest,
+    { pattern, queue, member, delivery }: QueueInterest,
     options: SubscribeOptions,
     limits: QueueLimits,
     owner: string,
     components: QueueSubscriptionComponents
   ) {
     this.pattern = pattern
+    this.queue = queue
     this.owner = owner
     this.#c = components
     this.#capacity = limits.maxQueue
     this.#redelivers = delivery === 'at-least-once'
-    this.#worker = new QueueWorker(member, components.self, limits.maxQueue.messages)
+    this.#worker = new QueueWorker(
+      member,
+      components.self,
+      limits.maxQueue.messages,
+      components.limits.queue,
+      components
+    )
     this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
   }
 
@@ -96,9 +116,9 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     return this.#worker.unstarted
   }
 
-  assigned(peer: string, assignment: QueueAssignment): void {
+  assigned(peer: string, assignment: QueueAssignment, judges: boolean): void {
     this.#stats.received += assignment.messages.length
-    this.#worker.assigned(peer, assignment, this.#c.clock.monotonic())
+    this.#worker.assigned(peer, assignment, judges, this.#c.clock.monotonic())
     this.#serve()
   }
 
@@ -115,6 +135,13 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     return true
   }
 
+  /** Takes a dead letter that cannot go through its publisher. */
+  replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
+    this.#stats.received++
+    this.#worker.add({ publisher, topic, bytes, tag: 0, redelivered: true, source: undefined, settled })
+    this.#serve()
+  }
+
   /** Returns false because a member keeps no position in the group's log. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
     this.offerShared(publisher, topic, bytes)
@@ -128,15 +155,18 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.#schedule()
   }
 
-  forget(peer: string): void {
-    this.#worker.forget(peer)
-    this.#schedule()
+  /** The publisher has left the view. `mayReturn` is true if it may only be cut off. */
+  down(peer: string, mayReturn: boolean): void {
+    if (mayReturn) this.#worker.lost(peer, this.#c.clock.monotonic())
+    else this.#worker.forget(peer)
+    this.#serve()
   }
 
   /** Stops taking work from other nodes. */
   drain(): void {
     if (this.#worker.state !== 'active') return
     this.#worker.state = 'draining'
+    for (const run of this.#running.values()) run.interrupted = true
     this.#worker.returnUnstarted()
     this.#schedule()
   }
@@ -165,17 +195,22 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
         this.#serve()
         return Promise.resolve({ done: true, value: undefined })
       },
-      decline: () => this.#settle(loop, 'declined')
+      decline: () => this.#settle(loop, 'declined'),
+      release: () => this.#settle(loop, 'returned')
     }
     return loop
   }
 
-  #settle(loop: Loop, outcome: 'done' | 'failed' | 'interrupted' | 'declined'): void {
+  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>): void {
     const running = this.#running.get(loop)
     if (running === undefined) return
     this.#running.delete(loop)
-    this.#worker.settle(running.task, outcome)
-    if (outcome === 'done') this.#worker.measured(this.#c.clock.monotonic() - running.since)
+    const { task, message, since, interrupted } = running
+    const now = this.#c.clock.monotonic()
+    if (outcome !== 'failed' && outcome !== 'returned') this.#worker.settle(task, outcome)
+    else if (interrupted) this.#worker.settle(task, 'interrupted')
+    else this.#worker.failed(task, message.id, outcome, now)
+    if (outcome === 'done') this.#worker.measured(now - since)
   }
 
   readonly #serve = (): void => {
@@ -192,7 +227,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
       const message = this.#read(task)
       if (message === undefined) continue
       this.#stats[task.redelivered ? 'redelivered' : 'delivered']++
-      this.#running.set(loop, { task, since: now })
+      this.#running.set(loop, { task, message, since: now, interrupted: false })
       this.#idle.answer(message)
     }
     this.#schedule()
@@ -222,12 +257,17 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   #flush(): void {
     const { clock, report } = this.#c
     const now = clock.monotonic()
-    for (const [peer, one] of this.#worker.flush(this.#idle.length, now)) report(peer, one)
+    for (const [peer, one] of this.#worker.flush(this.#idle.length, this.#running.size, now)) report(peer, one)
     this.#timer?.cancel()
     if (this.signal.aborted) return
     const { due } = this.#worker
-    if (Number.isFinite(due)) this.#timer = clock.after(Math.max(1, due - now), () => this.#flush())
+    if (Number.isFinite(due)) this.#timer = clock.after(Math.max(1, due - now), this.#expire)
     if (!this.full) this.onCapacity?.()
+  }
+
+  readonly #expire = (): void => {
+    this.#worker.expire(this.#c.clock.monotonic())
+    this.#serve()
   }
 
   #drop(messages: number, reason: QueueDropReason): void {

@@ -1,6 +1,8 @@
 /** Options, results, events and interfaces of publish-subscribe. */
 
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { MeshError } from '../../protocols/errors.ts'
 import type { OverflowStrategy } from '../base/core/overflow.ts'
 import type { QueueOptions } from '../base/core/queue-options.ts'
 import type { Broadcast, Clock, Disk, Host, RandomSource } from '../base/ports.ts'
@@ -13,7 +15,7 @@ import type { Spill } from '../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
 import type { StorageReport, Store } from '../storage/types.ts'
 import type { RouteExplanation } from './core/explain.ts'
-import type { QueueDropReason } from './core/queue-group.ts'
+import type { QueueDropReason, QueueGroupStatus, QueueWaitReason } from './core/queue-group.ts'
 import type { PubSubLimits } from './limits.ts'
 import type { OrderedEvent, PublicationOrdering } from './ordered/types.ts'
 import type { PubSubStats } from './stats.ts'
@@ -50,6 +52,8 @@ export interface PubSubComponents {
   /** Called after each successful publication. */
   published?: ((message: Message, evidence: PublishResult) => void) | undefined
   overflow: SubscriptionOverflow
+  /** Stores an encoded publication that a queue group gave up on. Never rejects. */
+  deadLetter?: ((queue: string, bytes: Uint8Array, error: MeshError, attempts: number) => Promise<void>) | undefined
   /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
   prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
   /** Receives reports of damage in the publication log. */
@@ -74,8 +78,8 @@ export interface PublishOptions {
    */
   waitFor?: { subscribers: number } | undefined
   /**
-   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, otherwise none. With 0, backpressure fails the
-   * call with `ERR_BACKPRESSURE`.
+   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, 600,000 if a queue group's backlog is full,
+   * otherwise none. With 0, backpressure fails the call with `ERR_BACKPRESSURE`.
    */
   timeout?: number | undefined
   signal?: AbortSignal | undefined
@@ -120,8 +124,9 @@ export interface SubscribeOptions extends QueueOptions {
   from?: SubscribeFrom | undefined
   /**
    * Joins the queue group of this name (1 to 128 characters). Each publication goes to one idle member of the group.
-   * With `delivery: 'at-least-once'`, a message that a member leaves unacknowledged goes to another member. Cannot be
-   * combined with `durable`, `from`, `overflow` or the watermarks.
+   * With `delivery: 'at-least-once'`, a message that a member leaves unacknowledged goes to another member, and
+   * becomes a dead letter after `limits.maxRetries` retries or `limits.maxCrashes` crashes. Cannot be combined with
+   * `durable`, `from`, `overflow` or the watermarks.
    */
   queue?: string | undefined
 }
@@ -271,7 +276,11 @@ export type PubSubEvent =
   | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
   /** Publications for a queue group were discarded. At most one event a second for each group and reason. */
   | { kind: 'queue-dropped'; queue: string; reason: QueueDropReason; messages: number }
-  /** A queue group gave up on a publication of this node after `limits.maxCrashes` members failed on it. */
+  /** `messages` publications wait in a queue group's backlog. Emitted once for each stall, at most once a minute. */
+  | { kind: 'queue-waiting'; queue: string; reason: QueueWaitReason; messages: number; message: string }
+  /** A member on `peer` fails far more often than the others, and gets no new work for `duration` ms. */
+  | { kind: 'queue-member-ejected'; queue: string; peer: string; duration: number }
+  /** A queue group gave up on a publication, which becomes a dead letter. `crashes` counts failures and crashes. */
   | { kind: 'queue-poisoned'; queue: string; topic: string; id: string; crashes: number; message: string }
   /** The publisher is gone and no peer can supply its log entries `from` to `to`. They are read if it returns. */
   | { kind: 'publications-unavailable'; owner: string; pattern: string; publisher: string; from: number; to: number }
@@ -319,5 +328,8 @@ export interface PubSub {
   lag(): SubscriptionLag[]
   /** Publications of this node that wait for a member, by queue group. */
   backlogs(): [queue: string, messages: number][]
+  queueStatuses(): [queue: string, status: QueueGroupStatus][]
+  /** Gives a dead letter to its queue group. Resolves once a member has processed it. */
+  replay(queue: string, message: WireMessage): Promise<void>
   stop(): Promise<void>
 }

@@ -141,7 +141,10 @@ export class UnsealedSubscription implements Subscription {
     return { next, return: left }
   }
 
-  async #open(message: WireMessage, inner: AsyncIterator<Message> & Partial<ReliableIterator>): Promise<boolean> {
+  async #open(
+    message: WireMessage,
+    inner: AsyncIterator<Message> & Partial<ReliableIterator & QueueIterator>
+  ): Promise<boolean> {
     if (this.#components.isExempt?.(message)) return this.#wants(message)
     const author = authorOf(message.source)
     const { unsealing } = this.#components
@@ -157,6 +160,7 @@ export class UnsealedSubscription implements Subscription {
     if (refusal === undefined && this.#components.mayDeliver(message, author.peer)) return this.#wants(message)
     if (refusal?.retryable && this.#isReliable) {
       // Leave the message unacknowledged.
+      inner.release?.()
       await inner.return!()
       throw refusal
     }

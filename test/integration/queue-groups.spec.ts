@@ -33,6 +33,33 @@ describe('queue groups over TCP', () => {
     )
   })
 
+  it('collect while the only member is replaced, and replay a poison publication', async () => {
+    await using mesh = await meshOf({}, {}, {})
+    const [a, b, c] = mesh.nodes
+    const events = record(a.events()).all
+    const planner = await a.agent('planner')
+    await member(b)
+    await b.stop()
+    await Promise.all(JOBS.map((job) => planner.publish('jobs', job, { encrypt: true })))
+    const jobs = await member(c)
+    const finished = new Set<number>()
+    let poison = 3
+    const work = async (): Promise<void> => {
+      for await (const { data } of jobs) {
+        if (data === poison) throw new Error('poison')
+        finished.add(data)
+      }
+    }
+    const restart = (): Promise<void> => work().catch(restart)
+    void restart()
+    await until('the dead letter', () => finished.size === 99 && events.some(({ kind }) => kind === 'dead-letter'))
+    const [letter] = await Array.fromAsync(a.deadLetters.list({ agent: 'pool' }))
+    assert.deepEqual([letter!.data, letter!.code], [3, 'ERR_MAX_RETRIES'])
+    poison = -1
+    await a.deadLetters.replay(letter!.id)
+    assert.equal(finished.size, 100)
+  })
+
   needs('git', 'tar').it('share the publications of a released node, whose log stays readable', async () => {
     const released: typeof import('../../src/index.ts') = await import(join(releaseRoot(), 'src/index.ts'))
     await using mesh = await meshOf({}, {})

@@ -172,7 +172,8 @@ describe('a poison publication', () => {
     [2, 'throw']
   ] as const) {
     it(`is given up after ${maxCrashes} members ${failure}, and its batch is not`, async () => {
-      await using mesh = await createMesh({ nodes: range(5).map(() => ({ limits: { maxCrashes } })) })
+      const limits = failure === 'throw' ? { maxRetries: maxCrashes - 1 } : { maxCrashes }
+      await using mesh = await createMesh({ nodes: range(5).map(() => ({ limits })) })
       const events = record(mesh.nodes[0]!.events())
       const finished = new Set<number>()
       const fatal: string[] = []

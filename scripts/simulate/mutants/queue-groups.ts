@@ -5,7 +5,7 @@ import type { Mutant } from './types.ts'
 const guarantee = 'a queue group shares its publications'
 const scenario = 'queue-groups'
 const file = 'src/pubsub/core/queue-group.ts'
-const reclaim = "if (member.delivery === 'at-least-once') this.#requeue(jobs)"
+const reclaim = "if (member.delivery !== 'at-least-once')"
 
 export const queueGroups: readonly Mutant[] = [
   {
@@ -14,7 +14,7 @@ export const queueGroups: readonly Mutant[] = [
     scenario,
     file,
     find: reclaim,
-    replace: 'if (jobs.length === 0) return'
+    replace: 'if (now >= 0)'
   },
   {
     name: 'at-most-once queue jobs are redelivered',
@@ -22,7 +22,7 @@ export const queueGroups: readonly Mutant[] = [
     scenario,
     file,
     find: reclaim,
-    replace: 'if (jobs.length > 0) this.#requeue(jobs)'
+    replace: 'if (now < 0)'
   },
   {
     name: 'a busy queue member keeps unstarted jobs',
@@ -37,24 +37,24 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'job.crashed.length < this.#limits.maxCrashes ||',
-    replace: 'job.crashed.length > 0 ||'
+    find: "verdict !== 'exhausted' && ",
+    replace: ''
   },
   {
     name: 'a poison publication is dropped silently',
     guarantee,
     scenario,
     file,
-    find: 'this.#ports.poisoned(job)',
+    find: "this.#ports.gaveUp(job, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')",
     replace: 'void job'
   },
   {
-    name: 'a queue job is given up one crash early',
+    name: 'a queue job is given up one retry early',
     guarantee,
     scenario,
     file,
-    find: 'job.crashed.length < this.#limits.maxCrashes ||',
-    replace: 'job.crashed.length < this.#limits.maxCrashes - 1 ||'
+    find: 'const limits = { maxRetries, ',
+    replace: 'const limits = { maxRetries: maxRetries - 1, '
   },
   {
     name: 'a returned queue job is forgotten',
@@ -64,5 +64,37 @@ export const queueGroups: readonly Mutant[] = [
     file,
     find: "if (outcome !== 'done') returned",
     replace: "if (outcome === 'failed') returned"
+  },
+  {
+    name: 'a queue group stops collecting when its last member closes',
+    guarantee,
+    scenario,
+    file,
+    find: 'collects, witnessed: true',
+    replace: 'collects: collects && failed, witnessed: true'
+  },
+  {
+    name: 'a broken queue member is never ejected',
+    guarantee,
+    scenario,
+    file: 'src/pubsub/core/queue-health.ts',
+    find: 'return this.#outliers.isEjected(worker, now)',
+    replace: 'return false'
+  },
+  {
+    name: 'a queue job that survived an outage runs again',
+    guarantee,
+    scenario,
+    file,
+    find: 'if (this.#backlog.remove(job)) member.inFlight.set(tag, job)',
+    replace: 'void [tag, job]'
+  },
+  {
+    name: 'a queue member does not repeat lost outcomes',
+    guarantee,
+    scenario,
+    file: 'src/pubsub/core/queue-worker.ts',
+    find: 'slice(probed ? 0 : source.reported)',
+    replace: 'slice(source.reported)'
   }
 ]

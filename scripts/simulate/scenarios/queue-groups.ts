@@ -7,17 +7,23 @@ import type { Scenario } from './types.ts'
 interface Job {
   readonly duration: number
   starts: number
+  /** Runs during which the member's node crashed. */
+  crashes: number
   finished: boolean
 }
 
 const PUBLISHERS = [0, 1]
 const LONG_JOB_MS = 600_000
+/** The first attempt and the default `limits.maxRetries`. */
+const ATTEMPTS = 4
+/** The default `limits.maxCrashes`. */
+const MAX_CRASHES = 3
 
 /**
  * Two publishers feed a queue group whose members crash, resubscribe and are cut off. At least once, every job
  * finishes.
  * At most once, none starts twice. After the faults, each job runs once and none waits behind a long job. A poison
- * job is given up and reported.
+ * job becomes a dead letter. A group collects while it has no member, and a publisher's outage repeats no run.
  */
 export const queueGroups: Scenario = {
   name: 'queue-groups',
@@ -36,12 +42,13 @@ export const queueGroups: Scenario = {
     const subscriptions = new Map<number, Subscription>()
     let agents = 0
 
-    const work = async (subscription: Subscription, isCurrent: () => boolean): Promise<void> => {
+    const work = async (subscription: Subscription, lives: () => boolean, isCurrent: () => boolean): Promise<void> => {
       for await (const { data } of subscription) {
         const job = jobs[data as number]!
         job.starts++
         if (job.duration > 0) await mesh.sleep(job.duration)
-        if (!isCurrent()) return
+        if (!lives()) job.crashes++
+        if (!lives() || !isCurrent()) return
         job.finished = true
       }
     }
@@ -51,14 +58,14 @@ export const queueGroups: Scenario = {
       const subscription = agent.subscribe('jobs', { queue: 'pool', delivery })
       void subscriptions.get(i)?.close()
       subscriptions.set(i, subscription)
-      void work(subscription, () => lives() && subscriptions.get(i) === subscription)
+      void work(subscription, lives, () => subscriptions.get(i) === subscription)
     }
     const storm = new FaultInjector(sim, mesh, { nodes, victims, together: [], revive: join })
     await mesh.run(Promise.all(members.map(join)))
     await mesh.run(Promise.all(Array.from(subscriptions.values(), ({ ready }) => ready)))
     const planners = await mesh.run(Promise.all(PUBLISHERS.map((i) => mesh.nodes[i]!.agent('planner'))))
     const publish = (duration: number): Job => {
-      const id = jobs.push({ duration, starts: 0, finished: false }) - 1
+      const id = jobs.push({ duration, starts: 0, crashes: 0, finished: false }) - 1
       sim.watch(mesh, `publish ${id}`, chance.pick(planners).publish('jobs', id))
       return jobs[id]!
     }
@@ -71,7 +78,16 @@ export const queueGroups: Scenario = {
     })
     await mesh.advance(60_000)
     if (delivery === 'at-least-once') {
-      const unfinished = (): number[] => ids(({ finished }) => !finished)
+      const letters = await mesh.run(
+        Promise.all(PUBLISHERS.map((i) => Array.fromAsync(mesh.nodes[i]!.deadLetters.list())))
+      )
+      const dead = letters.flat().map(({ data }) => jobs[data as number]!)
+      sim.must(
+        dead.every(({ crashes }) => crashes >= MAX_CRASHES),
+        'only real crashes make a dead letter',
+        { dead }
+      )
+      const unfinished = (): number[] => ids((job) => !job.finished && !dead.includes(job))
       await sim.until(
         mesh,
         'every job finishes',
@@ -97,36 +113,95 @@ export const queueGroups: Scenario = {
       'without faults each job starts once'
     )
     await checkPoison(sim, mesh)
+    await checkRestart(sim, mesh)
+    await checkOutage(sim, mesh, nodes)
   }
 }
 
-/** One job in a burst ends every loop that reads it. */
-async function checkPoison(sim: SimulationRun, mesh: Mesh): Promise<void> {
-  const [total, maxCrashes] = [60, 3]
-  const poison = sim.chance.below(total)
-  const seen = { finished: 0, crashes: 0, reports: 0 }
-  const work = async (subscription: Subscription): Promise<void> => {
-    for await (const { data } of subscription) {
-      if (data === poison) break
-      seen.finished++
-    }
-    seen.crashes++
+/** Adds an at-least-once member, whose loop starts again after an error, to the group and topic `name`. */
+async function addMember(
+  mesh: Mesh,
+  node: number,
+  name: string,
+  handle: (job: number) => unknown
+): Promise<Subscription> {
+  const agent = await mesh.run(mesh.nodes[node]!.agent(name))
+  const subscription = agent.subscribe(name, { queue: name, delivery: 'at-least-once' })
+  await mesh.run(subscription.ready)
+  const work = async (): Promise<void> => {
+    for await (const { data } of subscription) await handle(data as number)
   }
+  const restart = (): Promise<void> => work().catch(restart)
+  void restart()
+  return subscription
+}
+
+async function publishBurst(mesh: Mesh, topic: string, total: number): Promise<void> {
+  const agent = await mesh.run(mesh.nodes[0]!.agent(`${topic}-planner`))
+  await mesh.run(Promise.all(Array.from({ length: total }, (_, id) => agent.publish(topic, id))))
+}
+
+/** One job in a burst fails on every member. In some runs a further member fails every job. */
+async function checkPoison(sim: SimulationRun, mesh: Mesh): Promise<void> {
+  const { chance } = sim
+  const total = 60
+  const poison = chance.below(total)
+  const seen = { finished: 0, attempts: 0, reports: 0, wasted: 0 }
   void (async () => {
     for await (const event of mesh.nodes[0]!.events()) {
-      if (event.kind === 'queue-poisoned' && event.queue === 'fragile') seen.reports++
+      if (event.kind === 'dead-letter' && event.agent === 'risky') seen.reports++
     }
   })()
-  for (let i = 0; i <= maxCrashes; i++) {
-    const agent = await mesh.run(mesh.nodes[i]!.agent('fragile'))
-    const subscription = agent.subscribe('risky', { queue: 'fragile', delivery: 'at-least-once' })
-    await mesh.run(subscription.ready)
-    void work(subscription)
+  const healthy = 1 + chance.below(3)
+  const members = healthy + chance.below(2)
+  for (let i = 0; i < members; i++) {
+    await addMember(mesh, i, 'risky', async (job) => {
+      if (job === poison) seen.attempts++
+      else if (i === healthy) seen.wasted++
+      if (job === poison || i === healthy) throw new Error('The job failed.')
+      await mesh.sleep(100)
+      seen.finished++
+    })
   }
-  const agent = await mesh.run(mesh.nodes[0]!.agent('risky-planner'))
-  await mesh.run(Promise.all(Array.from({ length: total }, (_, id) => agent.publish('risky', id))))
+  await publishBurst(mesh, 'risky', total)
   const isDone = (): boolean => seen.finished === total - 1 && seen.reports > 0
-  await sim.until(mesh, 'a poison job is reported and the others finish', isDone, () => seen, 30_000)
+  await sim.until(mesh, 'a poison job becomes a dead letter and the others finish', isDone, () => seen, 30_000)
   await mesh.advance(2_000)
-  sim.must(seen.crashes === maxCrashes && seen.reports === 1, 'a poison job ends maxCrashes loops', seen)
+  sim.must(seen.attempts === ATTEMPTS && seen.reports === 1, 'a poison job is retried maxRetries times', seen)
+  sim.must(seen.wasted <= 10, 'a broken member is ejected', seen)
+}
+
+async function checkRestart(sim: SimulationRun, mesh: Mesh): Promise<void> {
+  const finished = new Set<number>()
+  await (await addMember(mesh, 1, 'nightly', () => {})).close()
+  await mesh.advance(sim.chance.between(0, 5_000))
+  await publishBurst(mesh, 'nightly', 10)
+  await addMember(mesh, 2, 'nightly', (job) => finished.add(job))
+  await sim.until(
+    mesh,
+    'a group collects while its last member restarts',
+    () => finished.size === 10,
+    undefined,
+    30_000
+  )
+}
+
+/** The publisher is cut off while two jobs run. They end before, during or after the outage. */
+async function checkOutage(sim: SimulationRun, mesh: Mesh, nodes: number): Promise<void> {
+  const { chance } = sim
+  const others = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
+  const seen = { starts: 0 }
+  for (const i of others) {
+    await addMember(mesh, i, 'long', () => {
+      seen.starts++
+      return mesh.sleep(chance.between(2_000, 40_000))
+    })
+  }
+  await publishBurst(mesh, 'long', 2)
+  await sim.until(mesh, 'both jobs start', () => seen.starts === 2, undefined, 15_000)
+  mesh.partition([0], others)
+  await mesh.advance(chance.between(15_000, 25_000))
+  mesh.heal()
+  await mesh.advance(45_000)
+  sim.must(seen.starts === 2, 'a run that survives an outage of its publisher is not repeated', seen)
 }

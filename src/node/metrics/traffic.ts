@@ -47,6 +47,7 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
   for (const link of links.all()) queued.set(link.lane, (queued.get(link.lane) ?? 0) + link.queued)
   const { outbox, deadLetters } = delivery.waiting
   const waiting = Map.groupBy(delivery.waitingJobs(), ([agent, , reason]) => `${reason} ${agent}`)
+  const groups = pubsub.queueStatuses()
   return [
     gauge('phoenix_link_queued_bytes', 'Bytes queued for links', by('lane', queued)),
     gauge('phoenix_outbox_messages', 'Sent messages that await acknowledgement', outbox),
@@ -70,6 +71,19 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
       'phoenix_queue_backlog_messages',
       'Publications of this node that wait for a member of a queue group',
       by('queue', pubsub.backlogs())
+    ),
+    gauge(
+      'phoenix_queue_stalled_seconds',
+      'Time for which publications have waited for a queue group without any being finished',
+      groups.map(([queue, { stalledFor }]) => ({ labels: { queue }, value: stalledFor / 1_000 }))
+    ),
+    gauge(
+      'phoenix_queue_members',
+      'Members of a queue group, as this node sees them',
+      groups.flatMap(([queue, { active, ejected }]) => [
+        { labels: { queue, state: 'active' }, value: active },
+        { labels: { queue, state: 'ejected' }, value: ejected }
+      ])
     ),
     gauge(
       'phoenix_reordering_messages',

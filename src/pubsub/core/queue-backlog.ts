@@ -1,19 +1,31 @@
 /** The backlog of one queue group at a publisher. */
 
 import { RemovableQueue } from '../../base/core/removable-queue.ts'
+import type { Charges } from '../../delivery/core/failure-policy.ts'
+
+/** Tells a replay how its publication ended. `failure` is undefined if a member has processed it. */
+export type Settled = (failure?: 'dead-lettered' | 'closed' | 'dropped') => void
 
 /** A publication that a queue group has not finished. */
 export interface Job {
   readonly serial: number
   readonly topic: string
   readonly bytes: Uint8Array
+  /** Set if the job replays a dead letter. */
+  readonly settled: Settled | undefined
   redelivered: boolean
   /** Keys of the members whose filter or rules rejected it. */
   declined: string[] | undefined
-  /** Keys of the members that died with it, or whose loop ended on it. */
-  crashed: string[] | undefined
+  /** Undefined until an attempt ends without success. */
+  charges: Charges | undefined
+  /** When a loop last threw on it. */
+  failedAt: number
+  /** It was lost with a member or on its way to one, so it is assigned by itself. */
+  unbatched: boolean
   /** It was the only job in its latest assignment, so it did not wait in a prefetched batch. */
   alone: boolean
+  /** Its place in the backlog, while it waits there. */
+  ticket: Ticket | undefined
 }
 
 interface Ticket {
@@ -42,6 +54,7 @@ export class QueueBacklog {
       if (end === 'front') line.unshift(ticket)
       else line.push(ticket)
     }
+    job.ticket = ticket
     this.bytes += job.bytes.length
   }
 
@@ -50,15 +63,27 @@ export class QueueBacklog {
     const line = lane === undefined ? this.#all : this.#lanes.get(lane)
     const ticket = line?.shift()
     if (ticket === undefined) return undefined
-    ticket.gone = true
-    for (const other of ticket.lines) if (other !== line) other.forget()
-    this.bytes -= ticket.job.bytes.length
+    this.#release(ticket, line)
     return ticket.job
+  }
+
+  /** Returns false if the job is not in the backlog. */
+  remove({ ticket }: Job): boolean {
+    if (ticket !== undefined) this.#release(ticket, undefined)
+    return ticket !== undefined
+  }
+
+  #release(ticket: Ticket, shiftedFrom: RemovableQueue<Ticket> | undefined): void {
+    ticket.gone = true
+    ticket.job.ticket = undefined
+    for (const line of ticket.lines) if (line !== shiftedFrom) line.forget()
+    this.bytes -= ticket.job.bytes.length
   }
 
   /** Removes all jobs and returns them in order. */
   clear(): Job[] {
     const jobs = Array.from(this.#all, ({ job }) => job)
+    for (const job of jobs) job.ticket = undefined
     this.#all = new RemovableQueue()
     this.#lanes.clear()
     this.bytes = 0

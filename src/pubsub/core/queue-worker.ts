@@ -6,12 +6,23 @@ import type {
   QueueOutcome,
   QueueReport
 } from '../../../protocols/publish-subscribe/messages.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { backoff, RETRY_BASE } from '../../base/core/retry.ts'
+import { Charges, STALL_LIMIT_MS } from '../../delivery/core/failure-policy.ts'
+import type { Settled } from './queue-backlog.ts'
+import type { QueueGroupLimits } from './queue-group.ts'
 
 /** ms after which a prefetched message that no loop has started goes back to its publisher. */
 const HOLD_MS = 50
 /** ms after which a member stops waiting for one publisher's answer and asks the next. */
 const PULL_TIMEOUT_MS = 250
 const MAX_PREFETCH = 256
+/** ms without a loop after which a member tells publishers not to keep retries for it. */
+const UNREAD_MS = 5_000
+/** Bounds the failure counts of messages whose publisher does not keep them. */
+const MAX_LEDGERS = 4_096
+/** Few, because an older publisher gives no other work to a member that holds a message which has failed twice. */
+const UNPROVEN_RETRIES = 2
 
 /** One run of one publisher, as a member sees it. */
 interface Source {
@@ -19,7 +30,17 @@ interface Source {
   readonly session: number
   readonly held: Set<number>
   round: number
-  outcomes: [number, QueueOutcome][]
+  /** Outcomes that the publisher may not have received. The first `reported` were sent, and a probe repeats them. */
+  readonly outcomes: [number, QueueOutcome][]
+  reported: number
+  /** How many outcomes preceded the latest request. An answer to that request confirms them. */
+  requested: number
+  /** Tasks that ended unfinished while the publisher was out of contact. They run here again if it never returns. */
+  unreturned: Task[]
+  /** The publisher counts the failures of its messages, which older releases do not. */
+  judges: boolean
+  /** Set when the publisher is declared dead: until when it may return and adopt the runs. */
+  keepUntil: number
   want: number
   probed: boolean
   /** The publisher is stopping, so unstarted messages are not returned to it. */
@@ -31,11 +52,23 @@ export interface Task extends AssignedMessage {
   readonly publisher: string
   /** Undefined for a message that was sent to all members, which chose this one by hash. */
   readonly source: Source | undefined
+  /** Set if the task replays a dead letter. */
+  readonly settled?: Settled | undefined
+}
+
+export interface QueueWorkerPorts {
+  /** Whether the group has another member for the topic. */
+  hasPeers(topic: string): boolean
+  /** The task is not delivered again, and must become a dead letter on this node. */
+  gaveUp(task: Task, charges: Charges): void
 }
 
 /**
  * Work-pulling state of one queue group member. It asks one publisher at a time, in rotation, and only while a loop is
  * idle. The prefetch follows the measured time per message.
+ *
+ * A publisher judges the failures of its own messages. The member judges those that cannot go back to a publisher, and
+ * those of an older publisher.
  *
  * Invariant: every connected publisher has credit, is being asked, or is in `#rotation`.
  */
@@ -43,6 +76,14 @@ export class QueueWorker {
   readonly #id: number
   readonly #self: string
   readonly #maxPrefetch: number
+  readonly #limits: QueueGroupLimits
+  readonly #ports: QueueWorkerPorts
+  /** By publisher and message id. */
+  readonly #ledgers = new BoundedMap<string, Charges>(MAX_LEDGERS)
+  /** Failed tasks that wait for their retry delay. */
+  #delayed: { task: Task; until: number }[] = []
+  #hasSucceeded = false
+  #unreadSince: number | undefined
   readonly #sources = new Map<string, Source>()
   /** Publishers that have used their credit and may have more work. */
   readonly #rotation = new Set<Source>()
@@ -56,7 +97,9 @@ export class QueueWorker {
   /** Size of the unstarted tasks. */
   bytes = 0
 
-  constructor(id: number, self: string, maxPrefetch: number) {
+  constructor(id: number, self: string, maxPrefetch: number, limits: QueueGroupLimits, ports: QueueWorkerPorts) {
+    this.#limits = limits
+    this.#ports = ports
     this.#id = id
     this.#self = self
     this.#maxPrefetch = Math.min(maxPrefetch, MAX_PREFETCH)
@@ -68,14 +111,25 @@ export class QueueWorker {
 
   /** When `flush` must be called next. */
   get due(): number {
-    return Math.min(this.#returnAt, this.#pull?.until ?? Number.POSITIVE_INFINITY)
+    let due = Math.min(this.#returnAt, this.#pull?.until ?? Number.POSITIVE_INFINITY)
+    for (const { until } of this.#delayed) due = Math.min(due, until)
+    for (const { keepUntil } of this.#sources.values()) due = Math.min(due, keepUntil)
+    return due
   }
 
-  assigned(peer: string, { session, round, mode, messages }: QueueAssignment, now: number): void {
+  assigned(peer: string, { session, round, mode, messages }: QueueAssignment, judges: boolean, now: number): void {
     const source = this.#source(peer, session)
     if (round < source.round) return
     source.round = round
     source.connected = true
+    source.judges ||= judges
+    source.keepUntil = Number.POSITIVE_INFINITY
+    source.unreturned = []
+    if (mode === 'work' || mode === 'empty') {
+      source.outcomes.splice(0, source.requested)
+      source.reported -= source.requested
+      source.requested = 0
+    }
     source.probed ||= mode === 'probe'
     source.stopping ||= mode === 'handover'
     if (this.#pull?.source === source) this.#pull = undefined
@@ -106,6 +160,7 @@ export class QueueWorker {
 
   /** Sizes the prefetch so that a batch takes half of `HOLD_MS`. It at most doubles from one batch to the next. */
   measured(duration: number): void {
+    this.#hasSucceeded = true
     const fitting = Math.floor(HOLD_MS / 2 / duration)
     this.#prefetch = Math.max(1, Math.min(this.#prefetch + 1, fitting, this.#maxPrefetch))
     // A loop that blocks the event loop gives the timer no chance to run.
@@ -114,14 +169,51 @@ export class QueueWorker {
 
   settle(task: Task, outcome: Exclude<QueueOutcome, 'held'>): void {
     const { source, tag } = task
-    if ((outcome === 'failed' || outcome === 'interrupted') && !this.#canReturn(task)) {
+    const isUnfinished = outcome !== 'done' && outcome !== 'declined'
+    if (isUnfinished && !this.#hasPublisher(task)) {
       this.#tasks.unshift({ ...task, redelivered: true })
       this.bytes += task.bytes.length
-    } else if (source !== undefined) {
+    } else if (source === undefined) task.settled?.(outcome === 'done' ? undefined : 'dropped')
+    else {
       source.held.delete(tag)
       source.outcomes.push([tag, outcome])
+      if (isUnfinished && !source.connected) source.unreturned.push(task)
       this.#unreported.add(source)
     }
+  }
+
+  /** A loop threw on the task, or could not open it (`returned`). `id` is the message's. */
+  failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number): void {
+    const hasPublisher = this.#hasPublisher(task)
+    if (hasPublisher && (task.source!.judges || outcome === 'returned')) {
+      this.settle(task, outcome)
+      return
+    }
+    const key = `${task.publisher} ${id}`
+    const charges = this.#ledgers.get(key) ?? new Charges()
+    this.#ledgers.touch(key, charges)
+    // A member that has never succeeded may be the one at fault, so it gives the others more time to take the task.
+    const isUnproven = hasPublisher && !this.#hasSucceeded && this.#ports.hasPeers(task.topic)
+    const maxRetries = this.#limits.maxRetries + (isUnproven ? UNPROVEN_RETRIES : 0)
+    const limits = { ...this.#limits, maxRetries, durable: false, repeatable: true }
+    if (charges.judge('failed', undefined, now, limits) === 'exhausted') {
+      this.#ledgers.delete(key)
+      this.#ports.gaveUp(task, charges)
+      if (task.source !== undefined) this.settle(task, 'done')
+    } else if (hasPublisher && charges.retries === 1) this.settle(task, 'failed')
+    else this.#delayed.push({ task, until: now + backoff(RETRY_BASE, charges.retries - 1, STALL_LIMIT_MS) })
+  }
+
+  /** Ends the retry delays and the waits for dead publishers that are over by `now`. */
+  expire(now: number): void {
+    for (const { peer, keepUntil } of this.#sources.values()) if (now >= keepUntil) this.forget(peer)
+    this.#release(now)
+  }
+
+  #release(now: number): void {
+    if (this.#delayed.length === 0) return
+    for (const { task, until } of this.#delayed) if (now >= until) this.settle(task, 'failed')
+    this.#delayed = this.#delayed.filter(({ until }) => now < until)
   }
 
   returnUnstarted(): void {
@@ -140,8 +232,10 @@ export class QueueWorker {
    */
   close(): number {
     this.state = 'closed'
+    this.#release(Number.POSITIVE_INFINITY)
     this.returnUnstarted()
     this.bytes = 0
+    for (const { settled } of this.#tasks) settled?.('closed')
     return this.#tasks.splice(0).length
   }
 
@@ -154,21 +248,30 @@ export class QueueWorker {
     if (this.#pull?.source === source) this.#pull = undefined
   }
 
-  /** The publisher is gone. Its unstarted tasks stay here. */
+  /** The publisher was declared dead. If it was only cut off, it will ask what became of its messages. */
+  lost(peer: string, now: number): void {
+    this.unlinked(peer)
+    const source = this.#sources.get(peer)
+    if (source !== undefined) source.keepUntil = now + this.#limits.retention
+  }
+
+  /** The publisher is gone. Its unfinished tasks stay here. */
   forget(peer: string): void {
     this.unlinked(peer)
+    for (const task of this.#sources.get(peer)?.unreturned ?? []) this.add({ ...task, redelivered: true })
     this.#sources.delete(peer)
   }
 
-  /** Returns the reports to send now, given the number of idle loops. */
-  flush(idle: number, now: number): [peer: string, report: QueueReport][] {
+  /** Returns the reports to send now, given the numbers of idle and busy loops. */
+  flush(idle: number, busy: number, now: number): [peer: string, report: QueueReport][] {
+    this.#unreadSince = idle + busy > 0 ? undefined : (this.#unreadSince ?? now)
     const isSlow = now - this.#lastStart > HOLD_MS
     if (now >= this.#returnAt || isSlow || this.#tasks.length === 0) this.returnUnstarted()
     if (this.#pull !== undefined && now >= this.#pull.until) this.#pull = undefined
     if (idle > 0 && this.#pull === undefined) this.#ask(idle, now)
     const sources = [...this.#unreported].filter(({ connected }) => connected)
     this.#unreported.clear()
-    return sources.map((source) => [source.peer, this.#report(source)])
+    return sources.map((source) => [source.peer, this.#report(source, now)])
   }
 
   #ask(idle: number, now: number): void {
@@ -180,13 +283,17 @@ export class QueueWorker {
     this.#pull = { source, until: now + PULL_TIMEOUT_MS }
   }
 
-  #report(source: Source): QueueReport {
-    const { session, round, want, probed, outcomes } = source
+  #report(source: Source, now: number): QueueReport {
+    const { session, round, want, probed, judges } = source
+    const outcomes = source.outcomes.slice(probed ? 0 : source.reported)
     if (probed) for (const tag of source.held) outcomes.push([tag, 'held'])
-    source.outcomes = []
+    source.reported = source.outcomes.length
+    if (want > 0) source.requested = source.reported
     source.want = 0
     source.probed = false
-    return { session, member: this.#id, round, state: this.#stateFor(source), want, complete: probed, outcomes }
+    const isUnread = judges && this.state === 'active' && now - (this.#unreadSince ?? now) >= UNREAD_MS
+    const state = isUnread ? 'unread' : this.#stateFor(source)
+    return { session, member: this.#id, round, state, want, complete: probed, outcomes }
   }
 
   /** A draining node still works on its own publications if no other member can. */
@@ -196,6 +303,12 @@ export class QueueWorker {
 
   #canReturn({ source }: Task): boolean {
     return source?.connected === true && !source.stopping
+  }
+
+  /** Whether the publisher can assign the task again, now or when contact returns. */
+  #hasPublisher({ source }: Task): boolean {
+    if (source === undefined || source.stopping || this.#sources.get(source.peer) !== source) return false
+    return source.connected || this.state !== 'closed'
   }
 
   #source(peer: string, session: number): Source {
@@ -208,6 +321,11 @@ export class QueueWorker {
       held: new Set(),
       round: 0,
       outcomes: [],
+      reported: 0,
+      requested: 0,
+      unreturned: [],
+      judges: false,
+      keepUntil: Number.POSITIVE_INFINITY,
       want: 0,
       probed: false,
       stopping: false,

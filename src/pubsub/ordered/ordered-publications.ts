@@ -15,6 +15,7 @@ import type { PubSubLimits } from '../limits.ts'
 import type { LocalSubscriptions } from '../local-subscriptions.ts'
 import type { Publisher } from '../publisher.ts'
 import type { PublisherLinks } from '../publisher-links.ts'
+import type { QueueDispatcher } from '../queue-dispatcher.ts'
 import type { ReliableSubscription } from '../reliable-subscription.ts'
 import type { PubSubStats } from '../stats.ts'
 import type { LocalSubscription } from '../subscription.ts'
@@ -36,6 +37,7 @@ interface OrderedPublicationsComponents {
   readonly acknowledgements: Acknowledgements
   readonly outbound: PublisherLinks
   readonly publisher: Publisher
+  readonly queues: QueueDispatcher
   readonly stats: PubSubStats
   readonly limits: PubSubLimits
   readonly view: InterestView
@@ -52,8 +54,8 @@ export class OrderedPublications {
 
   constructor(components: OrderedPublicationsComponents) {
     this.#components = components
-    const { self, clock, ordering, local, reliableLocal, stats, limits, emit } = components
-    this.publisher = new OrderedPublisher(self, ordering, (topic, group) => this.#reportMissed(topic, group))
+    const { self, clock, ordering, local, reliableLocal, queues, stats, limits, emit } = components
+    this.publisher = new OrderedPublisher(self, ordering, queues, (topic, group) => this.#reportMissed(topic, group))
     this.#subscriptions = new OrderedSubscriptions({
       clock,
       ordering,

@@ -7,6 +7,7 @@ import { numberIn } from '../../consensus/core/state/sequences.ts'
 import { dataOf } from '../../consensus/total-order/sequence-reader.ts'
 import { publicationSequence } from '../../consensus/total-order/sequences.ts'
 import type { Publication } from '../publisher.ts'
+import type { QueueDispatcher } from '../queue-dispatcher.ts'
 import type { PublishOptions } from '../types.ts'
 import type { PublicationOrdering } from './types.ts'
 
@@ -21,12 +22,19 @@ export class OrderedPublisher {
   pending = 0
   readonly #self: string
   readonly #ordering: PublicationOrdering
+  readonly #queues: Pick<QueueDispatcher, 'collectOrdered'>
   readonly #unread: (topic: string, group: string) => void
 
   /** `unread` is called before each proposal to report subscribers that will miss it. */
-  constructor(self: string, ordering: PublicationOrdering, unread: (topic: string, group: string) => void) {
+  constructor(
+    self: string,
+    ordering: PublicationOrdering,
+    queues: Pick<QueueDispatcher, 'collectOrdered'>,
+    unread: (topic: string, group: string) => void
+  ) {
     this.#self = self
     this.#ordering = ordering
+    this.#queues = queues
     this.#unread = unread
   }
 
@@ -54,10 +62,12 @@ export class OrderedPublisher {
     }
     this.#unread(topic, group)
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
+    const collect = this.#queues.collectOrdered(topic, bytes)
     this.proposed++
     this.pending++
     try {
       const { value } = await client.propose('sequences', command, { timeout, signal })
+      collect()
       return numberIn(value)
     } finally {
       this.pending--

@@ -1,0 +1,374 @@
+import assert from 'node:assert/strict'
+import type { Message } from '../../protocols/envelope/message.ts'
+import type { Agent, Node } from '../../src/index.ts'
+import type { NodeEvent } from '../../src/node/events.ts'
+import { readVacancies } from '../../src/pubsub/core/queue-vacancies.ts'
+import { QueueWorker } from '../../src/pubsub/core/queue-worker.ts'
+import { DEFAULT_LIMITS } from '../../src/pubsub/limits.ts'
+import type { Subscription } from '../../src/pubsub/types.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
+import { record } from '../kit/record.ts'
+
+const POOL = { queue: 'pool', delivery: 'at-least-once' } as const
+const MIB = 2 ** 20
+const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i)
+
+interface Member {
+  readonly agent: Agent
+  subscription: Subscription
+  readonly started: unknown[]
+  readonly finished: unknown[]
+}
+
+type Handler = (message: Message) => unknown
+
+let serial = 0
+
+function fail(): never {
+  throw new Error('cannot do it')
+}
+
+/** Adds a member whose loop starts again after an error, on a new subscription if `resubscribes`. */
+async function join(mesh: Mesh, node: number, handle: Handler = () => {}, resubscribes = false): Promise<Member> {
+  const agent = await mesh.nodes[node]!.agent(`worker-${++serial}`)
+  const member: Member = { agent, subscription: agent.subscribe('jobs', POOL), started: [], finished: [] }
+  await member.subscription.ready
+  const work = async (): Promise<void> => {
+    for await (const message of member.subscription) {
+      member.started.push(message.data)
+      await handle(message)
+      member.finished.push(message.data)
+    }
+  }
+  const again = (): unknown => {
+    if (resubscribes) {
+      void member.subscription.close()
+      member.subscription = agent.subscribe('jobs', POOL)
+    }
+    return work().catch(again)
+  }
+  void work().catch(again)
+  return member
+}
+
+async function publish(mesh: Mesh, jobs: unknown[], options = {}, node = 0): Promise<void> {
+  const agent = await mesh.nodes[node]!.agent(`planner-${++serial}`)
+  for (const job of jobs) await agent.publish('jobs', job, options)
+}
+
+function eventsOf(node: Node) {
+  const { all } = record(node.events())
+  return <K extends NodeEvent['kind']>(kind: K) =>
+    all.filter((event): event is Extract<NodeEvent, { kind: K }> => event.kind === kind)
+}
+
+const lettersOf = (mesh: Mesh, node = 0) => mesh.run(Array.fromAsync(mesh.nodes[node]!.deadLetters.list()))
+const total = (events: { messages: number }[]): number => events.reduce((sum, { messages }) => sum + messages, 0)
+
+describe('a queue group without a member', () => {
+  const exits: Record<string, (mesh: Mesh, member: Member) => Promise<void>> = {
+    'node.stop()': (mesh) => mesh.nodes[1]!.stop(),
+    'agent.close()': (_, { agent }) => agent.close(),
+    'subscription.close()': (_, { subscription }) => subscription.close()
+  }
+  for (const [name, exit] of Object.entries(exits)) {
+    it(`collects every kind of publication after ${name}`, async () => {
+      await using mesh = await createMesh({ nodes: 3, controlPlane: { voters: [0] } })
+      const events = eventsOf(mesh.nodes[0]!)
+      await exit(mesh, await join(mesh, 1))
+      await mesh.advance(120_000)
+      const kinds = [{}, { delivery: 'at-least-once' }, { waitFor: { subscribers: 1 } }, { ordering: 'total' }]
+      for (const [job, options] of kinds.entries()) await publish(mesh, [job], options)
+      await mesh.advance(10_000)
+      const stalled = mesh.nodes[0]!.metrics().find(({ name }) => name === 'phoenix_queue_stalled_seconds')
+      assert.equal(Math.round(stalled!.values[0]!.value), 10)
+      const successor = await join(mesh, 2)
+      await mesh.advance(1_000)
+      assert.deepEqual(successor.started, range(4))
+      assert.deepEqual(
+        events('queue-waiting').map(({ reason }) => reason),
+        ['no-members']
+      )
+    })
+  }
+
+  it('collects at a publisher that starts during the gap, until the original deadline', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const first = await join(mesh, 1)
+    mesh.crash(0)
+    await first.subscription.close()
+    await mesh.advance(60_000)
+    await mesh.restart(0)
+    await mesh.advance(3_000)
+    await publish(mesh, range(3))
+    const successor = await join(mesh, 2)
+    await mesh.advance(1_000)
+    assert.deepEqual(successor.started, range(3))
+
+    await successor.subscription.close()
+    await mesh.advance(500_000)
+    await mesh.restart(0)
+    await mesh.advance(110_000)
+    await publish(mesh, range(3))
+    const late = await join(mesh, 2)
+    await mesh.advance(1_000)
+    assert.deepEqual(late.started, [])
+  })
+
+  it('never blocks its publisher, and reports all that it drops', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const events = eventsOf(mesh.nodes[0]!)
+    await (await join(mesh, 0)).subscription.close()
+    await publish(mesh, Array(10).fill(new Uint8Array(4 * MIB)), { timeout: 0 })
+    await mesh.advance(610_000)
+    const dropped = (reason: string): number => total(events('queue-dropped').filter((one) => one.reason === reason))
+    assert.deepEqual([dropped('backlog-full'), dropped('no-members')], [2, 8])
+    assert.equal((await (await mesh.nodes[0]!.agent('late')).publish('jobs', 0)).subscribers, 0)
+  })
+
+  it('ignores invalid vacancies from other nodes', () => {
+    const valid = ['pool', 'jobs.>', 5]
+    const invalid = [null, ['', 'jobs', 5], ['pool', 'a..b', 5], ['pool', 'jobs', Number.NaN], [1, 2, 3]]
+    assert.deepEqual([readVacancies([...invalid, valid]), readVacancies('x')], [[valid], []])
+  })
+})
+
+describe('a queue group that nobody reads', () => {
+  it('reports the wait, and blocks a publication for a bounded time', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const events = eventsOf(mesh.nodes[0]!)
+    const agent = await mesh.nodes[0]!.agent('both')
+    agent.subscribe('jobs', POOL)
+    await publish(mesh, [0])
+    await mesh.advance(120_000)
+    await publish(mesh, Array(8).fill(new Uint8Array(4 * MIB)))
+    await mesh.advance(1_000)
+    const blocked = agent.publish('jobs', 1).catch(({ code }) => code)
+    await mesh.advance(601_000)
+    assert.equal(await blocked, 'ERR_TIMEOUT')
+    assert.deepEqual(
+      events('queue-waiting').map(({ reason }) => reason),
+      ['no-progress', 'backlog-full']
+    )
+    assert.deepEqual(events('queue-dropped'), [])
+  })
+})
+
+describe('the dead letters of a queue group', () => {
+  for (const size of [1, 2, 5]) {
+    it(`take the poison publications of ${size} members, while the others are processed`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      const events = eventsOf(mesh.nodes[0]!)
+      const members: Member[] = []
+      for (const i of range(size)) members.push(await join(mesh, 1 + (i % 2), ({ data }) => data === 'bad' && fail()))
+      await publish(mesh, [...Array(7).fill('bad'), ...range(20)])
+      await mesh.advance(10_000)
+      assert.equal(members.flatMap(({ finished }) => finished).length, 20)
+      assert.equal(members.flatMap(({ started }) => started).length, 20 + 7 * 4)
+      assert.deepEqual(
+        (await lettersOf(mesh)).map(({ agent, queue, code, attempts, data }) => [agent, queue, code, attempts, data]),
+        Array(7).fill(['pool', { name: 'pool', topic: 'jobs' }, 'ERR_MAX_RETRIES', 4, 'bad'])
+      )
+      assert.deepEqual([events('dead-letter').length, events('queue-poisoned').length], [7, 7])
+    })
+  }
+
+  it('take a publication that kills every member', async () => {
+    await using mesh = await createMesh({ nodes: 4 })
+    for (const node of range(3, 1)) {
+      await join(mesh, node, () => {
+        mesh.crash(node)
+        return new Promise(() => {})
+      })
+    }
+    await publish(mesh, [7])
+    await mesh.advance(120_000)
+    assert.deepEqual(
+      (await lettersOf(mesh)).map(({ code, attempts }) => [code, attempts]),
+      [['ERR_POISON', 3]]
+    )
+  })
+
+  const large = new Uint8Array(6 * MIB).fill(1)
+  for (const [name, options, data] of [
+    ['an expired', { ttl: 20_000 }, 'text'],
+    ['a signed', { sign: true }, 'text'],
+    ['an encrypted', { sign: true, encrypt: true }, 'text'],
+    ['a large', {}, large]
+  ] as const) {
+    it(`replay ${name} publication after a restart, to that group only`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true })
+      let isBroken = true
+      let security: Message['security']
+      const member = await join(mesh, 1, (message) => {
+        security = message.security
+        if (isBroken) fail()
+      })
+      const others = [record(member.agent.subscribe('jobs')), record(member.agent.subscribe('jobs', { queue: 'b' }))]
+      await mesh.advance(1_000)
+      await publish(mesh, [data], options)
+      await mesh.advance(30_000)
+      await mesh.restart(0)
+      await mesh.advance(3_000)
+      const { deadLetters } = mesh.nodes[0]!
+      await assert.rejects(mesh.run(deadLetters.replay((await lettersOf(mesh))[0]!.id)), { code: 'ERR_MAX_RETRIES' })
+      const letters = await lettersOf(mesh)
+      assert.equal(letters.length, 1)
+      assert.ok(Buffer.from(letters[0]!.data).equals(Buffer.from(data)))
+      isBroken = false
+      await mesh.run(deadLetters.replay(letters[0]!.id))
+      assert.deepEqual([member.finished.length, ...others.map(({ all }) => all.length)], [1, 1, 1])
+      assert.equal(security?.key !== undefined, 'sign' in options)
+      assert.deepEqual(await lettersOf(mesh), [])
+    })
+  }
+
+  it('stay when a replay finds no member', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const member = await join(mesh, 0, fail)
+    await publish(mesh, [7])
+    await mesh.advance(5_000)
+    await member.subscription.close()
+    const { id } = (await lettersOf(mesh))[0]!
+    const replay = () => mesh.nodes[0]!.deadLetters.replay(id).catch(({ code }) => code)
+    const duringGap = replay()
+    await mesh.advance(610_000)
+    assert.deepEqual([await duringGap, await replay()], ['ERR_NO_RESPONDERS', 'ERR_NO_RESPONDERS'])
+    assert.equal((await lettersOf(mesh)).length, 1)
+  })
+
+  for (const way of ['handed over', 'totally ordered']) {
+    it(`are kept by the member if the publication was ${way}`, async () => {
+      await using mesh = await createMesh({ nodes: 2, controlPlane: { voters: [1] } })
+      let isBroken = true
+      const member = await join(mesh, 1, ({ data }) => (data === 'slow' ? mesh.sleep(10_000) : isBroken && fail()))
+      await publish(mesh, ['slow', 'bad'], way === 'totally ordered' ? { ordering: 'total' } : {})
+      await mesh.nodes[0]!.stop()
+      await mesh.advance(20_000)
+      assert.deepEqual(member.started, ['slow', ...Array(4).fill('bad')])
+      isBroken = false
+      await mesh.run(mesh.nodes[1]!.deadLetters.replay((await lettersOf(mesh, 1))[0]!.id))
+      assert.deepEqual(member.finished, ['slow', 'bad'])
+    })
+  }
+})
+
+describe('a member of a queue group with an older publisher', () => {
+  for (const [hasPeers, attempts] of [
+    [false, 4],
+    [true, 6]
+  ] as const) {
+    it(`gives up on a publication after ${attempts} attempts, and reports it as done`, () => {
+      const counts: number[] = []
+      const worker = new QueueWorker(1, 'self', 256, DEFAULT_LIMITS.queue, {
+        hasPeers: () => hasPeers,
+        gaveUp: (_, { retries }) => counts.push(retries)
+      })
+      const outcomes = range(attempts, 1).flatMap((tag) => {
+        const now = tag * 60_000
+        const messages = [{ tag, redelivered: tag > 1, topic: 'jobs', bytes: new Uint8Array(1) }]
+        worker.assigned('old', { session: 1, member: 1, round: tag, mode: 'work', messages }, false, now)
+        worker.failed(worker.start(now)!, 'id', 'failed', now)
+        worker.expire(now + 30_000)
+        return worker.flush(1, 0, now + 30_000).flatMap(([, report]) => report.outcomes.map(([, outcome]) => outcome))
+      })
+      assert.deepEqual([outcomes, counts], [[...Array(attempts - 1).fill('failed'), 'done'], [attempts]])
+    })
+  }
+})
+
+describe('a broken member of a queue group', () => {
+  for (const resubscribes of [false, true]) {
+    it(`is ejected and fails no publication twice${resubscribes ? ', even if it subscribes again' : ''}`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      const events = eventsOf(mesh.nodes[0]!)
+      const broken = await join(mesh, 1, fail, resubscribes)
+      const healthy = await join(mesh, 2, () => mesh.sleep(1_000))
+      await publish(mesh, range(60))
+      await mesh.advance(70_000)
+      assert.equal(healthy.finished.length, 60)
+      assert.equal(new Set(broken.started).size, broken.started.length)
+      assert.ok(broken.started.length <= 10, `${broken.started.length} runs`)
+      assert.equal(events('queue-member-ejected')[0]?.peer, String(mesh.nodes[1]!.peerId))
+    })
+  }
+
+  it('does not use up the retries while the healthy member restarts', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    await join(mesh, 1, fail)
+    const healthy = await join(mesh, 2)
+    await publish(mesh, range(4))
+    await mesh.advance(1_000)
+    await healthy.agent.close()
+    await publish(mesh, range(20))
+    await mesh.advance(45_000)
+    const successor = await join(mesh, 2)
+    await mesh.advance(1_000)
+    assert.deepEqual([successor.finished.length, await lettersOf(mesh)], [20, []])
+  })
+
+  it('does not hold up a retry after its loop has ended', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    await (await mesh.nodes[1]!.agent('idle')).subscribe('jobs', POOL).ready
+    const member: Member = await join(mesh, 2, () => member.started.length === 1 && fail())
+    await publish(mesh, [7])
+    await mesh.advance(15_000)
+    assert.deepEqual(member.finished, [7])
+  })
+})
+
+describe('an interrupted run of a queue group', () => {
+  it('costs nothing when a graceful stop makes the loop throw', async () => {
+    await using mesh = await createMesh({ nodes: [{ limits: { maxRetries: 0, maxCrashes: 1 } }, {}, {}, {}] })
+    for (const node of [1, 2]) {
+      const aborted = Promise.withResolvers<void>()
+      const member = await join(mesh, node, () => aborted.promise)
+      if (node === 1) await publish(mesh, [7])
+      await mesh.advance(1_000)
+      assert.deepEqual(member.started, [7])
+      aborted.reject(new Error('aborted'))
+      await (node === 1 ? mesh.nodes[node]!.stop() : member.agent.close())
+    }
+    const last = await join(mesh, 3)
+    await mesh.advance(1_000)
+    assert.deepEqual([last.finished, await lettersOf(mesh)], [[7], []])
+  })
+
+  for (const [duration, maxCrashes] of [
+    [200_000, 3],
+    [200_000, 1],
+    [21_000, 3],
+    [35_000, 3]
+  ] as const) {
+    it(`is adopted after outages of the publisher (${duration} ms, maxCrashes ${maxCrashes})`, async () => {
+      for (const seed of range(4, 1)) {
+        await using mesh = await createMesh({ nodes: [{ limits: { maxCrashes } }, {}, {}, {}], seed })
+        const members: Member[] = []
+        for (const node of range(3, 1)) members.push(await join(mesh, node, () => mesh.sleep(duration)))
+        await publish(mesh, range(2))
+        for (let outage = 0; outage < 4; outage++) {
+          await mesh.advance(20_000)
+          mesh.partition([0], range(3, 1))
+          await mesh.advance(20_000)
+          mesh.heal()
+        }
+        await mesh.advance(120_000)
+        assert.deepEqual(members.flatMap(({ started }) => started).sort(), range(2), `seed ${seed}`)
+        assert.deepEqual(await lettersOf(mesh), [])
+      }
+    })
+  }
+})
+
+describe('large publications of a queue group', () => {
+  it('wait for room on the link to several members', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const events = eventsOf(mesh.nodes[0]!)
+    const members: Member[] = []
+    for (const _ of range(6)) members.push(await join(mesh, 1, () => mesh.sleep(100)))
+    const noise = Uint8Array.from({ length: 4 * MIB }, () => Math.random() * 256)
+    await publish(mesh, Array(6).fill(noise))
+    await mesh.advance(3_000)
+    assert.deepEqual([members.flatMap(({ finished }) => finished).length, events('undelivered')], [6, []])
+  })
+})
