@@ -269,8 +269,10 @@ describe('a member of a queue group with an older publisher', () => {
         const messages = [{ tag, redelivered: tag > 1, topic: 'jobs', bytes: new Uint8Array(1) }]
         worker.assigned('old', { session: 1, member: 1, round: tag, mode: 'work', messages }, false, now)
         worker.failed(worker.start(now)!, 'id', 'failed', now)
+        const reports = worker.flush(1, 0, now).map(([, report]) => report)
+        assert.equal(reports[0]!.want, hasPeers ? 0 : 1)
         worker.expire(now + 30_000)
-        return worker.flush(1, 0, now + 30_000).flatMap(([, report]) => report.outcomes.map(([, outcome]) => outcome))
+        return reports.flatMap((report) => report.outcomes.map(([, outcome]) => outcome))
       })
       assert.deepEqual([outcomes, counts], [[...Array(attempts - 1).fill('failed'), 'done'], [attempts]])
     })

@@ -7,7 +7,7 @@ import type {
   QueueReport
 } from '../../../protocols/publish-subscribe/messages.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
-import { backoff, RETRY_BASE } from '../../base/core/retry.ts'
+import { backoff, RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
 import { Charges, STALL_LIMIT_MS } from '../../delivery/core/failure-policy.ts'
 import type { Settled } from './queue-backlog.ts'
 import type { QueueGroupLimits } from './queue-group.ts'
@@ -21,7 +21,7 @@ const MAX_PREFETCH = 256
 const UNREAD_MS = 5_000
 /** Bounds the failure counts of messages whose publisher does not keep them. */
 const MAX_LEDGERS = 4_096
-/** Few, because an older publisher gives no other work to a member that holds a message which has failed twice. */
+/** Further retries by a member that has never succeeded. Few, because a poison message holds up the backlog meanwhile. */
 const UNPROVEN_RETRIES = 2
 
 /** One run of one publisher, as a member sees it. */
@@ -39,6 +39,8 @@ interface Source {
   unreturned: Task[]
   /** The publisher counts the failures of its messages, which older releases do not. */
   judges: boolean
+  /** Set after a failure if the publisher does not judge: until when this member asks it for nothing. */
+  pausedUntil: number | undefined
   /** Set when the publisher is declared dead: until when it may return and adopt the runs. */
   keepUntil: number
   want: number
@@ -80,9 +82,11 @@ export class QueueWorker {
   readonly #ports: QueueWorkerPorts
   /** By publisher and message id. */
   readonly #ledgers = new BoundedMap<string, Charges>(MAX_LEDGERS)
-  /** Failed tasks that wait for their retry delay. */
+  /** Failed tasks that cannot go back to a publisher, during their retry delay. */
   #delayed: { task: Task; until: number }[] = []
   #hasSucceeded = false
+  /** Pauses since the last success. */
+  #pauses = 0
   #unreadSince: number | undefined
   readonly #sources = new Map<string, Source>()
   /** Publishers that have used their credit and may have more work. */
@@ -113,7 +117,7 @@ export class QueueWorker {
   get due(): number {
     let due = Math.min(this.#returnAt, this.#pull?.until ?? Number.POSITIVE_INFINITY)
     for (const { until } of this.#delayed) due = Math.min(due, until)
-    for (const { keepUntil } of this.#sources.values()) due = Math.min(due, keepUntil)
+    for (const { keepUntil, pausedUntil } of this.#sources.values()) due = Math.min(due, keepUntil, pausedUntil ?? due)
     return due
   }
 
@@ -161,6 +165,7 @@ export class QueueWorker {
   /** Sizes the prefetch so that a batch takes half of `HOLD_MS`. It at most doubles from one batch to the next. */
   measured(duration: number): void {
     this.#hasSucceeded = true
+    this.#pauses = 0
     const fitting = Math.floor(HOLD_MS / 2 / duration)
     this.#prefetch = Math.max(1, Math.min(this.#prefetch + 1, fitting, this.#maxPrefetch))
     // A loop that blocks the event loop gives the timer no chance to run.
@@ -192,21 +197,27 @@ export class QueueWorker {
     const key = `${task.publisher} ${id}`
     const charges = this.#ledgers.get(key) ?? new Charges()
     this.#ledgers.touch(key, charges)
+    const hasRivals = hasPublisher && this.#ports.hasPeers(task.topic)
+    // An older publisher assigns the task to the first member that asks, which should be another one.
+    if (hasRivals) task.source!.pausedUntil = now + backoff(RETRY_BASE, this.#pauses++, RETRY_MAX)
     // A member that has never succeeded may be the one at fault, so it gives the others more time to take the task.
-    const isUnproven = hasPublisher && !this.#hasSucceeded && this.#ports.hasPeers(task.topic)
+    const isUnproven = hasRivals && !this.#hasSucceeded
     const maxRetries = this.#limits.maxRetries + (isUnproven ? UNPROVEN_RETRIES : 0)
     const limits = { ...this.#limits, maxRetries, durable: false, repeatable: true }
     if (charges.judge('failed', undefined, now, limits) === 'exhausted') {
       this.#ledgers.delete(key)
       this.#ports.gaveUp(task, charges)
       if (task.source !== undefined) this.settle(task, 'done')
-    } else if (hasPublisher && charges.retries === 1) this.settle(task, 'failed')
+    } else if (hasPublisher) this.settle(task, 'failed')
     else this.#delayed.push({ task, until: now + backoff(RETRY_BASE, charges.retries - 1, STALL_LIMIT_MS) })
   }
 
-  /** Ends the retry delays and the waits for dead publishers that are over by `now`. */
+  /** Ends the retry delays, pauses and waits for dead publishers that are over by `now`. */
   expire(now: number): void {
-    for (const { peer, keepUntil } of this.#sources.values()) if (now >= keepUntil) this.forget(peer)
+    for (const source of this.#sources.values()) {
+      if (now >= (source.pausedUntil ?? now)) source.pausedUntil = undefined
+      if (now >= source.keepUntil) this.forget(source.peer)
+    }
     this.#release(now)
   }
 
@@ -275,7 +286,9 @@ export class QueueWorker {
   }
 
   #ask(idle: number, now: number): void {
-    const source = this.#rotation.values().find((one) => this.#stateFor(one) === 'active')
+    const source = this.#rotation
+      .values()
+      .find((one) => one.pausedUntil === undefined && this.#stateFor(one) === 'active')
     if (source === undefined) return
     source.want = Math.min(idle * this.#prefetch, this.#maxPrefetch)
     this.#rotation.delete(source)
@@ -325,6 +338,7 @@ export class QueueWorker {
       requested: 0,
       unreturned: [],
       judges: false,
+      pausedUntil: undefined,
       keepUntil: Number.POSITIVE_INFINITY,
       want: 0,
       probed: false,
