@@ -85,7 +85,7 @@ const PROBE_INTERVAL_MS = 5_000
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
-const REJOIN_MS = 15_000
+const REJOIN_MS = 10_000
 /** Lanes that no member reads: jobs that were failed or declined, and jobs that no member matches. */
 const REVIEW_LANE = ' review'
 const VACANT_LANE = ' vacant'

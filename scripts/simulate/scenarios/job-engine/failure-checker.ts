@@ -35,7 +35,7 @@ export function checkFailure(history: History, job: Job, code: string, error: st
 function isOwnFault(history: History, job: Job, code: string): boolean {
   const failures = runsThat(job, 'failed').length
   const isPoison = crashesOf(job) >= MAX_CRASHES
-  if (job.path === 'queue') return isPoison
+  if (job.path === 'queue') return failures > MAX_RETRIES || isPoison
   // As released, a stage call that an overloaded worker sheds costs one of the stage's retries.
   if (job.path === 'pipeline') return failures + history.shed - job.shedBefore > MAX_RETRIES || isPoison
   if (code === 'ERR_POISON') return isPoison

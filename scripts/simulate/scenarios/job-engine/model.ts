@@ -137,7 +137,7 @@ export function wasLost({ handler: { worker }, endedAt }: Run): boolean {
   return worker.lost && endedAt > worker.lastContactAt - TRANSIT_MS
 }
 
-/** The crashes that the sender may count against the job. A queue group also counts a loop that throws. */
+/** The crashes that the sender may count against the job. */
 export function crashesOf(job: Job): number {
-  return job.runs.filter((run) => wasLost(run) || (job.path === 'queue' && run.state === 'failed')).length
+  return job.runs.filter(wasLost).length
 }
