@@ -220,7 +220,9 @@ export class PipelineDriver {
     const sentTo = (chosen: Member): void => {
       sentAt = this.#clock.monotonic()
       member = chosen
-      if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
+      if (charges === undefined) return
+      this.#port.acquit?.(stage.agent, charges)
+      queueMicrotask(() => this.#handle({ kind: 'acquitted', sequence }))
     }
     try {
       const { data } = await this.#port.request(stage.agent, value, {

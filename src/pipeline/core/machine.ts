@@ -81,6 +81,9 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       case 'failed':
         this.#failed(this.#running(input), input, now, effects)
         break
+      case 'acquitted':
+        this.#endIsolation(this.#items.get(input.sequence), effects)
+        break
       case 'timer':
         this.#retry(this.#items.get(input.sequence), effects)
         break
@@ -246,6 +249,15 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   /** A poison item explains the crashes that the other items of its stage were charged with. */
   #clearSuspicion(stage: number): void {
     for (const item of this.#items.values()) if (item.stage === stage) item.charges?.clearCrashes()
+  }
+
+  /** An item that is no longer a suspect need not keep its stage to itself. */
+  #endIsolation(item: Item | undefined, effects: Effects): void {
+    if (item?.state !== 'running') return
+    const stage = stageOf(item)
+    if (!stage.isolated || item.charges?.isSuspect(stage.plan.maxCrashes)) return
+    stage.isolated = false
+    this.#startWaiting(item.line, item.stage, effects)
   }
 
   #retry(item: Item | undefined, effects: Effects): void {

@@ -61,6 +61,8 @@ export type PipelineInput =
       outcome?: Outcome
       worker?: string | undefined
     }
+  /** Crashes may have been taken back from an item whose call is in flight. */
+  | { kind: 'acquitted'; sequence: number }
   /** The item's retry timer fired. */
   | { kind: 'timer'; sequence: number }
   /** A result was consumed, which frees a slot. */

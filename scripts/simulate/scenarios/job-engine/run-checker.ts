@@ -10,6 +10,7 @@ import {
   MAX_RETRIES,
   type Run,
   runsThat,
+  TRANSIT_MS,
   wasLost
 } from './model.ts'
 
@@ -37,7 +38,7 @@ export function checkStart(history: History, job: Job, handler: Handler): void {
     must(history.now >= previous.endedAt + job.postponeBy - 1, 'a postponed job waits for its delay')
   }
   if (job.path === 'queue' || history.metFault(job.submittedAt)) return
-  must(runsThat(job, 'failed').length <= MAX_RETRIES, 'a job has at most maxRetries retries')
+  must(runsThat(job, 'failed').filter(precedesStop).length <= MAX_RETRIES, 'a job has at most maxRetries retries')
   must(!overlooksWorker(history, job, handler, previous), 'a retry goes to a worker that has not failed the job')
 }
 
@@ -53,6 +54,11 @@ function keepsKeyOrder(history: History, job: Job): boolean {
 
 function isRunningUndisturbed({ state, handler }: Run): boolean {
   return state === 'running' && handler.worker.state === 'up'
+}
+
+/** A handler that throws while its worker closes counts as interrupted. */
+function precedesStop({ endedAt, handler }: Run): boolean {
+  return endedAt < handler.worker.endedAt - TRANSIT_MS
 }
 
 function mayMove(previous: Run, handler: Handler): boolean {
