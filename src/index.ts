@@ -276,7 +276,8 @@ export type {
 } from './pubsub/types.ts'
 export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
-export type { EjectionEvent, PeerEvent } from './routing/events.ts'
+export type { EjectionEvent } from './routing/core/outlier-detector.ts'
+export type { PeerEvent } from './routing/events.ts'
 export type {
   /** @deprecated Use `AccessPolicy`. */
   AccessPolicy as RulesInForce

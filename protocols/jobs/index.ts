@@ -1,5 +1,6 @@
 /** Exports of the jobs protocol. */
 
+export * from './messages.ts'
 export * from './operations.ts'
 export * from './outcomes.ts'
 export * from './reservation.ts'

@@ -1,22 +1,13 @@
 /** How an agent instance announces the types that it handles. */
 
 import { crc32 } from 'node:zlib'
+import type { Operation } from './messages.ts'
 
 /** The kind of handler that a call needs. */
 export type HandlerKind = 'receive' | 'handle'
 
 /** An instance with more handlers announces none of them, and is then taken to handle every type. */
 export const MAX_ANNOUNCED_OPERATIONS = 256
-
-/** The handler that a message or request needs. */
-export interface Operation {
-  readonly type: string
-  readonly id: number
-  /** The id of the catch-all handler of the same kind. */
-  readonly catchAll: number
-  /** The id of the other kind of handler for the same type. */
-  readonly counterpart: number
-}
 
 /** A checksum instead of the name, so that announcements stay small. `type` is `*` for a catch-all handler. */
 export function operationId(kind: HandlerKind, type: string): number {

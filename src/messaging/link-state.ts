@@ -1,7 +1,7 @@
 /** The point-to-point protocol's state for one link, as both sender and receiver. */
 
 import type { MeshError } from '../../protocols/errors.ts'
-import type { RunState } from '../../protocols/jobs/outcomes.ts'
+import type { RunState } from '../../protocols/jobs/messages.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { Kind } from '../../protocols/point-to-point/constants.ts'
 import type { FlushScheduler } from '../links/flush-scheduler.ts'

@@ -11,12 +11,3 @@ export type PeerEvent =
   | { kind: 'peer-joined'; peer: string; name: string }
   | { kind: 'peer-left'; peer: string; name: string; reason: string }
   | { kind: 'peer-suspect'; peer: string; name: string }
-
-/** The agent on `peer` fails jobs of this type far more often than its other instances. It gets none for `duration` ms. */
-export interface EjectionEvent {
-  kind: 'worker-ejected'
-  agent: string
-  type: string
-  peer: string
-  duration: number
-}

@@ -125,6 +125,9 @@ describe('a node restored from a snapshot', () => {
       await using mesh = await createMesh({ nodes: 2, disks: true })
       const heard = await behindTheFloor(mesh)
       const shop = await mesh.nodes[0]!.agent('shop')
+      // Opens the link, because a message that has certainly not left needs no dead letter.
+      await mesh.nodes[1]!.agent('other', { receive: () => {} })
+      await shop.send('other', 0, { delivery: 'at-least-once' })
       mesh.block(1, 0)
       await shop.send('worker', 'once', ONCE)
       await shop.send('worker', 'at least once', { durable: true, delivery: 'at-least-once' })

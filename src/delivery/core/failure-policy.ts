@@ -4,7 +4,7 @@
  */
 
 import { type ErrorCode, wasThrown } from '../../../protocols/errors.ts'
-import type { RunState } from '../../../protocols/jobs/outcomes.ts'
+import type { RunState } from '../../../protocols/jobs/messages.ts'
 
 /** How an attempt ended, if it did not succeed. */
 export type Outcome =

@@ -1,7 +1,7 @@
 /** One transmission of a message to one worker. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { RunState } from '../../../protocols/jobs/outcomes.ts'
+import type { RunState } from '../../../protocols/jobs/messages.ts'
 import type { Tracked } from '../../messaging/link-state.ts'
 import type { SendPath } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'

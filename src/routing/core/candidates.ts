@@ -1,6 +1,6 @@
 /** Narrows a pool to the workers that should get one job. */
 
-import type { Operation } from '../../../protocols/jobs/operations.ts'
+import type { Operation } from '../../../protocols/jobs/messages.ts'
 import type { Flow } from './flow.ts'
 import { fits, type RouteConstraints } from './route-constraints.ts'
 import { admits, type Member, type TargetGroup } from './target-group.ts'

@@ -3,6 +3,15 @@
 import { backoff } from '../../base/core/retry.ts'
 import { OutcomeWindow } from './outcome-window.ts'
 
+/** The agent on `peer` fails jobs of this type far more often than its other instances. It gets none for `duration` ms. */
+export interface EjectionEvent {
+  kind: 'worker-ejected'
+  agent: string
+  type: string
+  peer: string
+  duration: number
+}
+
 /** The recent outcomes that are compared. */
 const WINDOW = 20
 /** The fewest failures that eject a worker, as in Envoy's `consecutive_5xx`. */

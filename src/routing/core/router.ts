@@ -1,15 +1,15 @@
 /** The routing table: chooses the agent instance for each message. */
 
-import type { Operation } from '../../../protocols/jobs/operations.ts'
+import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
-import type { EjectionEvent } from '../events.ts'
 import { Candidates, mayHandle } from './candidates.ts'
 import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
 import { explainChoice, type RoutingExplanation } from './explain.ts'
 import type { Defer } from './flow.ts'
 import type { CallOutcome } from './outcome.ts'
+import type { EjectionEvent } from './outlier-detector.ts'
 import { RandomIntegers } from './random-integers.ts'
 import { allows, choose, fits, isPinned, only, type RouteConstraints } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'

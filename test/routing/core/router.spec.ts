@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import type { CircuitEvent } from '../../../src/routing/core/circuit-breaker.ts'
 import { callOutcomeOf } from '../../../src/routing/core/outcome.ts'
+import type { EjectionEvent } from '../../../src/routing/core/outlier-detector.ts'
 import { Router } from '../../../src/routing/core/router.ts'
 import type { RoutingSettings } from '../../../src/routing/core/settings.ts'
 import type { Member } from '../../../src/routing/core/target-group.ts'
 import { THROTTLE_DEFAULTS } from '../../../src/routing/core/throttle.ts'
-import type { EjectionEvent } from '../../../src/routing/events.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
 const self = { peer: 'self', region: 'eu', zone: 'eu-a' }

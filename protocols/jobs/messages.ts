@@ -1,0 +1,24 @@
+/** Types of the jobs extension. */
+
+/** The handler that a message or request needs. */
+export interface Operation {
+  readonly type: string
+  readonly id: number
+  /** The id of the catch-all handler of the same kind. */
+  readonly catchAll: number
+  /** The id of the other kind of handler for the same type. */
+  readonly counterpart: number
+}
+
+/** What the sender knew about an attempt when it ended. */
+export type RunState =
+  /** The job never left this node. */
+  | 'unsent'
+  /** The job was sent, and the worker has reported nothing. */
+  | 'sent'
+  /** The job was sent to a worker that reports nothing but the outcome. */
+  | 'unreported'
+  | 'queued'
+  | 'running'
+  /** The worker has withdrawn its start report. */
+  | 'stopped'
