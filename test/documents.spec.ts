@@ -23,7 +23,7 @@ import { Kind as SecureChannel } from '../protocols/secure-channel/constants.ts'
 import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { candidateKey } from '../src/consensus/placement-record.ts'
 import { groupEntry } from '../src/consensus/total-order/sequences.ts'
-import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../src/pubsub/interest.ts'
+import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest.ts'
 import { agentKey } from '../src/routing/route-sync.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
 
@@ -88,6 +88,7 @@ describe('the documents', () => {
       `${SUBSCRIPTION_PREFIX}<id>`,
       CHANNELS_KEY,
       QUEUES_KEY,
+      VACANCIES_KEY,
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,

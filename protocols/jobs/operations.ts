@@ -1,6 +1,7 @@
 /** How an agent instance announces the types that it handles. */
 
-import { crc32 } from 'node:zlib'
+// A named import of `crc32` would fail on an old Node.js before the version check can explain why.
+import * as zlib from 'node:zlib'
 import type { Operation } from './messages.ts'
 
 /** The kind of handler that a call needs. */
@@ -11,7 +12,7 @@ export const MAX_ANNOUNCED_OPERATIONS = 256
 
 /** A checksum instead of the name, so that announcements stay small. `type` is `*` for a catch-all handler. */
 export function operationId(kind: HandlerKind, type: string): number {
-  return crc32(`${kind}:${type}`)
+  return zlib.crc32(`${kind}:${type}`)
 }
 
 export function operationOf(kind: HandlerKind, type: string): Operation {

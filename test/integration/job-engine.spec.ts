@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createNode } from '../../src/index.ts'
+import { type Context, createNode, type Node } from '../../src/index.ts'
 import { until } from '../kit/until.ts'
 
 describe('the job engine over loopback', () => {
-  const nodes = []
+  const nodes: Node[] = []
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop({ drain: false }))))
 
   async function join(options = {}) {
-    const node = await createNode({ logger: false, bootstrap: nodes[0]?.multiaddrs, ...options })
+    const node = await createNode({ logger: false, bootstrap: nodes[0]?.multiaddrs ?? [], ...options })
     if (nodes.push(node) > 1) await node.ready()
     return node
   }
@@ -19,7 +19,7 @@ describe('the job engine over loopback', () => {
     await (await join()).agent('worker', { receive: { job: () => assert.fail('misconfigured') } })
     await (await join()).agent('worker', { receive: { old: () => {} } })
     const stopping = await join()
-    const endless = (_, { signal }) => {
+    const endless = (_: unknown, { signal }: Context) => {
       running++
       return sleep(600_000, undefined, { signal })
     }
@@ -28,7 +28,7 @@ describe('the job engine over loopback', () => {
       app.send('worker', n, { type: 'job', maxRetries: 1, retryDelay: 1 })
     )
     await until('a job to run', () => running > 0)
-    const handled = []
+    const handled: number[] = []
     await (await join()).agent('worker', { receive: { job: ({ data }) => void handled.push(data) } })
     await stopping.stop({ timeout: 200 })
     await Promise.all(jobs)
@@ -42,7 +42,7 @@ describe('the job engine over loopback', () => {
     const app = await (await join()).agent('app')
     const old = await join()
     let postponed = false
-    const postpone = (_, ctx) => {
+    const postpone = (_: unknown, ctx: Context) => {
       postponed = true
       ctx.postpone(300)
     }
@@ -64,10 +64,10 @@ describe('the job engine over loopback', () => {
         if (started.add(index).size === 3) allStarted.resolve()
         return allStarted.promise
       }
-      await nodes[index].agent('worker', { handle: { run: [run, { concurrency: 1 }] } })
+      await nodes[index]!.agent('worker', { handle: { run: [run, { concurrency: 1 }] } })
     }
-    assert.ok(nodes[0].agents('worker').length < 3)
-    const app = await nodes[0].agent('app')
+    assert.ok(nodes[0]!.agents('worker').length < 3)
+    const app = await nodes[0]!.agent('app')
     await Promise.all([1, 2, 3, 4].map((n) => app.request('worker', n, { type: 'run', timeout: 60_000 })))
     assert.equal(started.size, 3)
   })

@@ -26,7 +26,7 @@ describe('at-least-once sends', () => {
       for await (const { kind } of mesh.nodes[0]!.events()) opened.push(kind)
     })()
     const handled: number[] = []
-    const receive = ({ data }): void => void handled.push(data[0])
+    const receive = ({ data }: { data: Uint8Array }): void => void handled.push(data[0]!)
     await mesh.run(mesh.nodes[1]!.agent('worker', { receive }))
     const sender = await mesh.run(mesh.nodes[0]!.agent('sender'))
     const options = { delivery: 'at-least-once', maxRetries: 0 } as const

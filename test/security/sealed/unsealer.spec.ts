@@ -11,7 +11,12 @@ describe('Unsealer', () => {
         peer === 'silent' ? new Promise<void>(() => {}) : Promise.resolve()
     }
     const policy = { demands: () => 0 } as never
-    const unsealing = new Unsealer({ clock: time.clock(), opener, policy, refused: () => {} })
+    const unsealing = new Unsealer({
+      clock: time.clock(),
+      opener: { ...opener, reveal: assert.fail as never },
+      policy,
+      refused: () => {}
+    })
     const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const open = (peer: string) =>
       time.run(unsealing.openWithinBudget(message, 'clerk', { peer, agent: 'shop' }), 100_000)
@@ -27,7 +32,12 @@ describe('Unsealer', () => {
     let silent = true
     const opener = { open: () => (silent ? new Promise<void>(() => {}) : Promise.resolve()) }
     const policy = { demands: () => 0 } as never
-    const unsealing = new Unsealer({ clock: time.clock(), opener, policy, refused: () => {} })
+    const unsealing = new Unsealer({
+      clock: time.clock(),
+      opener: { ...opener, reveal: assert.fail as never },
+      policy,
+      refused: () => {}
+    })
     const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const author = { peer: 'host', agent: 'shop' }
     const open = () => time.run(unsealing.openWithinBudget(message, 'clerk', author, true), 100_000)
