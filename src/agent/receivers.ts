@@ -259,7 +259,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     if (later === undefined) {
       this.#stats.end(began)
       context.ack()
-      this.#remember(context, ms)
+      if (ms > 0 || context.failed) this.#remember(context, ms)
       return true
     }
     this.#asynchronous = true

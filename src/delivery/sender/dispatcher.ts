@@ -149,8 +149,10 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
   #route(send: TrackedSend): void {
     if (send.template.group === undefined || send.draft!.extra?.sequence !== undefined) {
       this.runner.route(send)
-      return
-    }
+    } else this.#requestSequence(send)
+  }
+
+  #requestSequence(send: TrackedSend): void {
     this.#components.totalOrder.take({ template: send.template, draft: send.draft!, voids: send.voids }).then(
       () => this.runner.route(send),
       (error: unknown) => {
@@ -215,11 +217,14 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
 
   acknowledged(attempt: Attempt<TrackedSend>, duplicate: boolean): void {
     if (!duplicate) this.#delivered(attempt, attempt.send.template.acknowledged ? 'delivered' : 'sent')
-    else
-      this.#storage.verifyDuplicate(attempt, (error) => {
-        if (error === undefined) this.#delivered(attempt, 'duplicate')
-        else attempt.unverified(error)
-      })
+    else this.#verifyDuplicate(attempt)
+  }
+
+  #verifyDuplicate(attempt: Attempt<TrackedSend>): void {
+    this.#storage.verifyDuplicate(attempt, (error) => {
+      if (error === undefined) this.#delivered(attempt, 'duplicate')
+      else attempt.unverified(error)
+    })
   }
 
   #delivered(attempt: Attempt<TrackedSend>, status: Receipt['status']): void {

@@ -72,8 +72,9 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   }
 
   get failedOn(): readonly string[] | undefined {
-    const { charges, refusals } = this.setbacks ?? {}
-    return refusals === undefined ? charges?.failedOn : [...charges!.failedOn, ...refusals.peers]
+    if (this.setbacks === undefined) return undefined
+    const { charges, refusals } = this.setbacks
+    return refusals === undefined ? charges.failedOn : [...charges.failedOn, ...refusals.peers]
   }
 
   /** A node that may have handled it and would recognise a copy. */

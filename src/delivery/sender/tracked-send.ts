@@ -10,6 +10,8 @@ import { PendingSend } from './pending-send.ts'
 import { SendResult } from './send-result.ts'
 import { StoredCopy } from './stored-copy.ts'
 
+const UNCONSTRAINED: RouteConstraints = {}
+
 /** Digests that identify a message with a caller-supplied id. */
 export interface SendIdentity {
   /** Covers its source, target and id. */
@@ -62,7 +64,7 @@ export class TrackedSend extends PendingSend implements ScheduledSend {
     this.submittedAt = submittedAt
     this.bytes = draft.data.length
     this.result = new SendResult(template.durable)
-    const { key, peer = '', instance = '' } = constraints ?? {}
+    const { key, peer = '', instance = '' } = constraints ?? UNCONSTRAINED
     this.window = peer === '' && instance === '' ? template.flow : `${peer}\0${instance}\0${template.flow}`
     // Order is per destination, so one absent instance does not block the other copies of a `to: 'all'` send.
     this.order = key === undefined ? undefined : `${template.name}\0${peer}\0${instance}\0${key}`

@@ -65,8 +65,12 @@ export class WorkerFinder<S extends PendingSend> implements JobOwner<S> {
       return
     }
     router.unanswered(member)
+    this.#wait(send, offered, wait)
+  }
+
+  #wait(send: S, offered: Member | undefined, wait: Promise<unknown> | undefined): void {
     send.accepted = true
-    if (wait === undefined) pointToPoint.paused.wait(template.flow, () => this.find(send))
+    if (wait === undefined) this.#components.pointToPoint.paused.wait(send.template.flow, () => this.find(send))
     else void wait.then(() => (offered === undefined ? this.find(send) : this.dispatch(send, offered)))
   }
 

@@ -68,6 +68,7 @@ export class Router {
   onChange: (name: string, peer: string) => void = () => {}
   /** The time of the last `choose`. */
   #now = 0
+  #lastGroup: TargetGroup | undefined
 
   constructor(options: RouterOptions) {
     this.settings = { ...ROUTING_DEFAULTS, ...options.settings }
@@ -165,6 +166,12 @@ export class Router {
     return this.#groups.has(name)
   }
 
+  /** Consecutive messages usually have the same target. A group that was removed is empty. */
+  #lookUp(name: string): TargetGroup | undefined {
+    const last = this.#lastGroup
+    return last?.name === name && last.size > 0 ? last : (this.#lastGroup = this.#groups.get(name))
+  }
+
   group(name: string): TargetGroup | undefined {
     return this.#groups.get(name)
   }
@@ -180,11 +187,25 @@ export class Router {
     failedOn?: readonly string[],
     call?: TimedCall
   ): RouteConstraints | undefined {
-    const group = this.#groups.get(name)
+    const group = this.#lookUp(name)
     if (group === undefined) return constraints
     const timed = call !== undefined && group.timeoutCircuits > 0
     const equal = group.size === 1 || (group.uniform && now >= group.exceptionsUntil && !failedOn?.length)
-    if (equal && !timed) return constraints
+    // A separate method, because its closures would make every call allocate a context.
+    return equal && !timed
+      ? constraints
+      : this.#narrow(group, operation, now, constraints, failedOn, timed ? call : undefined)
+  }
+
+  #narrow(
+    group: TargetGroup,
+    operation: Operation,
+    now: number,
+    constraints: RouteConstraints | undefined,
+    failedOn: readonly string[] | undefined,
+    call: TimedCall | undefined
+  ): RouteConstraints {
+    const timed = call !== undefined
     const inTime = ({ target }: Member): boolean => !timed || this.timeouts.of(target, call)?.admits(now) !== false
     const candidates = new Candidates(group, operation, now, constraints)
     if (!isPinned(constraints)) {
@@ -231,13 +252,15 @@ export class Router {
 
   /** Reports the result of a handler, for outlier detection. Leave out the jobs that had no choice of worker. */
   handled({ target }: Member, { operation }: Route, failed: boolean, now: number): void {
+    const { group, members } = target
+    if (group.targets.size < 2 || members.length === 0) return
+    if (failed) this.#handlerFailed(target, operation, now)
+    else group.flows.of(operation.type).outliers.succeeded(target, now)
+  }
+
+  #handlerFailed(target: Target, operation: Operation, now: number): void {
     const { group, agent, locality } = target
-    if (group.targets.size < 2 || target.members.length === 0) return
     const { outliers } = group.flows.of(operation.type)
-    if (!failed) {
-      outliers.succeeded(target, now)
-      return
-    }
     const pool = () =>
       group.targets.values().filter(({ members }) => members.some((one) => mayHandle(one, operation, now)))
     const duration = outliers.failed(target, now, pool)
@@ -265,7 +288,7 @@ export class Router {
    * limited.
    */
   choose(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): Member | undefined {
-    const group = this.#groups.get(name)
+    const group = this.#lookUp(name)
     if (group === undefined) return undefined
     this.#now = now
     const member = choose(group, now, constraints, type === undefined ? undefined : group.flows.of(type))
