@@ -137,7 +137,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   }
 
   postpone(ms: number): void {
-    checkDelay(ms ?? Number.NaN, 'The delay of ctx.postpone()')
+    checkDelay(ms ?? Number.NaN, 'ctx.postpone(ms)')
     if (this.inbound.timeout === undefined) {
       const message = 'An at-most-once message cannot be postponed. Send it with delivery: "at-least-once".'
       throw new MeshError('ERR_UNSUPPORTED', message)

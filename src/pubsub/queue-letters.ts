@@ -75,7 +75,7 @@ export class QueueLetters {
       return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline: undefined } })
     }
     if (this.#c.clock.now() <= deadline) return encodeStandalone(outgoing)
-    throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it anew.`)
+    throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
   }
 }
 

@@ -24,26 +24,15 @@ export interface RetryPolicy {
 export const RETRY_BASE = 100
 export const RETRY_MAX = 5_000
 
-/**
- * The delay in ms before attempt `attempts + 1`. The exponential strategy uses full jitter, so senders that failed
- * together do not retry together ("Exponential Backoff And Jitter", AWS Architecture Blog, 2015).
- */
-export function retryDelay(strategy: RetryStrategy, attempts: number, random: Random): number {
-  switch (strategy) {
-    case 'fixed':
-      return RETRY_BASE
-    case 'linear':
-      return Math.min(RETRY_MAX, RETRY_BASE * attempts)
-    case 'exponential':
-      return backoff(RETRY_BASE, attempts - 1, RETRY_MAX) * random()
-  }
-}
-
 /** The longest retry delay that a handler may request, in ms. */
 export const MAX_RETRY_AFTER = 86_400_000
 
 /**
- * The delay in ms after a job's handler has failed it `failures` times. A `retryDelay` that the caller has set is a lower
+ * The delay in ms after a job's handler has failed it `failures` times. By default the exponential strategy uses full
+ * jitter, so senders that failed together do not retry together ("Exponential Backoff And Jitter", AWS Architecture
+ * Blog, 2015).
+ *
+ * A `retryDelay` that the caller has set is a lower
  * bound, because it usually answers a rate limit. Jitter then adds up to a quarter.
  */
 export function failureDelay(policy: RetryPolicy, failures: number, random: Random): number {

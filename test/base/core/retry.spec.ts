@@ -5,12 +5,11 @@ import {
   MAX_RETRY_AFTER,
   RETRY_BASE,
   RETRY_MAX,
-  type RetryPolicy,
-  retryDelay
+  type RetryPolicy
 } from '../../../src/base/core/retry.ts'
 
 const delays = (strategy: 'fixed' | 'linear' | 'exponential', random: number): number[] =>
-  [1, 2, 3, 4, 20, 2_000].map((attempts) => retryDelay(strategy, attempts, () => random))
+  [1, 2, 3, 4, 20, 2_000].map((attempts) => failureDelay({ strategy, maxRetries: 3 }, attempts, () => random))
 
 describe('retry delays', () => {
   it('are fixed, linear or exponential, up to the maximum', () => {
