@@ -6,15 +6,16 @@
  *   npm run mocha -- --jobs 1 --times            one file at a time, with durations
  *   npm run mocha -- --hide-programs             the tests that declare a program, as if none were installed
  *
- * Prints a dot per file, failures as they occur, and finally `N passed, N failed, N skipped`. If `CI` is set, a
- * skipped test fails the run, because CI installs everything that the tests need. With `--hide-programs`,
- * skips are expected.
+ * Prints a dot per file and failures as they occur. It ends with a `failed:` line for each failure, and then
+ * `N passed, N failed, N skipped`. If `CI` is set, a skipped test fails the run, because CI installs everything that the
+ * tests need. With `--hide-programs`, skips are expected and only counted.
  */
 import { globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
+import { headlineOf } from './report.ts'
 import { runFiles } from './worker-pool.ts'
 
 /** These start many processes, so only a few run at once. */
@@ -49,13 +50,14 @@ if (hidesPrograms) {
   process.env['TEST_ONLY_MISSING_PROGRAMS'] = '1'
 }
 
-let [passed, failed] = [0, 0]
+let passed = 0
+const failed: string[] = []
 const skipped: string[] = []
 const multiProcess = files.filter((file) => MULTI_PROCESS.test(file))
 const others = files.filter((file) => !MULTI_PROCESS.test(file))
 await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
   passed += report.passed
-  failed += report.failures.length
+  failed.push(...report.failures.map((text) => `${file}: ${headlineOf(text)}`))
   skipped.push(...report.skipped.map((title) => `${file}: ${title}`))
   const { took, computed } = report
   if (options.times) console.log(`${took.toFixed(1)} s, ${computed.toFixed(1)} s of CPU: ${file}`)
@@ -65,6 +67,8 @@ await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
 
 const isForbidden = process.env['CI'] !== undefined && !hidesPrograms
 console.log('\n')
-for (const title of skipped) console.log(`skipped${isForbidden ? ', which CI forbids' : ''}: ${title}`)
-console.log(`${passed} passed, ${failed} failed, ${skipped.length} skipped`)
-if (failed > 0 || (isForbidden && skipped.length > 0)) process.exitCode = 1
+if (!hidesPrograms)
+  for (const title of skipped) console.log(`skipped${isForbidden ? ', which CI forbids' : ''}: ${title}`)
+for (const headline of failed) console.log(`failed: ${headline}`)
+console.log(`${passed} passed, ${failed.length} failed, ${skipped.length} skipped`)
+if (failed.length > 0 || (isForbidden && skipped.length > 0)) process.exitCode = 1
