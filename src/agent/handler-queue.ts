@@ -168,6 +168,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     if (this.#leaving && this.#goesElsewhere(job)) this.#sendElsewhere(job)
     else if (this.#hungRuns >= this.concurrency && isAwaited(job) && !this.#isSurplus(job)) refuse(job, this.hung!)
     else if (this.offered >= this.unusedSlots && this.#isSurplus(job)) this.#host.offers.giveBack(job)
+    else if (this.unusedSlots <= 0 && this.#wouldBlockLink(job)) this.#host.offers.giveBack(job)
     else this.accept(job)
   }
 
@@ -299,6 +300,11 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     if (!this.prefetch.slow && this.offered + this.reservations.length === 0) return false
     if (!this.returnsJobs || this.full || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
     return isMovable(job) && (this.length === 0 || urgencyOf(job.message) === undefined)
+  }
+
+  /** Whether a request would wait long here and keep its client's requests for other handlers from arriving. */
+  #wouldBlockLink(job: J): boolean {
+    return isCall(job) && job.blocksLink === true && this.prefetch.limit === 0 && !this.full && isMovable(job)
   }
 
   /** Returns the movable jobs beyond the prefetch limit. */

@@ -70,6 +70,11 @@ export class ReceiveCredit {
     return this.#receivedBytes - this.#consumedBytes
   }
 
+  /** Whether more than half a window is unconsumed. Below that, `consume` grants credit before the sender runs out. */
+  get scarce(): boolean {
+    return this.outstandingBytes > this.#windowBytes / 2 || this.outstanding > this.#windowFrames / 2
+  }
+
   /** False when the peer has sent beyond its credit and the one batch that may overshoot it. */
   receive(bytes: number): boolean {
     this.#receivedFrames++

@@ -131,6 +131,11 @@ export class StreamLink implements Link {
     return this.#receiver.credit.received
   }
 
+  /** Whether unconsumed frames hold so much credit that the peer may have to wait for more. */
+  get lowOnCredit(): boolean {
+    return this.#receiver.credit.scarce
+  }
+
   /** Monotonic time at which the link was last saturated. */
   get crowdedAt(): number {
     return this.#sender.crowdedAt

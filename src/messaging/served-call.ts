@@ -27,6 +27,8 @@ export interface ServedCall {
   readonly streamed?: boolean
   /** The client takes the request back unstarted and gives it to another worker. */
   readonly returnable?: boolean
+  /** In a queue, the request would hold link credit that the client needs for its other requests. */
+  readonly blocksLink?: boolean
   /** The handler is about to start. */
   start?(): void
   /** Returns the sender's credit when the call leaves the queue or is rejected. */

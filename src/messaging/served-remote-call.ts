@@ -97,6 +97,10 @@ export class ServedRemoteCall implements ServedCall, Due, HasId {
     return !this.streamed && supportsJobs(this.link.remote)
   }
 
+  get blocksLink(): boolean {
+    return this.link.lowOnCredit
+  }
+
   start(): void {
     this.#started = true
     if (!this.#reported) return

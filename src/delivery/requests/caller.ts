@@ -110,16 +110,17 @@ export class Caller {
   }
 
   async #resolveAndAsk(request: OutgoingRequest, avoid: Member | undefined): Promise<WireMessage> {
-    const kept = this.#withCopiedData(request)
+    const kept = this.#beforeWait(request)
     const member = await this.#find(request, avoid)
     return this.#ask(member, kept)
   }
 
   /** Copies the data, because the caller may modify it during the wait. */
-  #withCopiedData(request: OutgoingRequest): OutgoingRequest {
-    const { data } = request
+  #beforeWait(request: OutgoingRequest): OutgoingRequest {
+    if (streamOf(request.data) !== undefined) return request
+    const backlogged = request.backlogged === true || this.#router.mustWait(request)
     try {
-      return streamOf(data) === undefined ? { ...request, data: this.#components.messageBuilder.copy(data) } : request
+      return { ...request, data: this.#components.messageBuilder.copy(request.data), backlogged }
     } catch (error) {
       throw this.#failed(request, error)
     }
@@ -153,7 +154,7 @@ export class Caller {
       try {
         call = this.#send(member, request, asker)
       } catch (error) {
-        resolve(this.#notSent(request, error))
+        resolve(this.#resolveAndAsk(this.#notSent(request, error), undefined))
         return
       }
       if (signal?.aborted) abort!()
@@ -161,10 +162,11 @@ export class Caller {
     })
   }
 
-  /** The call of a pipeline stage waits for room on a full link. */
-  #notSent(request: OutgoingRequest, error: unknown): Promise<WireMessage> {
-    if (request.options.stage === undefined || !hasCode(error, 'ERR_QUEUE_FULL')) throw this.#failed(request, error)
-    return this.#resolveAndAsk({ ...request, waitsFor: 'worker', error }, undefined)
+  /** Throws, unless the link is full and the request waits for room: a stage's call, or one from a backlog. */
+  #notSent(request: OutgoingRequest, error: unknown): OutgoingRequest {
+    const waits = request.options.stage !== undefined || request.backlogged === true
+    if (!waits || !hasCode(error, 'ERR_QUEUE_FULL')) throw this.#failed(request, error)
+    return { ...request, waitsFor: 'worker', error }
   }
 
   /** Yields the replies. Leaving the loop early cancels the handler. */
@@ -176,7 +178,7 @@ export class Caller {
     let request = this.#createRequest(template, data, options, true)
     let member = this.#router.choose(request)
     if (member === undefined) {
-      request = this.#withCopiedData(request)
+      request = this.#beforeWait(request)
       member = await this.#find(request, undefined)
     }
     while (true) {
@@ -184,7 +186,9 @@ export class Caller {
       try {
         call = this.#send(member, request, NO_CALLBACKS)
       } catch (error) {
-        throw this.#failed(request, error)
+        request = this.#notSent(request, error)
+        member = await this.#find(request, undefined)
+        continue
       }
       const again = yield* this.#read(member, call, request)
       if (again === undefined) return

@@ -43,7 +43,7 @@ export function failOver(
   const request = { ...failed, waitsFor: undefined }
   const code = codeOf(error)
   const now = clock.monotonic()
-  if (code === 'ERR_RETURNED') return { ...request, data: call.data, waitsFor: 'offer' }
+  if (code === 'ERR_RETURNED') return { ...request, data: call.data, waitsFor: 'offer', backlogged: true }
   if (code === 'ERR_NO_HANDLER') {
     router.lacks(member, template, template.instance !== undefined, now)
     const lacking = (request.lacking ?? 0) + 1

@@ -24,7 +24,7 @@ export class RequestRouter {
 
   /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
   choose(request: OutgoingRequest): Member | undefined {
-    if (this.stopped || request.options.signal?.aborted === true || this.#mustWait(request)) return undefined
+    if (this.stopped || request.options.signal?.aborted === true || this.mustWait(request)) return undefined
     const { router, links } = this.#components
     const { name, attributes } = request.template
     return router.choose(name, attributes.type, links.turn.monotonic, this.#routeOf(request, undefined))
@@ -36,7 +36,7 @@ export class RequestRouter {
     if (waitsFor === 'handler') await this.#awaitHandler(request)
     else if (waitsFor === 'worker') await this.#stall(request, error)
     for (let returned = waitsFor === 'offer', waited = returned; ; returned = false, waited = true) {
-      const waits = !this.stopped && (returned || this.#mustWait(request))
+      const waits = !this.stopped && (returned || this.mustWait(request))
       try {
         return (waits ? await this.#awaitOffer(request) : undefined) ?? (await this.#resolve(request, avoid))
       } catch (failure) {
@@ -54,7 +54,8 @@ export class RequestRouter {
     options.stage?.sentTo(member)
   }
 
-  #mustWait({ template, options, data }: OutgoingRequest): boolean {
+  /** Whether the request has to wait behind its pool's backlog. */
+  mustWait({ template, options, data }: OutgoingRequest): boolean {
     return this.#components.pools.mustWait(template, options.constraints) && streamOf(data) === undefined
   }
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { Charges, type Outcome } from '../../../src/delivery/core/failure-policy.ts'
 import { numbers } from '../../kit/numbers.ts'
-import { withMesh } from '../fixtures.ts'
+import { gate, settlementOf, withMesh } from '../fixtures.ts'
 
 const STAGE = { name: 'job', agent: 'worker' }
 
@@ -45,6 +46,66 @@ describe('faults that the job-engine simulation has found', () => {
       replacement.handle('job', () => 'done')
       assert.equal(await outcome, 'done')
     }))
+
+  for (const [count, bytes] of [
+    [12, 2 ** 20],
+    [200, 40_000]
+  ] as const) {
+    it(`${count} requests of ${bytes} bytes for a busy handler do not delay an idle one`, () =>
+      withMesh({ nodes: 2 }, async (mesh) => {
+        const opened = gate()
+        const runs: number[] = []
+        const worker = await mesh.nodes[1]!.agent('worker', { handle: { idle: () => 'done' } })
+        const busy = async ({ data }: { data: unknown }) => {
+          runs.push((data as { n: number }).n)
+          await opened.passed
+        }
+        worker.handle('busy', busy, { concurrency: 1 })
+        const caller = await mesh.nodes[0]!.agent('caller')
+        const payload = randomBytes(bytes)
+        const ask = (type: string, n: number) => caller.request('worker', { n, payload }, { type, timeout: 60_000 })
+        await ask('idle', 0)
+        const waiting = []
+        for (const n of numbers(count)) {
+          waiting.push(ask('busy', n))
+          await mesh.advance(5)
+        }
+        const idle = settlementOf(ask('idle', 0))
+        await mesh.advance(500)
+        assert.equal(idle.status, 'fulfilled')
+        opened.open()
+        await Promise.all(waiting)
+        assert.deepEqual(runs, numbers(count))
+      }))
+  }
+
+  for (const pattern of ['request', 'stream'] as const) {
+    it(`large ${pattern}s that waited at their caller do not overflow the link when many slots become free`, () =>
+      withMesh({ nodes: 2 }, async (mesh) => {
+        const opened = gate()
+        const worker = await mesh.nodes[1]!.agent('worker')
+        worker.handle('job', () => opened.passed.then(() => 'done'), { concurrency: 16 })
+        const caller = await mesh.nodes[0]!.agent('caller')
+        const payload = randomBytes(2 ** 20)
+        const options = { type: 'job', timeout: 60_000 }
+        const ask = async () =>
+          pattern === 'request'
+            ? caller.request('worker', payload, options)
+            : Array.fromAsync(caller.stream('worker', payload, options))
+        const outcomes = []
+        for (const _ of numbers(36)) {
+          outcomes.push(
+            ask().then(
+              () => 'done',
+              ({ code }) => code
+            )
+          )
+          await mesh.advance(10)
+        }
+        opened.open()
+        assert.deepEqual(new Set(await Promise.all(outcomes)), new Set(['done']))
+      }))
+  }
 
   it('losses without a confirmed start are not added to confirmed crashes, and have the same limit', () => {
     const limits = { maxRetries: 3, maxCrashes: 3, durable: false, repeatable: true }
