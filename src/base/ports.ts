@@ -272,6 +272,8 @@ export interface Gatekeeper {
    * connection, was rejected.
    */
   onRefused: (who: string, error: MeshError, protocol?: string) => void
+  /** Whether the peer's identity is revoked. No new connection with such a peer is permitted. */
+  isRevoked: (peer: string) => boolean
 }
 
 export interface Network {

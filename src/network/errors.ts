@@ -23,7 +23,7 @@ const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/dial self/, 'the address leads to this node itself'],
   [/UnexpectedPeer|does not match expected|but connected to/, 'the node there has a different peer ID'],
   [/NoValidAddresses/, 'no enabled transport supports the address'],
-  [/DialDenied|ConnectionIntercepted/, "this node's security.connections or a temporary ban forbids it"],
+  [/DialDenied|ConnectionIntercepted/, "this node's security.connections, a revocation or a temporary ban forbids it"],
   [
     /EncryptionFailed|UnexpectedEOF|ECONNRESET|StreamReset/,
     "the handshake failed; check the port, privateNetwork and the peer's security.connections"

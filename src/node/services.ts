@@ -279,6 +279,7 @@ export class Services {
     }
     if (gatekeeper !== undefined) {
       gatekeeper.onRefused = (who, error, protocol) => this.refusals.note(who, error, protocol)
+      gatekeeper.isRevoked = (peer) => keys.isRevoked(peer)
     }
     host.onConnect = (peer) => {
       links.reachable(peer)

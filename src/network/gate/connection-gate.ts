@@ -1,4 +1,4 @@
-/** Enforces allow and deny lists, connection limits and bans for libp2p and the gateways. */
+/** Enforces allow and deny lists, connection limits, bans and revocations for libp2p and the gateways. */
 
 import { isIP, type LookupFunction, type Server, type Socket } from 'node:net'
 import type { Connection, ConnectionGater, Libp2p, MultiaddrConnection, PeerId, Stream } from '@libp2p/interface'
@@ -40,6 +40,7 @@ const REJECTION_CACHE_MS = 10
 
 export class ConnectionGate implements Gatekeeper {
   onRefused: Gatekeeper['onRefused'] = () => {}
+  isRevoked: Gatekeeper['isRevoked'] = () => false
   readonly #perPeer: number
   readonly #admission: ConnectionAdmission
   readonly #misbehaviour: MisbehaviourTracker
@@ -78,11 +79,17 @@ export class ConnectionGate implements Gatekeeper {
 
   use(rules: GateRules): void {
     this.#list(rules)
-    for (const connection of this.#libp2p?.getConnections() ?? []) {
-      const origin = { peer: connection.remotePeer.toString(), ip: ipOf(connection.remoteAddr) }
-      if (!this.#permits(origin, true)) connection.abort(forbidden(origin))
-    }
+    for (const connection of this.#libp2p?.getConnections() ?? []) this.#closeIfForbidden(connection)
     for (const [socket, ip] of this.#gatewaySockets) if (!this.#permits({ ip }, false)) socket.destroy()
+  }
+
+  /** Returns the error with which it closed the connection, if it did. */
+  #closeIfForbidden(connection: Connection): MeshError | undefined {
+    const origin = originOf(connection.remotePeer, connection)
+    if (this.#permits(origin, true)) return undefined
+    const error = forbidden(origin)
+    connection.abort(error)
+    return error
   }
 
   trackSocket(socket: Socket): void {
@@ -182,6 +189,10 @@ export class ConnectionGate implements Gatekeeper {
   /** Attaches the gate to a libp2p node. */
   watch(libp2p: Libp2p): void {
     this.#libp2p = libp2p
+    // The peer may have lost its permission since the handshake, when libp2p did not list the connection yet.
+    libp2p.addEventListener('connection:open', ({ detail: connection }) => {
+      this.#refuse({ peer: connection.remotePeer.toString() }, this.#closeIfForbidden(connection))
+    })
     watchStreams(
       libp2p,
       (connection, stream) => this.#count(connection, stream),
@@ -207,7 +218,10 @@ export class ConnectionGate implements Gatekeeper {
   /** `whole` means that no more will be learned about the peer, so the allow list must match now. */
   #permits(origin: PeerOrigin, whole: boolean): boolean {
     if (this.#deny.has(origin)) return false
-    if (origin.peer !== undefined && this.#misbehaviour.isBanned(origin.peer, systemClock.monotonic())) return false
+    const { peer } = origin
+    if (peer !== undefined && (this.isRevoked(peer) || this.#misbehaviour.isBanned(peer, systemClock.monotonic()))) {
+      return false
+    }
     return this.#allow === undefined || (whole ? this.#allow.has(origin) : this.#allow.mayHave(origin))
   }
 
@@ -310,14 +324,14 @@ export class ConnectionGate implements Gatekeeper {
   }
 }
 
-function originOf(peer: PeerId, wire: MultiaddrConnection): PeerOrigin & { readonly peer: string } {
+function originOf(peer: PeerId, wire: Connection | MultiaddrConnection): PeerOrigin & { readonly peer: string } {
   return { peer: peer.toString(), ip: ipOf(wire.remoteAddr) }
 }
 
 function forbidden({ peer, ip }: PeerOrigin): MeshError {
   return new MeshError(
     'ERR_FORBIDDEN',
-    'Connections with this peer are not allowed by security.connections or a temporary ban',
+    'Connections with this peer are not allowed by security.connections, a revocation or a temporary ban',
     { details: { peer, ip } }
   )
 }
