@@ -39,12 +39,17 @@ describe('attack: protection downgrade', () => {
     const planner = await sender.node.agent('planner')
     const { host } = sender.services
     const open = host.open.bind(host)
+    // The message would wait a minute for a worker that it can reach, so it is cancelled after several attempts.
+    const cancel = new AbortController()
+    let refusals = 0
     host.open = (peer, protocol, options) => {
       if (!protocol.includes('/secure/')) return open(peer, protocol, options)
+      if (++refusals === 4) cancel.abort()
       return Promise.reject(new MeshError('ERR_UNSUPPORTED', `${peer} does not speak ${protocol}`))
     }
     await withHonestTraffic(sender.node, victim.node, async () => {
-      await assert.rejects(planner.send('bank', 'secret', { encrypt: true, maxRetries: 1, retryStrategy: 'fixed' }))
+      const options = { encrypt: true, maxRetries: 1, retryStrategy: 'fixed', signal: cancel.signal } as const
+      await assert.rejects(planner.send('bank', 'secret', options), { code: 'ERR_ABORTED' })
     })
     assert.deepEqual(got, [])
     assert.ok(events.all.every(({ kind }) => kind !== 'refused'))
