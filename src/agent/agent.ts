@@ -108,9 +108,9 @@ export class Agent {
     const handler = typed ? handlerOrOptions : typeOrHandler
     if (typeof handler !== 'function') throw new MeshError('ERR_CONFIG', '`receive()` needs a handler function.')
     if (typeOrHandler === '') throw emptyType()
-    const given = (typed ? options : (handlerOrOptions as HandlerOptions | undefined)) ?? {}
+    const handlerOptions = (typed ? options : (handlerOrOptions as HandlerOptions | undefined)) ?? {}
     this.#assertOpen()
-    this.#inbox.receive(typed ? typeOrHandler : undefined, handler, given)
+    this.#inbox.receive(typed ? typeOrHandler : undefined, handler, handlerOptions)
     return this
   }
 

@@ -20,7 +20,7 @@ export class RunHistory {
   readonly #handled = new BoundedSet<string>(MAX_REMEMBERED)
   readonly #failedBy = new BoundedMap<string, RunOwner[]>(MAX_REMEMBERED)
   #index: Map<string, ReceiveContext> | undefined
-  #indexLife = 0
+  #indexRunsLeft = 0
 
   constructor(running: () => ReceiveContext[]) {
     this.#running = running
@@ -28,7 +28,7 @@ export class RunHistory {
 
   started(context: ReceiveContext): void {
     if (this.#index === undefined) return
-    if (--this.#indexLife > 0) this.#index.set(keyOf(context.inbound), context)
+    if (--this.#indexRunsLeft > 0) this.#index.set(keyOf(context.inbound), context)
     else this.#index = undefined
   }
 
@@ -44,7 +44,7 @@ export class RunHistory {
     if (inbound.attempt === 1 || inbound.lease === undefined) return false
     const key = keyOf(inbound)
     this.#index ??= new Map(this.#running().map((context) => [keyOf(context.inbound), context]))
-    this.#indexLife = INDEX_LIFETIME
+    this.#indexRunsLeft = INDEX_LIFETIME
     const run = this.#index.get(key)
     if (!this.#handled.has(key) && run?.handled !== true) return run?.adopt(inbound) === true
     inbound.done()

@@ -71,7 +71,7 @@ export class ReceiveCredit {
   }
 
   /** Whether more than half a window is unconsumed. Below that, `consume` grants credit before the sender runs out. */
-  get scarce(): boolean {
+  get low(): boolean {
     return this.outstandingBytes > this.#windowBytes / 2 || this.outstanding > this.#windowFrames / 2
   }
 

@@ -133,7 +133,7 @@ export class StreamLink implements Link {
 
   /** Whether unconsumed frames hold so much credit that the peer may have to wait for more. */
   get lowOnCredit(): boolean {
-    return this.#receiver.credit.scarce
+    return this.#receiver.credit.low
   }
 
   /** Monotonic time at which the link was last saturated. */

@@ -32,8 +32,8 @@ export const MAX_RETRY_AFTER = 86_400_000
  * jitter, so senders that failed together do not retry together ("Exponential Backoff And Jitter", AWS Architecture
  * Blog, 2015).
  *
- * A `retryDelay` that the caller has set is a lower
- * bound, because it usually answers a rate limit. Jitter then adds up to a quarter.
+ * A `retryDelay` that the caller has set is a lower bound, because it usually answers a rate limit. Jitter then adds up
+ * to a quarter.
  */
 export function failureDelay(policy: RetryPolicy, failures: number, random: Random): number {
   const { strategy, retryDelay: first, maxRetryDelay } = policy

@@ -47,8 +47,8 @@ export function acquitSurvivors(
 
 /**
  * The last worker that may still be running a job. The job returns to it if it is alive, so that the run is adopted and
- * not repeated. If other workers of the pool
- * rejoin after the loss, the outage was the sender's own. Times are monotonic ms.
+ * not repeated. If other workers of the pool rejoin after the loss, the outage was the sender's own. Times are
+ * monotonic ms.
  */
 export class WorkerLoss {
   /** The worker had reported that the handler was running. */

@@ -115,7 +115,7 @@ export class Caller {
     return this.#ask(member, kept)
   }
 
-  /** Copies the data, because the caller may modify it during the wait. */
+  /** Copies the data, which the caller may modify during the wait, and records whether the wait is in a backlog. */
   #beforeWait(request: OutgoingRequest): OutgoingRequest {
     if (streamOf(request.data) !== undefined) return request
     const backlogged = request.backlogged === true || this.#router.mustWait(request)

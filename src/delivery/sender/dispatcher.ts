@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import { TokenBucket } from '../../base/core/token-bucket.ts'
 import { SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import { noAgentError } from '../../routing/errors.ts'
@@ -14,7 +15,6 @@ import { collision } from './collisions.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
 import { OutboxLoader } from './outbox-loader.ts'
 import type { OutboxStorage, OutboxStorageListener } from './outbox-storage.ts'
-import { PrechargeBudget } from './precharge-budget.ts'
 import type { SendingComponents } from './send-policy.ts'
 import type { SequencerClient } from './sequencer-client.ts'
 import type { TrackedSend } from './tracked-send.ts'
@@ -33,6 +33,9 @@ export interface DispatcherComponents extends SendingComponents {
 const WINDOW = { messages: 1_024, bytes: 64 * 2 ** 20 }
 /** A stored payload stays in memory during a shorter delay, because reading it again would cost more. */
 const UNLOAD_AFTER_MS = 100
+/** The rate of first attempts on this node that are recorded before their start. Each costs a disk sync. */
+const PRECHARGE_INTERVAL_MS = 250
+const PRECHARGE_BURST = 8
 
 /** Admits messages to `AttemptRunner` through `SendScheduler`, and keeps `OutboxStorage` in step with their attempts. */
 export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorageListener {
@@ -41,7 +44,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
   readonly #storage: OutboxStorage
   readonly #scheduler = new SendScheduler<TrackedSend>(WINDOW)
   readonly #loader: OutboxLoader
-  readonly #precharges = new PrechargeBudget()
+  readonly #precharges = new TokenBucket(PRECHARGE_BURST, 0)
   #idle: PromiseWithResolvers<void> | undefined
   /** Unsettled messages that are not durable. */
   #volatile = 0
@@ -210,7 +213,9 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     const { self, clock } = this.#components
     if (running === send.copy.precharged || send.gone) return undefined
     if (running && (peer !== self || !send.template.durable)) return undefined
-    if (running && send.attempts === 1 && !this.#precharges.take(clock.monotonic())) return undefined
+    const isLimited = running && send.attempts === 1
+    if (isLimited && !this.#precharges.take(1, clock.monotonic() / PRECHARGE_INTERVAL_MS, PRECHARGE_BURST))
+      return undefined
     send.copy.precharged = running
     return this.#storage.update(send)
   }

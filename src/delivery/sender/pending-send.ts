@@ -45,7 +45,7 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   setIndex = -1
   ticket = 0
   since = 0
-  /** The pool has had a place for it, so it waits for a worker instead of failing like a call to an unknown name. */
+  /** The pool has accepted it, so it waits for a worker instead of failing like a call to an unknown name. */
   accepted = false
   cancelled = false
   /** The current or last transmission. */

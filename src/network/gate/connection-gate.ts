@@ -189,7 +189,7 @@ export class ConnectionGate implements Gatekeeper {
   /** Attaches the gate to a libp2p node. */
   watch(libp2p: Libp2p): void {
     this.#libp2p = libp2p
-    // The peer may have lost its permission since the handshake, when libp2p did not list the connection yet.
+    // A new rule, ban or revocation misses a connection that has passed its handshake but is not open yet.
     libp2p.addEventListener('connection:open', ({ detail: connection }) => {
       this.#refuse({ peer: connection.remotePeer.toString() }, this.#closeIfForbidden(connection))
     })

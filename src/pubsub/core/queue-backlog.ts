@@ -24,7 +24,7 @@ export interface Job {
   unbatched: boolean
   /** It was the only job in its latest assignment, so it did not wait in a prefetched batch. */
   alone: boolean
-  /** Its place in the backlog, while it waits there. */
+  /** Its entry in the backlog, while it waits there. */
   ticket: Ticket | undefined
 }
 

@@ -117,7 +117,7 @@ export class QueueGroup {
   readonly #lost = new Map<string, { member: MemberState; runs: [tag: number, job: Job][]; until: number }>()
   readonly #vacant = new Map<string, Vacancy>()
   #patterns: string[] = []
-  /** When the jobs in `REVIEW_LANE` must be placed again. */
+  /** When the jobs in `REVIEW_LANE` must be given new lanes. */
   #reviewAt = Number.POSITIVE_INFINITY
   /** When a job last ended, or arrived in an empty backlog. */
   #progressAt = 0
@@ -560,7 +560,8 @@ export class QueueGroup {
     const { topic, declined, charges, redelivered, settled } = job
     const isMatch = (pattern: string): boolean => matches(pattern, topic)
     const hasFailed = charges !== undefined && charges.failedOn.length > 0
-    const lanes = declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#place(job, now, takers)
+    const lanes =
+      declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#retryLanes(job, now, takers)
     if (lanes.length > 0) this.#backlog.add(job, lanes, end)
     else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(job, [VACANT_LANE], end)
     else if (hasFailed) this.#ports.gaveUp(job, 'ERR_NO_RESPONDERS')
@@ -569,14 +570,14 @@ export class QueueGroup {
   }
 
   /** The lanes of a job that some member has failed or declined. Empty if no member could ever take it. */
-  #place({ topic, declined, charges, failedAt }: Job, now: number, takers: MemberState[] | undefined): string[] {
+  #retryLanes({ topic, declined, charges, failedAt }: Job, now: number, takers: MemberState[] | undefined): string[] {
     const matching = this.#present().filter(({ key, pattern }) => matches(pattern, topic) && !declined?.includes(key))
     if (matching.length === 0) return []
     const able = preferring(matching, (one) => takers?.includes(one) ?? one.state === 'active')
     const failedOn = charges?.failedOn ?? []
     const { members, until } =
       failedOn.length > 0
-        ? this.#health.place(able, failedOn, failedAt, now)
+        ? this.#health.chooseForRetry(able, failedOn, failedAt, now)
         : { members: preferring(able, (one) => !this.#health.isEjected(one, now)), until: Number.POSITIVE_INFINITY }
     this.#reviewAt = Math.min(this.#reviewAt, until)
     // A handover cannot wait for the retry delay.

@@ -10,7 +10,7 @@ export interface Worker {
   readonly worker: string
 }
 
-export interface RetryPlacement<T> {
+export interface RetryChoice<T> {
   /** The members that may take the job now. */
   readonly members: readonly T[]
   /** When the choice must be made again. */
@@ -83,7 +83,12 @@ export class QueueHealth {
    * Chooses among `members` for a job that last failed at `failedAt`. The job waits for a worker that has not failed
    * it, even a busy one. Each wait is bounded, and doubles with every failure of the job.
    */
-  place<T extends Worker>(members: T[], failedOn: readonly string[], failedAt: number, now: number): RetryPlacement<T> {
+  chooseForRetry<T extends Worker>(
+    members: T[],
+    failedOn: readonly string[],
+    failedAt: number,
+    now: number
+  ): RetryChoice<T> {
     const after = (base: number, max?: number): number => failedAt + backoff(base, failedOn.length - 1, max)
     const usable = preferring(members, (one) => !this.isEjected(one, now) || !this.isDistrusted(one))
     const untried = usable.filter(({ worker }) => !failedOn.includes(worker))
