@@ -18,52 +18,54 @@ const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 60)
 const TRANSPORTS = ['chosen', 'tcp', 'quic'] as const
 const WORSE = 1.1
 
-needs('ip', 'vde_switch', 'wirefilter').describe('the transport between two hosts', function () {
+needs('ip', 'nft', 'vde_switch', 'wirefilter').describe('the transport between two hosts', function () {
   this.timeout(120_000 + ROUNDS * (10_000 + REQUESTS * 500))
   const stack = new AsyncDisposableStack()
   let link: ShapedLink
   let near: Host
+  let far: Host
 
   before(async function () {
     if (!(await Namespaces.allowed())) this.skip()
     link = stack.use(await ShapedLink.create())
     const start = async (host: 0 | 1): Promise<Host> =>
       stack.use(await hostProcess(SCRIPT, {}, undefined, link.namespace(host)))
-    const [one, far] = await Promise.all([start(0), start(1)])
-    near = one
-    for (const road of [...TRANSPORTS, 'another'] as const) {
-      const addresses = await far.call('open', road, link.address(1), [])
-      await far.call('serve', road)
-      await near.call('open', road, link.address(0), addresses)
-    }
+    ;[near, far] = await Promise.all([start(0), start(1)])
   })
   after(() => stack.disposeAsync())
+
+  /** Starts a node on each host. A node's distance estimate takes over a minute to rise, so shape the link first. */
+  async function connect(road: TransportMode): Promise<void> {
+    const addresses = await far.call('open', road, link.address(1), [])
+    await far.call('serve', road)
+    await near.call('open', road, link.address(0), addresses)
+  }
 
   /** Sends requests until the transport is selected, and returns the reason. */
   async function takes(road: TransportMode, transport: string): Promise<string> {
     let choice = { transport: '', reason: '' }
-    await until(
-      `requests over ${transport}`,
-      async () => {
-        await near.call('ask', road, 5)
-        choice = await near.call('choice', road, 10)
-        return choice.transport === transport
-      },
-      90_000
-    )
+    const isSelected = async (): Promise<boolean> => {
+      await near.call('ask', road, 5)
+      choice = await near.call('choice', road, 10)
+      return choice.transport === transport
+    }
+    await until(`requests over ${transport}`, isSelected, 90_000).catch((cause) => {
+      throw new Error(`the last choice was ${JSON.stringify(choice)}`, { cause })
+    })
     return choice.reason
   }
 
   it('changes under packet loss', async () => {
+    await connect('another')
     await takes('another', 'tcp')
-    await link.shape({ loss: 0.08 })
+    // If QUIC lost packets too, TCP could measure as the faster one and rightly stay.
+    await using _ = await link.loseTcp(0.08)
     assert.match(await takes('another', 'quic'), /ms round trip/)
   })
 
   it('depends on distance and message size', async () => {
-    await link.shape({})
-    await takes('chosen', 'tcp')
     await link.shape({ delay: 25 })
+    await connect('chosen')
     // On a busy machine, late replies can look like loss.
     assert.match(await takes('chosen', 'quic'), /^(distant peer|lossy path).*ms round trip/)
     assert.match((await near.call('choice', 'chosen', 10)).others.join(), /tcp: .*ms round trip/)
@@ -78,6 +80,8 @@ needs('ip', 'vde_switch', 'wirefilter').describe('the transport between two host
   if (ROUNDS === 0) return
 
   it('matches the best alternative under packet loss', async () => {
+    await link.shape({})
+    for (const road of ['tcp', 'quic'] as const) await connect(road)
     await link.shape({ delay: 15, loss: 0.03 })
     const means: Record<(typeof TRANSPORTS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
     for (let round = 0; round < ROUNDS; round++) {

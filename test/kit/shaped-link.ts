@@ -51,6 +51,16 @@ export class ShapedLink implements AsyncDisposable {
     await this.#command(`loss ${loss * 100}`)
   }
 
+  /** Drops this ratio of the TCP packets in each direction, and no others, until the result is disposed. Needs `nft`. */
+  async loseTcp(ratio: number): Promise<AsyncDisposable> {
+    const onBoth = async (commands: string): Promise<void> => {
+      for (const host of [0, 1]) await this.#spaces.nft(host, commands)
+    }
+    const drop = `meta l4proto tcp numgen random mod 1000 < ${Math.round(ratio * 1000)} drop`
+    await onBoth(`table inet loss { chain input { type filter hook input priority 0; ${drop}; }; }`)
+    return { [Symbol.asyncDispose]: () => onBoth('delete table inet loss') }
+  }
+
   /** The filter takes one command each time it reads. */
   async #command(command: string): Promise<void> {
     const console = connect(join(this.#folder, 'filter'))

@@ -3,6 +3,7 @@ import { PROTOCOL } from '../../protocols/point-to-point/constants.ts'
 import type { ConnectionTransport } from '../../src/base/ports.ts'
 import type { LinkTable } from '../../src/links/link-table.ts'
 import type { LinkHandler } from '../../src/links/types.ts'
+import type { Distance } from '../../src/selection/core/distance.ts'
 import { PathMonitor } from '../../src/selection/path-monitor.ts'
 import type { PathChange } from '../../src/selection/peer-paths.ts'
 import { CountingClock } from '../base/counting-clock.ts'
@@ -21,12 +22,13 @@ async function fixture(latency: readonly [number, number], own: readonly Connect
   for (const { table } of [a, b]) table.register(handler)
   const changes: PathChange[] = []
   const { host } = a.place.network
+  const path: { distance: Distance } = { distance: 'near' }
   const paths = new PathMonitor({
     host,
     links: a.table,
     clock: a.place.clock,
     own: new Set(own),
-    distance: () => 'near',
+    distance: () => path.distance,
     changed: (change) => changes.push(change)
   })
   const talk = async (ms: number): Promise<void> => {
@@ -35,7 +37,7 @@ async function fixture(latency: readonly [number, number], own: readonly Connect
       await time.advance(500)
     }
   }
-  return { world, time, a, b, paths, changes, talk }
+  return { world, time, a, b, path, paths, changes, talk }
 }
 
 const opened = ({ place }: LinkHost, peer: string): string[] =>
@@ -58,6 +60,19 @@ describe('PathMonitor', () => {
     await talk(10_000)
     assert.deepEqual([changes[0]?.from, changes[0]?.to], ['quic', 'tcp'])
     assert.equal(paths.transport(b.peer, 'normal') ?? host.transportTo(b.peer), 'tcp')
+  })
+
+  it('follows a change of distance in both directions', async () => {
+    const { b, path, paths, talk } = await fixture([20, 25])
+    for (const [distance, transport] of [
+      ['near', undefined],
+      ['far', 'quic'],
+      ['near', undefined]
+    ] as const) {
+      path.distance = distance
+      await talk(10_000)
+      assert.equal(paths.transport(b.peer, 'normal'), transport, distance)
+    }
   })
 
   it('switches to a better transport, and back when it fails', async () => {
