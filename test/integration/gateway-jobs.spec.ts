@@ -232,7 +232,13 @@ describe('long jobs through the gateways', () => {
 
     it('starts no timed-out call and holds the slot of the running one', async () => {
       await worker.register(gateway)
-      await Promise.all(['1', '2', '3'].map((job) => assert.rejects(call(job, 1_500))))
+      // Erlang cancels no call that times out while it is still connecting.
+      await beam.run(`net_adm:ping('${name}')`)
+      // On a busy machine, all three can time out before the first starts.
+      await until('a job to start', async () => {
+        await Promise.all(['1', '2', '3'].map((job) => assert.rejects(call(job, 1_500))))
+        return worker.runs.length > 0
+      })
       const next = call('4')
       await until('the handler to be aborted', () => worker.runs[0]?.signal.aborted === true)
       await sleep(200)
