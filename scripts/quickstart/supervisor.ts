@@ -27,7 +27,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
   readonly dataDir: string
   /** One entry per start of the process. */
   readonly starts: Up[] = []
-  /** All hosts run the same program, so they share a compile cache. */
+  /** All hosts run the same program, so they share a compile cache, unless the environment names one. */
   readonly #cache: { NODE_COMPILE_CACHE: string }
   #process: ChildProcess | undefined
   #stopped = false
@@ -43,7 +43,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
   async start(bootstrap: string[]): Promise<Up> {
     if (this.#stopped) throw new Error(`${this.plan.name} was stopped and cannot start again`)
     const args = [this.plan.name, this.dataDir, ...bootstrap]
-    const child = fork(new URL('./host.ts', import.meta.url), args, { env: { ...process.env, ...this.#cache } })
+    const child = fork(new URL('./host.ts', import.meta.url), args, { env: { ...this.#cache, ...process.env } })
     this.#process = child
     child.on('message', (message: FromHost) => this.emit('message', message))
     child.on('exit', (code) => this.emit('exit', code))
