@@ -94,6 +94,7 @@ describe('mailbox overflow', () => {
     assert.ok(redirected.every(({ status }) => status === 'delivered'))
     assert.deepEqual(relieved, numbers(89, 11))
     for (const stuck of sends.slice(0, 11)) stuck.catch(() => {})
+    await second.stop({ drain: false })
   })
 })
 
