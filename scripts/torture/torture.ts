@@ -100,7 +100,7 @@ export class Torture implements AsyncDisposable {
         for (const number of await host.call('send', guarantee, numbers, toTheEnd)) this.#acknowledged.add(number)
       } catch (error) {
         // The sender was killed before it replied, so these outcomes are unknown.
-        if (!host.exited) throw error
+        if (!host.exited || host.exitCode !== null) throw error
         while (this.#hosts.get('sender') === host) await sleep(10)
       }
     }
@@ -116,7 +116,9 @@ export class Torture implements AsyncDisposable {
       const role = i % 3 === 0 ? 'sender' : 'receiver'
       this.#told(`${this.#acknowledged.size} acknowledged: kill -9 of the ${role}`)
       this.#kills[role]++
-      await this.#hosts.get(role)!.kill()
+      const host = this.#hosts.get(role)!
+      await host.kill()
+      if (host.exitCode !== null) throw new Error(`The ${role} exited with code ${host.exitCode} before it was killed.`)
       await this.#start(role)
     }
   }
