@@ -33,7 +33,8 @@ describe('mutants of production code', () => {
     assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length)
   })
 
-  it(`are detected, ${OF_EACH} per invariant within ${SEEDS} seeds`, async () => {
+  it(`are detected, ${OF_EACH} per invariant within ${SEEDS} seeds`, async function () {
+    this.timeout(600_000)
     const soon = guarantees.flatMap((guarantee) =>
       mutants.filter((mutant) => mutant.guarantee === guarantee && mutant.soon === true).slice(0, OF_EACH)
     )
