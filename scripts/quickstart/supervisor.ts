@@ -27,7 +27,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
   readonly dataDir: string
   /** One entry per start of the process. */
   readonly starts: Up[] = []
-  /** All hosts run the same program, so they share a compile cache, unless the environment names one. */
+  /** All hosts run the same program, so they share a compile cache. The environment may name another folder. */
   readonly #cache: { NODE_COMPILE_CACHE: string }
   #process: ChildProcess | undefined
   #stopped = false

@@ -99,8 +99,9 @@ export class Torture implements AsyncDisposable {
       try {
         for (const number of await host.call('send', guarantee, numbers, toTheEnd)) this.#acknowledged.add(number)
       } catch (error) {
+        const wasKilled = host.exited && host.exitCode === null
+        if (!wasKilled) throw error
         // The sender was killed before it replied, so these outcomes are unknown.
-        if (!host.exited || host.exitCode !== null) throw error
         while (this.#hosts.get('sender') === host) await sleep(10)
       }
     }

@@ -232,7 +232,7 @@ describe('long jobs through the gateways', () => {
 
     it('starts no timed-out call and holds the slot of the running one', async () => {
       await worker.register(gateway)
-      // Erlang cancels no call that times out while it is still connecting.
+      // Erlang does not cancel a call that times out while it is still connecting.
       await beam.run(`net_adm:ping('${name}')`)
       // On a busy machine, all three can time out before the first starts.
       await until('a job to start', async () => {

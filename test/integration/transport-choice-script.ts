@@ -12,27 +12,27 @@ const nodes = new Map<TransportMode, Node>()
 const callers = new Map<TransportMode, Agent>()
 
 /** Starts a node and returns its address. */
-export async function open(_: Node, road: TransportMode, address: string, bootstrap: string[]): Promise<string[]> {
-  const spoken = road === 'tcp' || road === 'quic' ? [road] : (['tcp', 'quic'] as const)
+export async function open(_: Node, mode: TransportMode, address: string, bootstrap: string[]): Promise<string[]> {
+  const spoken = mode === 'tcp' || mode === 'quic' ? [mode] : (['tcp', 'quic'] as const)
   const node = await createNode({
-    name: road,
+    name: mode,
     bootstrap,
     listen: spoken.map((one) => `/ip4/${address}/${LISTEN[one]}`),
-    transports: { tcp: road !== 'quic', quic: road !== 'tcp' }
+    transports: { tcp: mode !== 'quic', quic: mode !== 'tcp' }
   })
-  nodes.set(road, node)
+  nodes.set(mode, node)
   if (bootstrap.length > 0) await node.ready({ timeout: 60_000 })
   return node.multiaddrs.map(String)
 }
 
-export async function serve(_: Node, road: TransportMode): Promise<void> {
-  await nodes.get(road)!.agent('worker', { handle: { echo: ({ data }) => data } })
+export async function serve(_: Node, mode: TransportMode): Promise<void> {
+  await nodes.get(mode)!.agent('worker', { handle: { echo: ({ data }) => data } })
 }
 
 /** Sends `count` sequential requests and returns each duration in ms. */
-export async function ask(_: Node, road: TransportMode, count: number): Promise<number[]> {
-  const agent = callers.get(road) ?? (await nodes.get(road)!.agent('caller'))
-  callers.set(road, agent)
+export async function ask(_: Node, mode: TransportMode, count: number): Promise<number[]> {
+  const agent = callers.get(mode) ?? (await nodes.get(mode)!.agent('caller'))
+  callers.set(mode, agent)
   const all: number[] = []
   for (let i = 0; i < count; i++) {
     const began = performance.now()
@@ -46,10 +46,10 @@ export async function ask(_: Node, road: TransportMode, count: number): Promise<
 /** The transport that a request would use now, and the reason. */
 export function choice(
   _: Node,
-  road: TransportMode,
+  mode: TransportMode,
   size: number
 ): { transport: string; reason: string; others: string[] } {
-  const { transport } = nodes.get(road)!.explain({ data: new Uint8Array(size) }, 'worker')
+  const { transport } = nodes.get(mode)!.explain({ data: new Uint8Array(size) }, 'worker')
   const others = transport.runnersUp.map((other) => `${other.transport}: ${other.reason}`)
   return { transport: transport.chosen, reason: transport.reason, others }
 }

@@ -35,18 +35,18 @@ needs('ip', 'nft', 'vde_switch', 'wirefilter').describe('the transport between t
   after(() => stack.disposeAsync())
 
   /** Starts a node on each host. A node's distance estimate takes over a minute to rise, so shape the link first. */
-  async function connect(road: TransportMode): Promise<void> {
-    const addresses = await far.call('open', road, link.address(1), [])
-    await far.call('serve', road)
-    await near.call('open', road, link.address(0), addresses)
+  async function connect(mode: TransportMode): Promise<void> {
+    const addresses = await far.call('open', mode, link.address(1), [])
+    await far.call('serve', mode)
+    await near.call('open', mode, link.address(0), addresses)
   }
 
   /** Sends requests until the transport is selected, and returns the reason. */
-  async function takes(road: TransportMode, transport: string): Promise<string> {
+  async function takes(mode: TransportMode, transport: string): Promise<string> {
     let choice = { transport: '', reason: '' }
     const isSelected = async (): Promise<boolean> => {
-      await near.call('ask', road, 5)
-      choice = await near.call('choice', road, 10)
+      await near.call('ask', mode, 5)
+      choice = await near.call('choice', mode, 10)
       return choice.transport === transport
     }
     await until(`requests over ${transport}`, isSelected, 90_000).catch((cause) => {
@@ -58,7 +58,7 @@ needs('ip', 'nft', 'vde_switch', 'wirefilter').describe('the transport between t
   it('changes under packet loss', async () => {
     await connect('another')
     await takes('another', 'tcp')
-    // If QUIC lost packets too, TCP could measure as the faster one and rightly stay.
+    // If QUIC lost packets too, TCP could be faster, and the node would keep using it.
     await using _ = await link.loseTcp(0.08)
     assert.match(await takes('another', 'quic'), /ms round trip/)
   })
@@ -81,15 +81,15 @@ needs('ip', 'nft', 'vde_switch', 'wirefilter').describe('the transport between t
 
   it('matches the best alternative under packet loss', async () => {
     await link.shape({})
-    for (const road of ['tcp', 'quic'] as const) await connect(road)
+    for (const mode of ['tcp', 'quic'] as const) await connect(mode)
     await link.shape({ delay: 15, loss: 0.03 })
     const means: Record<(typeof TRANSPORTS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
     for (let round = 0; round < ROUNDS; round++) {
       // Rotate the order, so that each transport goes first equally often.
       for (const i of TRANSPORTS.keys()) {
-        const road = TRANSPORTS[(round + i) % TRANSPORTS.length]!
-        const taken = await near.call('ask', road, REQUESTS)
-        means[road].push(taken.reduce((sum, ms) => sum + ms, 0) / REQUESTS)
+        const mode = TRANSPORTS[(round + i) % TRANSPORTS.length]!
+        const taken = await near.call('ask', mode, REQUESTS)
+        means[mode].push(taken.reduce((sum, ms) => sum + ms, 0) / REQUESTS)
       }
     }
     const best = median(means.tcp) < median(means.quic) ? 'tcp' : 'quic'
