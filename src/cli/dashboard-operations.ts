@@ -102,14 +102,14 @@ async function* send(
     error = toRemoteShape(cause)
   }
   const duration = performance.now() - began
-  const explanation = await explainSent(node, id)
+  const explanation = explainSent(node, id)
   yield { kind: 'end', duration, traceId, ...(error && { error }), ...(explanation && { explanation }) }
 }
 
 /** Undefined if the message was never sent, or the node no longer remembers it. */
-async function explainSent(node: Node, id: string) {
+function explainSent(node: Node, id: string) {
   try {
-    return await node.explain({ id })
+    return node.explain({ id })
   } catch {
     return undefined
   }

@@ -20,7 +20,7 @@ export function traceOperations(node: Node): Operations {
     traces: async (params) => {
       const query = parseParameters(shape.traces, params)
       await using observer = await node.observe()
-      return observer.traces.list(query)
+      return await observer.traces.list(query)
     }
   }
 }

@@ -61,7 +61,7 @@ export class OverlayBroadcast implements Broadcast {
 
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
     // Mark our own payload as seen, because it can return over the other protocol.
-    this.#validateOnce(bytes, () => 'genuine')
+    void this.#validateOnce(bytes, () => 'genuine')
     await Promise.all(this.#used.map((medium) => medium.publish(channel, bytes)))
   }
 

@@ -190,7 +190,7 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
 
   #deliver(body: Uint8Array, hops: number): void {
     const { channel, payload } = new Gossip(body)
-    if (this.#joined.has(channel)) this.onMessage(channel, payload, hops)
+    if (this.#joined.has(channel)) void this.onMessage(channel, payload, hops)
   }
 }
 

@@ -267,14 +267,16 @@ export class PubSubReceiver implements LinkHandler {
     }
     this.#syncs.set(publisher, [token])
     // By the end of the turn, idle loops have begun to open the messages that they were given.
-    this.#c.clock.endOfTurn(async () => {
-      const tokens = this.#syncs.get(publisher)!.splice(0)
-      await this.#c.prefetchKeys(publisher)
-      for (const one of tokens) this.#acknowledge(publisher, one, 0)
-      const later = this.#syncs.get(publisher)!
-      this.#syncs.delete(publisher)
-      for (const one of later) this.#synced(publisher, one)
-    })
+    this.#c.clock.endOfTurn(() => void this.#answerSyncs(publisher))
+  }
+
+  async #answerSyncs(publisher: string): Promise<void> {
+    const tokens = this.#syncs.get(publisher)!.splice(0)
+    await this.#c.prefetchKeys(publisher)
+    for (const one of tokens) this.#acknowledge(publisher, one, 0)
+    const later = this.#syncs.get(publisher)!
+    this.#syncs.delete(publisher)
+    for (const one of later) this.#synced(publisher, one)
   }
 
   #acknowledge(publisher: string, token: number, subscribers: number): void {

@@ -71,5 +71,5 @@ async function of(rules: string, ...args: string[]) {
   await using folder = await temporaryFolder()
   const path = join(folder.path, 'authority.yaml')
   await writeFile(path, rules)
-  return within(['auth', ...args, '--rules', path])
+  return await within(['auth', ...args, '--rules', path])
 }

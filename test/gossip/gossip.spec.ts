@@ -80,7 +80,7 @@ describe('the gossip of a node', () => {
   it('accepts each signed broadcast once and counts invalid ones', async () => {
     const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
     const hear = async (bytes: Uint8Array) => {
-      victim.place.network.broadcast.onMessage(GOSSIP, bytes, 1)
+      void victim.place.network.broadcast.onMessage(GOSSIP, bytes, 1)
       await mesh.world.time.advance(10)
     }
     const genuine = await seal(origin, {})
@@ -108,9 +108,9 @@ describe('the gossip of a node', () => {
     const [victim, origin, keeper] = nodes as [Gossiper, Gossiper, Gossiper]
     const kept = await seal(origin, {})
     const ahead = await seal(origin, { number: 2, time: origin.place.clock.now() + 10_000_000 })
-    victim.place.network.broadcast.onMessage(GOSSIP, ahead, 1)
+    void victim.place.network.broadcast.onMessage(GOSSIP, ahead, 1)
     await mesh.world.time.advance(100_000)
-    victim.place.network.broadcast.onMessage(GOSSIP, kept, 1)
+    void victim.place.network.broadcast.onMessage(GOSSIP, kept, 1)
     const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(kept), hops: 1, age: 0 })
     keeper.links.to(victim.peer, GOSSIP, 'bulk').send(kind, body, true)
     await mesh.world.time.advance(2_000)
@@ -146,7 +146,7 @@ describe('the gossip of a node', () => {
       const cell = { key: `by-${number}`, writer: `${origin.peer}/1`, number, time: 1, value: Uint8Array.of(1) }
       const bytes = encodeChanges([{ key: cell.key, cell, over: [] }])
       const packet = await seal(by, { number }, `${MAP_TOPIC}last-writer-wins-map/flags`, bytes)
-      victim.place.network.broadcast.onMessage(GOSSIP, packet, 1)
+      void victim.place.network.broadcast.onMessage(GOSSIP, packet, 1)
       await mesh.world.time.advance(10)
     }
     await tell(origin, 1)
@@ -169,7 +169,7 @@ describe('the gossip of a node', () => {
       const map = victim.gossip.maps.open(id, false)
       const changes = [{ key: cell.key, cell, over: [] }]
       const packet = await seal(liar, { number: number + 1 }, `${MAP_TOPIC}${id}`, encodeChanges(changes))
-      victim.place.network.broadcast.onMessage(GOSSIP, packet, 1)
+      void victim.place.network.broadcast.onMessage(GOSSIP, packet, 1)
       const link = liar.links.to(victim.peer, GOSSIP, 'bulk')
       sendAll(liar.links, [{ to: victim.peer, message: { kind: 'map-changes', map: id, changes } }])
       await mesh.world.time.advance(1_000)

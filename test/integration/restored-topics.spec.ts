@@ -120,7 +120,7 @@ describe('durable subscriptions and a data folder restored from a copy', () => {
       await using node = await start(reader, publisher)
       const seen = await audit(node)
       await until(`${count} publications`, () => seen().length >= count)
-      return seen()
+      return await seen()
     }
     await read(0)
     await cp(reader, `${reader}.copy`, { recursive: true })

@@ -95,7 +95,7 @@ describe('broadcast channels', () => {
     const [publisher, victim, forger] = mesh.nodes as [TestNode, TestNode, TestNode]
     const { broadcast } = victim.place.network
     const hear = async (bytes: Uint8Array) => {
-      broadcast.onMessage(channelName(channel), bytes, 1)
+      void broadcast.onMessage(channelName(channel), bytes, 1)
       await mesh.world.time.advance(200)
     }
     const genuine = await packet(publisher, { number: 1, epoch: 5 }, 'genuine')
@@ -144,7 +144,7 @@ describe('broadcast channels', () => {
     await mesh.world.time.advance(100)
     assert.deepEqual([read[0], kept.length], [[], 1])
     await mesh.world.time.advance(200_000)
-    keep(channelled, kept[0]!, 1)
+    void keep(channelled, kept[0]!, 1)
     await mesh.world.time.advance(5)
     assert.deepEqual(read[0], [], 'only its publisher may deliver it now')
     await mesh.world.time.advance(1_000)
@@ -152,9 +152,9 @@ describe('broadcast channels', () => {
       read[0]!.map(({ data }) => data),
       ['genuine']
     )
-    keep(channelled, kept[0]!, 1)
+    void keep(channelled, kept[0]!, 1)
     // The publisher is gone, so no repair can be requested.
-    keep(channelled, await packet(publisher, { number: 70, epoch: 7, time: 1 }, 'of a life long ago'), 1)
+    void keep(channelled, await packet(publisher, { number: 70, epoch: 7, time: 1 }, 'of a life long ago'), 1)
     await mesh.world.time.advance(10_000)
     assert.equal(read[0]!.length, 1)
     assert.equal(victim.pubsub.stats().refused.stale, 2)

@@ -35,7 +35,7 @@ describe('a segment log', () => {
     for (let wave = 1; wave <= 3; wave++) {
       for (let i = 0; i < 100; i++) {
         log.append(Buffer.alloc(200))
-        log.sync().then(() => ended.push([wave, fixture.time.now - begun]))
+        void log.sync().then(() => ended.push([wave, fixture.time.now - begun]))
       }
       await fixture.time.advance(0.4)
     }

@@ -8,6 +8,6 @@ process.on('disconnect', () => process.exit())
 
 const store = await openStore(new VolatileDisk(new FileDisk(process.argv[2]!)), { segmentBytes: 4_096 })
 for (let i = 1; ; i++) {
-  store.write([{ key: String(i).padStart(6, '0'), value: Buffer.alloc(100) }]).then(() => process.send?.(i))
+  void store.write([{ key: String(i).padStart(6, '0'), value: Buffer.alloc(100) }]).then(() => process.send?.(i))
   if (i % 10 === 0) await new Promise((resolve) => setImmediate(resolve))
 }

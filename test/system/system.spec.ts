@@ -35,7 +35,7 @@ describe('the system clock', () => {
         order.push('end')
         resolve()
       })
-      Promise.resolve().then(() => order.push('promise'))
+      void Promise.resolve().then(() => order.push('promise'))
       order.push('now')
     })
     assert.deepEqual(order, ['now', 'promise', 'end'])

@@ -39,10 +39,11 @@ describe('virtual time', () => {
     const time = new VirtualTime()
     const clock = time.clock()
     const steps: string[] = []
-    clock.after(1, async () => {
+    const first = async (): Promise<void> => {
       for (let i = 0; i < 20; i++) await undefined
       steps.push('continuation of the first')
-    })
+    }
+    clock.after(1, () => void first())
     clock.after(1, () => steps.push('second'))
     await time.advance(1)
     assert.deepEqual(steps, ['continuation of the first', 'second'])

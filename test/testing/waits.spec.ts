@@ -120,12 +120,13 @@ describe('automatic time advance', () => {
   it('ignores waits inside simulated events', async () => {
     const { time, waits, owner, later } = ticking()
     const steps: number[] = []
-    time.at(10, async () => {
+    const loop = async (): Promise<void> => {
       for (;;) {
         await waits.follow(owner, 'call', later(100))
         steps.push(time.now)
       }
-    })
+    }
+    time.at(10, () => void loop())
     await waits.follow(owner, 'call', later(350))
     await still(time)
     assert.equal(time.now, 350)

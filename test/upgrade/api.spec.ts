@@ -8,7 +8,7 @@ import { ROOT } from '../kit/project.ts'
 async function snapshotOf(lines: string[]): Promise<ApiSnapshot> {
   await using folder = await temporaryFolder()
   writeFiles(folder.path, { 'src/index.ts': btoa(lines.map((line) => `export ${line}`).join('\n')) })
-  return snapshotApi(folder.path)
+  return await snapshotApi(folder.path)
 }
 
 /** A declaration before and after a change, and the problem to report, if any. */

@@ -33,7 +33,7 @@ export const match: Solo = async ({ messages, warmUp, size }) => {
   for (let i = 0; i < size; i++) {
     const subscription = agent.subscribe(i % 2 === 0 ? `bench.${i}.tick` : `bench.${i}.*`)
     await subscription.ready
-    ;(async () => {
+    void (async () => {
       for await (const message of subscription) arrived(message.data)
     })()
   }

@@ -41,7 +41,7 @@ async function subscribe(agent: Agent, received: Tally, arrived: () => void): Pr
   const own = new Tally()
   const subscription = agent.subscribe(TOPIC, { maxQueue: ROOM, highWatermark: ROOM.messages })
   await subscription.ready
-  ;(async () => {
+  void (async () => {
     for await (const message of subscription as AsyncIterable<Message<Uint8Array>>) {
       own.read(message, message.trace?.traceparent ?? '', message.data)
       received.sent(message.id, message.data)

@@ -85,10 +85,11 @@ async function runOperation(
 ): Promise<unknown> {
   if (flags.rules !== undefined) {
     const { fileOperations } = await import('../authority-operations.ts')
-    return (await fileOperations(flags.rules))[operation]!(params, cli.signal)
+    const operations = await fileOperations(flags.rules)
+    return await operations[operation]!(params, cli.signal)
   }
   await using session = await openSession(cli, flags)
-  return session.call(operation, params)
+  return await session.call(operation, params)
 }
 
 const COLUMNS = ['effect', 'action', 'from', 'to', 'type', 'zone'] as const

@@ -262,10 +262,12 @@ export class GroupClient {
 
   /** An unknown sender may belong to a newer configuration, which the known members can confirm. */
   #checkUnknownPeer(): void {
-    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, async () => {
-      if (!this.closed) await this.#refreshMembers()
-      this.#asking = undefined
-    })
+    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, () => void this.#askAboutPeer())
+  }
+
+  async #askAboutPeer(): Promise<void> {
+    if (!this.closed) await this.#refreshMembers()
+    this.#asking = undefined
   }
 
   /** Any call refreshes the member list, because redirects include it. */

@@ -35,7 +35,7 @@ export class OutboxLoader {
     this.#queue.push(reading)
     if (send.draft !== undefined) return
     reading.state = 'reading'
-    this.#storage
+    void this.#storage
       .load(send)
       .then(
         (draft) => {

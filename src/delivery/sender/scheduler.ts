@@ -52,7 +52,9 @@ export class Scheduler implements HandoffOwner {
     this.#components = components
     this.#handoff = new ScheduledHandoff(components, this)
     const next = (): number =>
-      this.#releasing ? Number.POSITIVE_INFINITY : Math.max(this.#pausedUntil, this.#timetable.wakeAt(this.#now()))
+      this.#releasing !== undefined
+        ? Number.POSITIVE_INFINITY
+        : Math.max(this.#pausedUntil, this.#timetable.wakeAt(this.#now()))
     this.#wakeup = new Wakeup(components.clock, next, () => void this.#release())
   }
 

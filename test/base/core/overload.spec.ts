@@ -45,7 +45,7 @@ describe('overload', () => {
   })
 
   it('never sheds high or critical, and nothing at level 0, whatever is observed', () => {
-    fc.assert(
+    void fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(3_000), fc.nat(2_000)), { maxLength: 200 }), (samples) => {
         const overload = new OverloadDetector(SETTINGS)
         let now = 0

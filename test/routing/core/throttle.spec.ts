@@ -117,7 +117,7 @@ describe('throttle', () => {
 
   it('never leaves its bounds, whatever happens', () => {
     const step = fc.record({ begin: fc.nat(40), end: fc.nat(40), ms: fc.nat(400), bad: fc.boolean() })
-    fc.assert(
+    void fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
         const throttle = new Throttle()
         let now = 0

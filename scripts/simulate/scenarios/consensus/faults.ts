@@ -42,18 +42,18 @@ function changeVoters(cluster: ConsensusCluster): void {
   if (group === undefined) return
   sim.faults++
   const changed = group.changeVoters(order.slice(0, size), { learners, timeout: TIMEOUT })
-  ask(cluster, `change the voters of ${group.name}`, changed)
+  void ask(cluster, `change the voters of ${group.name}`, changed)
 }
 
 function transfer(cluster: ConsensusCluster): void {
   const group = anyGroup(cluster)
   if (group === undefined) return
-  ask(cluster, `transfer ${group.name}`, group.transferLeadership(undefined, { timeout: TIMEOUT }))
+  void ask(cluster, `transfer ${group.name}`, group.transferLeadership(undefined, { timeout: TIMEOUT }))
 }
 
 function snapshot(cluster: ConsensusCluster): void {
   const group = anyGroup(cluster)
-  if (group !== undefined) ask(cluster, `snapshot of ${group.name}`, group.snapshot({ timeout: TIMEOUT }))
+  if (group !== undefined) void ask(cluster, `snapshot of ${group.name}`, group.snapshot({ timeout: TIMEOUT }))
 }
 
 function isolateLeader(cluster: ConsensusCluster): void {
