@@ -291,12 +291,16 @@ export interface Network {
 export interface Disk {
   /** The folder's name in messages. */
   readonly path?: string
-  /** Names of its subfolders, in no order. Only verification and repair need them. */
+  /** Names of its subfolders, in no order. Only checks and repairs need them. */
   folders?(): Promise<string[]>
   /** Names of the files in it, in no order. */
   list(): Promise<string[]>
   /** When a file was created, in whole ms. A copy has a new value. Undefined if the file system does not record it. */
   createdAt?(name: string): Promise<number | undefined>
+  /** In a folder with a manifest: the number that marks new log files as this folder's own. */
+  readonly stamp?: number
+  /** In a folder with a manifest: lists a new, durable file, so that its loss is noticed. Call it before using the file. */
+  register?(name: string): Promise<void>
   /** Opens a file for reading and writing, creating it if necessary. */
   open(name: string): Promise<DiskFile>
   remove(name: string): Promise<void>

@@ -11,6 +11,10 @@ import {
 import type { Ed25519PrivateKey, PeerId } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { MeshError } from '../../protocols/errors.ts'
+import { foreignIdentityError } from '../storage/errors.ts'
+import { FileDisk } from '../storage/file-disk.ts'
+import { checkFolder } from '../storage/folder-check.ts'
+import { FolderFiles } from '../storage/folder-files.ts'
 import { decryptKey, encryptKey, isEncryptedKey } from '../system/encrypted-key.ts'
 import { makeFolder } from '../system/folder.ts'
 import { createPrivateFile, looseMode, replacePrivateFile } from '../system/private-file.ts'
@@ -30,14 +34,14 @@ export const IDENTITY_FILE = 'identity.key'
 const MAX_FILE_BYTES = 4_096
 /** Header of an encrypted key. It identifies the node without the passphrase and verifies the decrypted key. */
 const PEER_LINE = 'PeerId: '
-const REMEDY = 'restore it from a backup, or move it away to start as a new node'
+const REMEDY = 'restore it from a backup, or use an empty folder to start as a new node'
 
 /**
  * Loads the identity from `dataDir`, creating it on first use. Without `dataDir` the identity is ephemeral. With a
  * passphrase the file is encrypted, even if it was plain before.
  *
- * Throws `ERR_IDENTITY` if the file is unusable. It is never replaced silently, because peers, the outbox and Raft
- * votes are bound to the identity.
+ * Throws `ERR_IDENTITY` if the file is unusable, or is missing from a folder that holds data. It is never replaced
+ * silently, because peers, the outbox and Raft votes are bound to the identity.
  *
  * @example
  * const identity = await loadIdentity('./data', process.env.PHOENIX_PASSPHRASE)
@@ -46,8 +50,20 @@ export async function loadIdentity(dataDir?: string, passphrase?: string): Promi
   if (dataDir === undefined) return identityOf(await generateKeyPair('Ed25519'))
   const known = await readIdentity(dataDir, passphrase)
   if (known !== undefined && (known.encrypted || passphrase === undefined)) return known
-  const identity = known ?? identityOf(await generateKeyPair('Ed25519'))
   const file = join(dataDir, IDENTITY_FILE)
+  // Opening the store reports a folder that cannot be read.
+  const state = await checkFolder(FolderFiles.in(new FileDisk(dataDir))).catch(() => undefined)
+  if (known === undefined && state?.used) {
+    // Another process may have initialised the folder meanwhile.
+    const created = await readIdentity(dataDir, passphrase)
+    if (created !== undefined) return created
+    const data = `the folder holds the data of ${state.owner ?? 'a node'}`
+    throw unusable(file, `is missing, but ${data}; restore the file, or use an empty folder to start as a new node`)
+  }
+  if (known !== undefined && state?.owner !== undefined && state.owner !== known.peer) {
+    throw foreignIdentityError(state.owner, known.peer)
+  }
+  const identity = known ?? identityOf(await generateKeyPair('Ed25519'))
   try {
     await makeFolder(dataDir)
     await (known === undefined ? createPrivateFile : replacePrivateFile)(
@@ -59,7 +75,9 @@ export async function loadIdentity(dataDir?: string, passphrase?: string): Promi
     throw unusable(file, `cannot be written (${reasonOf(cause)}); ${advice}`, cause)
   }
   // Read it back, because another process may have created the file first.
-  return known ?? (await readIdentity(dataDir, passphrase)) ?? identity
+  const stored = known ?? (await readIdentity(dataDir, passphrase))
+  if (stored === undefined) throw unusable(file, 'is a link to a missing file; mount the key, or remove the link')
+  return stored
 }
 
 /** The 32-byte RFC 8032 private key. libp2p appends the public key to it. */
@@ -88,6 +106,11 @@ export async function parseIdentity(
   const text = bytes.toString('latin1')
   const encrypted = isEncryptedKey(text)
   return { ...(await (encrypted ? decryptIdentity(file, text, passphrase) : decodeIdentity(file, bytes))), encrypted }
+}
+
+/** The PeerId that an encrypted identity file names. It is not verified. */
+export function declaredPeer(text: string): string | undefined {
+  return text.startsWith(PEER_LINE) ? text.slice(PEER_LINE.length).split('\n', 1)[0] : undefined
 }
 
 async function readPrivately(file: string): Promise<Buffer | undefined> {

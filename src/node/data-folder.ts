@@ -1,21 +1,25 @@
 import { join, relative, resolve, sep } from 'node:path'
 import { MeshError } from '../../protocols/errors.ts'
 import { markRestored } from '../consensus/replica/restore-marker.ts'
-import { IDENTITY_FILE, parseIdentity } from '../network/identity.ts'
-import { restoreBackup, writeBackup } from '../storage/backup.ts'
-import { corruptError, storageError } from '../storage/errors.ts'
+import { declaredPeer, IDENTITY_FILE, parseIdentity } from '../network/identity.ts'
+import { isFile, restoreBackup, writeBackup } from '../storage/backup.ts'
+import { FAULTS, fileError, storageError } from '../storage/errors.ts'
 import { FileDisk } from '../storage/file-disk.ts'
+import { checkFolder } from '../storage/folder-check.ts'
+import { FolderFiles } from '../storage/folder-files.ts'
 import { lockFolder } from '../storage/folder-lock.ts'
 import { FolderSnapshot } from '../storage/folder-snapshot.ts'
-import { type Damage, originalOf, repairDisk, verifyDisk } from '../storage/integrity.ts'
+import { type Damage, originalOf, verifyDisk } from '../storage/integrity.ts'
+import { isLogPath, MANIFEST_PATH } from '../storage/manifest.ts'
+import { repairFolder } from '../storage/open-folder.ts'
 import type { BackupResult, DataOptions, DataProgress } from '../storage/types.ts'
 import { isEncryptedKey } from '../system/encrypted-key.ts'
+import { systemRng } from '../system/random.ts'
 
 /** Maintenance of a whole data folder: verify, repair, backup and restore. */
 
-const FOLDERS = ['groups', 'store']
 /** What a node keeps in its data folder, apart from sockets. */
-const ENTRIES = [IDENTITY_FILE, ...FOLDERS]
+const ENTRIES = [IDENTITY_FILE, 'groups', 'store']
 
 /** What losing a record or a file means, by the beginning of its key or path. The first match applies. */
 const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
@@ -27,10 +31,12 @@ const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
   ['inbox/', 'exactly-once messages may be handled again'],
   ['raft/', 'consensus entries are lost unless other members have them'],
   [IDENTITY_FILE, "the node's identity and its agents' keys are lost unless a backup has this file"],
+  [MANIFEST_PATH, 'other missing files cannot be noticed, and consensus members must catch up before they vote'],
   ['groups/', 'no data is lost, but consensus members must catch up before they vote'],
   ['store/publications/', 'subscribers that are behind may miss publications'],
   ['store/spill/', 'spilled messages may be lost or delivered again'],
-  ['store/', 'every change to the store in this range is lost']
+  ['store/', 'every change to the store in this range is lost'],
+  ['store', 'all stored data is lost']
 ]
 
 export interface DamageReport extends Damage {
@@ -53,32 +59,26 @@ export interface MaintenanceOptions extends DataOptions {
   readonly passphrase?: string | undefined
 }
 
-/** Checks every checksum and changes nothing. The node may be running. */
+/** Checks the files against the manifest, and every checksum. Changes nothing. The node may be running. */
 export function verifyData(dataDir: string, options: MaintenanceOptions = {}): Promise<VerifyResult> {
   return explained(`Cannot verify ${dataDir}`, async () => {
     using snapshot = await snapshotOf(dataDir)
-    return await verify(snapshot, options)
+    return (await verify(snapshot, options)).result
   })
 }
 
-/** Gives up damaged records. Rejects with `ERR_CONFIG` while a node runs on the folder. */
+/** Gives up missing files and damaged records. Rejects with `ERR_CONFIG` while a node runs on the folder. */
 export function repairData(dataDir: string, options: MaintenanceOptions = {}): Promise<DamageReport[]> {
   return explained(`Cannot repair ${dataDir}`, async () => {
-    const { damage } = await verifyData(dataDir, options)
+    using snapshot = await snapshotOf(dataDir)
+    const { result, peer } = await verify(snapshot, options)
     await using _lock = await lockFolder(dataDir)
-    if (damage.length === 0) return []
-    if (damage[0]!.file === IDENTITY_FILE) throw damageError(dataDir, damage[0]!)
-    const disk = new FileDisk(dataDir)
-    const repaired: DamageReport[] = []
-    for (const name of FOLDERS) {
-      for (const found of await repairDisk(disk.folder(name), isPlausible)) {
-        const file = `${name}/${found.file}`
-        repaired.push({ ...describe({ ...found, file }), original: originalOf(file) })
-      }
-      // Voters must know of the loss before the store opens again, even if the repair is interrupted.
-      if (name === 'groups') await markRestored(disk.folder(name))
-    }
-    return repaired
+    if (result.ok) return []
+    if (result.damage[0]!.file === IDENTITY_FILE) throw damageError(dataDir, result.damage[0]!)
+    const folder = FolderFiles.in(new FileDisk(dataDir))
+    // A store that never had an identity is claimed by the first node that starts on it.
+    const components = { folder, peer: peer ?? '', rng: systemRng, markRestored }
+    return await repairFolder(components, isPlausible).then((repaired) => repaired.map(describeRepaired))
   })
 }
 
@@ -95,8 +95,15 @@ export function backupData(dataDir: string, path: string, options: MaintenanceOp
     }
     const file = resolve(path)
     using snapshot = await snapshotOf(dataDir)
-    const { damage, files } = await verify(snapshot, options)
+    const { result, used } = await verify(snapshot, options)
+    const { damage, files } = result
     if (damage.length > 0) throw damageError(dataDir, damage[0]!)
+    if (!used && (await isFile(file))) {
+      const message =
+        `${resolve(dataDir)} holds no store, so the backup ${file} was not replaced. ` +
+        'Check that the volume is mounted, or back up to a new file.'
+      throw new MeshError('ERR_NO_DATA_DIR', message, { details: { key: 'dataDir' } })
+    }
     track(snapshot, 'backup', options)
     return { path: file, files, ...(await writeBackup(snapshot, file)) }
   })
@@ -113,13 +120,14 @@ export function restoreData(dataDir: string, path: string, options: DataOptions 
   )
 }
 
-export function damageError(dataDir: string, { file: name, offset }: Damage): MeshError {
-  const file = join(dataDir, name)
-  if (name !== IDENTITY_FILE) return corruptError(file, offset)
+export function damageError(dataDir: string, damage: Damage): MeshError {
+  const { offset, reason } = damage
+  const file = join(dataDir, damage.file)
+  if (damage.file !== IDENTITY_FILE) return fileError(file, damage)
   const message =
-    `The identity file ${file} is damaged, or its passphrase is wrong. ` +
+    `The identity file ${file} ${reason === undefined ? 'is damaged, or its passphrase is wrong' : FAULTS[reason]}. ` +
     '`phoenix data repair` cannot rebuild a key: copy the file from a backup.'
-  return new MeshError('ERR_CORRUPT', message, { details: { key: 'dataDir', file, offset } })
+  return new MeshError('ERR_CORRUPT', message, { details: { key: 'dataDir', file, offset, ...(reason && { reason }) } })
 }
 
 async function snapshotOf(dataDir: string): Promise<FolderSnapshot> {
@@ -128,29 +136,48 @@ async function snapshotOf(dataDir: string): Promise<FolderSnapshot> {
   throw new MeshError('ERR_NO_DATA_DIR', `There is no node data in ${resolve(dataDir)}. Name the folder with --data.`)
 }
 
-async function verify(snapshot: FolderSnapshot, options: MaintenanceOptions): Promise<VerifyResult> {
+interface Verified {
+  readonly result: VerifyResult
+  /** The peer of the identity file, if it is readable. */
+  readonly peer: string | undefined
+  /** Whether a node has stored anything in the folder. */
+  readonly used: boolean
+}
+
+/** Also takes the files that a starting node would not use out of the snapshot. */
+async function verify(snapshot: FolderSnapshot, options: MaintenanceOptions): Promise<Verified> {
+  const { damage, obsolete, later, owner, used } = await checkFolder(FolderFiles.in(snapshot.disk()))
+  const unusable = damage.filter(({ reason }) => reason !== 'missing').map(({ file }) => file)
+  for (const path of [...obsolete.filter(isLogPath), ...later, ...unusable]) snapshot.omit(path)
   track(snapshot, 'verify', options)
-  const found = await verifyDisk(snapshot.disk(), isPlausible)
-  const identity = await checkIdentity(snapshot, options.passphrase)
-  if (identity === 'damaged') found.unshift({ file: IDENTITY_FILE, offset: 0, bytes: 0, keys: [] })
-  return {
+  const found = [...damage, ...(await verifyDisk(snapshot.disk(), isPlausible))]
+  const { peer, locked } = await readKey(snapshot, options.passphrase)
+  const key = { file: IDENTITY_FILE, offset: 0, bytes: 0, keys: [] }
+  if (!snapshot.paths.includes(IDENTITY_FILE)) {
+    if (used) found.unshift({ ...key, reason: 'missing' })
+  } else if (peer === undefined) found.unshift(key)
+  else if (owner !== undefined && owner !== peer) found.unshift({ ...key, reason: 'foreign' })
+  const result = {
     ok: found.length === 0,
     files: snapshot.paths.length,
     bytes: snapshot.bytes,
     damage: found.map(describe),
-    unchecked: identity === 'locked' ? [IDENTITY_FILE] : []
+    unchecked: locked ? [IDENTITY_FILE] : []
   }
+  return { result, peer, used }
 }
 
-async function checkIdentity(snapshot: FolderSnapshot, passphrase?: string): Promise<'ok' | 'damaged' | 'locked'> {
-  if (!snapshot.paths.includes(IDENTITY_FILE)) return 'ok'
+/** `peer` is undefined if the file is missing or damaged. */
+async function readKey(
+  snapshot: FolderSnapshot,
+  passphrase?: string
+): Promise<{ peer?: string | undefined; locked?: true }> {
+  if (!snapshot.paths.includes(IDENTITY_FILE)) return {}
   const file = await snapshot.disk().open(IDENTITY_FILE)
   const bytes = Buffer.from(await file.read(0, file.size))
-  if (passphrase === undefined && isEncryptedKey(bytes.toString('latin1'))) return 'locked'
-  return parseIdentity(IDENTITY_FILE, bytes, passphrase).then(
-    () => 'ok',
-    () => 'damaged'
-  )
+  const text = bytes.toString('latin1')
+  if (passphrase === undefined && isEncryptedKey(text)) return { peer: declaredPeer(text), locked: true }
+  return parseIdentity(IDENTITY_FILE, bytes, passphrase).catch(() => ({}))
 }
 
 /** Mirrors what the publication log demands of its epoch, and a consensus group of its mark. */
@@ -167,6 +194,10 @@ function describe(damage: Damage): DamageReport {
     (name) => CONSEQUENCES.find(([prefix]) => name.startsWith(prefix))?.[1] ?? []
   )
   return { ...damage, keys, loss: [...new Set(loss)] }
+}
+
+function describeRepaired(damage: Damage): DamageReport {
+  return { ...describe(damage), ...(damage.reason !== 'missing' && { original: originalOf(damage.file) }) }
 }
 
 function track(snapshot: FolderSnapshot, phase: DataProgress['phase'], options: DataOptions): void {

@@ -22,7 +22,7 @@ import type { AuthorityEvent } from '../security/authorization/events.ts'
 import type { KeyEvent } from '../security/keys/events.ts'
 import type { ProtectionEvent } from '../security/protection-gate.ts'
 import type { PathChange } from '../selection/peer-paths.ts'
-import type { StorageEvent } from '../storage/types.ts'
+import type { RestoredEvent, StorageEvent } from '../storage/types.ts'
 import type { CertificateEvent } from '../system/tls/certificates.ts'
 
 /** An event from `node.events()`, distinguished by `kind`. `at` is its time in ms since the Unix epoch. */
@@ -55,6 +55,7 @@ export type NodeEventBody =
   | PipelineEvent
   | RateLimitEvent
   | StorageEvent
+  | RestoredEvent
   | CertificateEvent
   | McpEvent
   | GroupEvent

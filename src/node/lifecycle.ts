@@ -31,7 +31,7 @@ export class Lifecycle {
     await services.persistence.open()
     await services.keys.open()
     await services.delivery.load()
-    await services.pubsub.open({ store: services.store, disk: services.platform.disk?.folder('publications') })
+    await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
     await services.datagrams?.start()
     await services.host.start()
     services.overlay.start()

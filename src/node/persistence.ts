@@ -1,10 +1,12 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { LocalStateBackend } from '../agent/state-backend.ts'
+import type { Disk } from '../base/ports.ts'
+import { markRestored } from '../consensus/replica/restore-marker.ts'
 import { checkWait } from '../messaging/options.ts'
+import { FolderFiles } from '../storage/folder-files.ts'
 import { createMemoryStore } from '../storage/memory-store.ts'
-import { Reserve } from '../storage/reserve.ts'
+import { type OpenFolder, openFolder } from '../storage/open-folder.ts'
 import { SpillFolders } from '../storage/spill-folders.ts'
-import { openStore } from '../storage/store.ts'
 import type { BackupResult, DataOptions, Store } from '../storage/types.ts'
 import type { NodeEventBody } from './events.ts'
 import type { Platform } from './platform.ts'
@@ -14,12 +16,14 @@ import type { Platform } from './platform.ts'
  * reference to the store before then.
  */
 export class NodeStorage {
+  /** The folder for the markers of consensus groups. Undefined without a disk. */
+  readonly marks: Disk | undefined
   readonly #platform: Platform
   readonly #spillBytes: number
   readonly #emit: (event: NodeEventBody) => void
   #claimed: AsyncDisposable | undefined
-  #store: Store = createMemoryStore()
-  #reserve: Reserve | undefined
+  #store: Store
+  #folder: OpenFolder | undefined
   #spills: SpillFolders | undefined
   /** Created when the first agent registers. */
   #state: LocalStateBackend | undefined
@@ -28,10 +32,18 @@ export class NodeStorage {
     this.#platform = platform
     this.#spillBytes = spillBytes
     this.#emit = emit
+    this.#store = createMemoryStore(platform.rng)
+    const { marks } = platform
+    this.marks = marks && forwardingDisk(() => this.#folder?.marks ?? marks)
   }
 
   get store(): Store {
     return this.#store
+  }
+
+  /** The folder for further logs. Undefined without a disk, and until `open()`. */
+  get disk(): Disk | undefined {
+    return this.#folder?.disk
   }
 
   /** Undefined without a disk. */
@@ -45,15 +57,16 @@ export class NodeStorage {
     return this.#state
   }
 
-  /** Rejects with `ERR_CONFIG` if another process is using the folder, or with `ERR_STORAGE`. */
+  /** Rejects with `ERR_CONFIG` if another process is using the folder, or as `openFolder` does. */
   async open(): Promise<void> {
-    const { disk, claim, clock } = this.#platform
+    const { disk, marks, claim, clock, rng, network } = this.#platform
     this.#claimed = await claim?.()
     if (disk === undefined) return
-    const reserve = (this.#reserve = new Reserve(disk))
-    await reserve.open()
-    this.#store = await openStore(disk, { report: this.#emit, reserve })
-    this.#spills = new SpillFolders(disk.folder('spill'), this.#spillBytes, this.#emit, clock, reserve)
+    const folder = new FolderFiles(disk, marks ?? disk.folder('groups'))
+    const opened = await openFolder({ folder, peer: network.host.peer, rng, clock, markRestored, report: this.#emit })
+    this.#folder = opened
+    this.#store = opened.store
+    this.#spills = new SpillFolders(opened.disk.folder('spill'), this.#spillBytes, this.#emit, clock, opened.reserve)
   }
 
   async backup(path: string, { signal, onProgress, ...others }: DataOptions): Promise<BackupResult> {
@@ -72,8 +85,22 @@ export class NodeStorage {
 
   async close(): Promise<void> {
     await this.#spills?.closed()
-    await this.#store.close()
-    await this.#reserve?.close()
+    await (this.#folder ?? this.#store).close()
     await this.#claimed?.[Symbol.asyncDispose]()
+  }
+}
+
+/** A disk that can be handed out before the folder is open. */
+function forwardingDisk(current: () => Disk): Disk {
+  return {
+    path: current().path ?? '',
+    list: () => current().list(),
+    createdAt: async (name) => current().createdAt?.(name),
+    register: async (name) => current().register?.(name),
+    open: (name) => current().open(name),
+    remove: (name) => current().remove(name),
+    rename: (from, to) => current().rename(from, to),
+    sync: () => current().sync(),
+    folder: (name) => current().folder(name)
   }
 }

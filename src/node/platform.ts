@@ -19,7 +19,7 @@ export interface Platform {
   rng: RandomSource
   /** Persistent storage. Omitted for an in-memory node. */
   disk?: Disk | undefined
-  /** Separate storage for markers that reveal a lost or rolled-back `disk`. */
+  /** Separate storage for the manifest and the markers that reveal a lost or rolled-back `disk`. */
   marks?: Disk | undefined
   /** Locks the data folder while the node runs. Rejects with `ERR_CONFIG` if another process holds the lock. */
   claim?: (() => Promise<AsyncDisposable>) | undefined

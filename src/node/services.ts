@@ -201,7 +201,7 @@ export class Services {
     const consensus = (this.consensus = createConsensus(config, {
       ...networkTier,
       ...local,
-      marks: platform.marks,
+      marks: persistence.marks,
       mayHave: (agent, peer) => this.agents.mayHave(agent, peer),
       closings: ({ name, instance }, signal) =>
         events.read(signal, (event): event is NodeEvent & AgentChange => {

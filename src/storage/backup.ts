@@ -43,6 +43,10 @@ export async function writeBackup(snapshot: FolderSnapshot, file: string): Promi
   return { bytes: output.bytesWritten, sha256: hash.digest('hex') }
 }
 
+export async function isFile(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => undefined))?.isFile() ?? false
+}
+
 export interface RestoreOptions {
   /** The top-level names that a backup may contain. */
   readonly roots: readonly string[]

@@ -3,6 +3,10 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { Disk } from '../base/ports.ts'
 
+/** What can be wrong with a file apart from its bytes, as the end of a sentence. */
+export const FAULTS = { missing: 'is missing', foreign: 'belongs to another data folder' } as const
+type FileFault = keyof typeof FAULTS
+
 /** Wraps a system error in `ERR_STORAGE`, with its code as `details.reason`. A `MeshError` is returned unchanged. */
 export function storageError(what: string, cause: unknown): MeshError {
   if (cause instanceof MeshError) return cause
@@ -18,10 +22,23 @@ export function closedError(): MeshError {
 
 /** `ERR_CORRUPT` naming the damaged file and the way out. */
 export function corruptError(file: string, offset: number): MeshError {
+  return fileError(file, { offset })
+}
+
+/** Like `corruptError`, but also for a file that is missing or foreign. */
+export function fileError(file: string, { offset, reason }: { offset: number; reason?: FileFault }): MeshError {
   const message =
-    `The data file ${file} is damaged at byte ${offset}. ` +
+    `The data file ${file} ${reason === undefined ? `is damaged at byte ${offset}` : FAULTS[reason]}. ` +
     'Stop the node, then run `phoenix data repair` on its data folder or restore a backup.'
-  return new MeshError('ERR_CORRUPT', message, { details: { key: 'dataDir', file, offset } })
+  const details = { key: 'dataDir', file, offset, ...(reason && { reason }) }
+  return new MeshError('ERR_CORRUPT', message, { details })
+}
+
+export function foreignIdentityError(owner: string, peer: string): MeshError {
+  const message =
+    `The data folder belongs to ${owner}, but its identity.key is that of ${peer}. ` +
+    'Put the right key back, or use an empty folder to start as a new node.'
+  return new MeshError('ERR_IDENTITY', message, { details: { key: 'dataDir', owner, peer } })
 }
 
 /** A file's name for messages. */

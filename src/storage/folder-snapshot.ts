@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../base/ports.ts'
+import { FileDisk } from './file-disk.ts'
 import { isDisposable } from './integrity.ts'
 import { isSegmentName } from './segment.ts'
 
@@ -13,6 +14,7 @@ const readAt = promisify(read)
 interface PinnedFile {
   readonly fd: number
   readonly inode: number
+  readonly createdAt: number
   size: number
 }
 
@@ -60,6 +62,12 @@ export class FolderSnapshot implements Disposable {
     return [...this.#files.values()].reduce((sum, { size }) => sum + size, 0)
   }
 
+  /** Leaves a file out of the snapshot. */
+  omit(path: string): void {
+    closeSync(this.#files.get(path)!.fd)
+    this.#files.delete(path)
+  }
+
   /** The snapshot behind the `Disk` port. `open` also takes paths. */
   disk(prefix = ''): Disk {
     const below = this.paths.filter((path) => path.startsWith(prefix)).map((path) => path.slice(prefix.length))
@@ -68,6 +76,8 @@ export class FolderSnapshot implements Disposable {
       list: async () => below.filter((path) => !path.includes('/')),
       folders: async () => [...new Set(below.filter((path) => path.includes('/')).map((path) => path.split('/')[0]!))],
       folder: (name) => this.disk(`${prefix}${name}/`),
+      createdAt: async (name) =>
+        (await new FileDisk(join(this.#root, prefix)).createdAt(name)) && this.#files.get(prefix + name)?.createdAt,
       open: async (name) => this.#open(prefix + name),
       remove: readOnly,
       rename: readOnly,
@@ -85,8 +95,8 @@ export class FolderSnapshot implements Disposable {
     const growing = new Map<string, PinnedFile>()
     for (const [path] of this.#list(entries)) {
       const fd = openSync(join(this.#root, path), 'r')
-      const { ino: inode, size } = fstatSync(fd)
-      const file = { fd, inode, size }
+      const { ino: inode, size, birthtimeMs } = fstatSync(fd)
+      const file = { fd, inode, size, createdAt: Math.floor(birthtimeMs) }
       this.#files.set(path, file)
       // Only the newest segment of each log grows.
       if (isSegmentName(posix.basename(path))) growing.set(posix.dirname(path), file)

@@ -20,6 +20,8 @@ export interface Damage {
   readonly bytes: number
   /** Store keys that are still legible in the damaged bytes. The list may be incomplete. */
   readonly keys: readonly string[]
+  /** Present if the whole file is missing or belongs to another data folder. */
+  readonly reason?: 'missing' | 'foreign'
 }
 
 /** Whether the content of a small file makes sense. A truncated file, or one from version 0.1.0, has no checksum. */

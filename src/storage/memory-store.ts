@@ -1,11 +1,13 @@
 import type { Change } from '../base/core/change.ts'
+import type { RandomSource } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
+import { systemRng } from '../system/random.ts'
 import { closedError } from './errors.ts'
 import type { Store } from './types.ts'
 
 /** Creates the in-memory store of a node that has no data folder. */
-export function createMemoryStore(): Store {
-  return new MemoryStore()
+export function createMemoryStore(rng: RandomSource = systemRng): Store {
+  return new MemoryStore(rng)
 }
 
 class MemoryStore implements Store {
@@ -13,6 +15,17 @@ class MemoryStore implements Store {
   readonly #values = new Map<string, { value: Uint8Array; version: number }>()
   #version = 0
   #closed = false
+  readonly #rng: RandomSource
+  #id: string | undefined
+
+  constructor(rng: RandomSource) {
+    this.#rng = rng
+  }
+
+  get id(): string {
+    this.#id ??= Buffer.from(this.#rng.bytes(16)).toString('hex')
+    return this.#id
+  }
 
   async get(key: string): Promise<Uint8Array | undefined> {
     if (this.#closed) throw closedError()

@@ -3,10 +3,12 @@ import zlib from 'node:zlib'
 /**
  * The segment file format: a header, then records. All numbers are little-endian.
  *
- * - segment: magic u32, checksum u32, format u32, zero u32, index of the first record f64
+ * - segment: magic u32, checksum u32, format u32, stamp u32, index of the first record f64
  * - record: magic u32, checksum u32, length u32, behind u32, index f64, payload
  *
  * Each checksum is the CRC-32 of the fields after it. The magic lets a scan find the next record after damage.
+ *
+ * The stamp identifies the data folder that wrote the file. Releases without a manifest write 0 and ignore it.
  *
  * `behind` counts the records, including this one, that were unsynced when it was appended. `index - behind` is called
  * the witness: all records up to it had been synced. A hole at or below a witness is damage to acknowledged data. A
@@ -22,20 +24,21 @@ const SEGMENT_MAGIC = 0xb7e3_9c53
 export const RECORD_MARK = Buffer.alloc(4)
 RECORD_MARK.writeUInt32LE(RECORD_MAGIC)
 
-export function segmentHeader(first: number): Buffer {
+export function segmentHeader(first: number, stamp = 0): Buffer {
   const header = Buffer.alloc(HEADER_BYTES)
   header.writeUInt32LE(SEGMENT_MAGIC, 0)
   header.writeUInt32LE(FORMAT, 8)
+  header.writeUInt32LE(stamp, 12)
   header.writeDoubleLE(first, 16)
   header.writeUInt32LE(zlib.crc32(header.subarray(8)), 4)
   return header
 }
 
 /** Returns undefined if the header is damaged. */
-export function readSegmentHeader(bytes: Buffer): { format: number; first: number } | undefined {
+export function readSegmentHeader(bytes: Buffer): { format: number; stamp: number; first: number } | undefined {
   if (bytes.length < HEADER_BYTES || bytes.readUInt32LE(0) !== SEGMENT_MAGIC) return undefined
   if (zlib.crc32(bytes.subarray(8, HEADER_BYTES)) !== bytes.readUInt32LE(4)) return undefined
-  return { format: bytes.readUInt32LE(8), first: bytes.readDoubleLE(16) }
+  return { format: bytes.readUInt32LE(8), stamp: bytes.readUInt32LE(12), first: bytes.readDoubleLE(16) }
 }
 
 /** Writes a record's header in front of its payload, which ends at `end`. */

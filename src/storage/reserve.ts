@@ -43,8 +43,10 @@ export class Reserve {
   #peak = 0
   /** Bytes of normal writes since then. They may use half of the reserve. */
   #borrowed = 0
-  /** Serialises changes of the size. */
-  #busy: Promise<unknown> = Promise.resolve()
+  /** Serialises resizing and retries. */
+  readonly #exclusive = serialiser()
+  /** Serialises the file operations within them, between which `retryNested` may release space. */
+  readonly #onFile = serialiser()
 
   constructor(disk: Disk) {
     this.#disk = disk
@@ -107,19 +109,29 @@ export class Reserve {
     if (!isDiskFull(error)) throw error
     return this.#exclusive(async () => {
       this.#low = true
-      const step = bytes + SLACK_BYTES
-      const share = (step * cost.normal) / bytes
+      const share = ((bytes + SLACK_BYTES) * cost.normal) / bytes
       if (cost.intake > 0 || (share > 0 && this.#borrowed + share > this.#peak / 2)) throw error
       this.#borrowed += share
-      while (this.size >= bytes && (await this.#shrink(this.size - step))) {
-        try {
-          return await write()
-        } catch (again) {
-          if (!isDiskFull(again)) throw again
-        }
-      }
-      throw error
+      return this.#releaseFor(error, bytes, write)
     })
+  }
+
+  /** Like `retry`, for a small write that drains the disk and that the write of a `retry` may be waiting for. */
+  async retryNested<T>(error: unknown, bytes: number, write: () => Promise<T>): Promise<T> {
+    if (!isDiskFull(error)) throw error
+    this.#low = true
+    return this.#releaseFor(error, bytes, write)
+  }
+
+  async #releaseFor<T>(error: unknown, bytes: number, write: () => Promise<T>): Promise<T> {
+    while (this.size >= bytes && (await this.#shrink(this.size - bytes - SLACK_BYTES))) {
+      try {
+        return await write()
+      } catch (again) {
+        if (!isDiskFull(again)) throw again
+      }
+    }
+    throw error
   }
 
   close(): Promise<void> {
@@ -129,27 +141,35 @@ export class Reserve {
     })
   }
 
-  async #grow(size: number): Promise<void> {
-    filler ??= createHash('shake256', { outputLength: FILLER_BYTES }).digest()
-    const file = this.#file
-    try {
-      while (file !== undefined && file.size < size) await file.write(filler.subarray(0, size - file.size), file.size)
-    } catch (error) {
-      this.#low ||= isDiskFull(error)
-      throw error
-    }
+  #grow(size: number): Promise<void> {
+    return this.#onFile(async () => {
+      filler ??= createHash('shake256', { outputLength: FILLER_BYTES }).digest()
+      const file = this.#file
+      try {
+        while (file !== undefined && file.size < size) await file.write(filler.subarray(0, size - file.size), file.size)
+      } catch (error) {
+        this.#low ||= isDiskFull(error)
+        throw error
+      }
+    })
   }
 
   /** Returns whether it released anything. */
-  async #shrink(size: number): Promise<boolean> {
-    const before = this.size
-    if (size < before) await this.#file?.truncate(Math.max(0, size)).catch(() => {})
-    return this.size < before
+  #shrink(size: number): Promise<boolean> {
+    return this.#onFile(async () => {
+      const before = this.size
+      if (size < before) await this.#file?.truncate(Math.max(0, size)).catch(() => {})
+      return this.size < before
+    })
   }
+}
 
-  #exclusive<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#busy.then(work)
-    this.#busy = done.catch(() => {})
+/** Returns a function that runs its tasks one after another. */
+function serialiser(): <T>(work: () => Promise<T>) => Promise<T> {
+  let busy: Promise<unknown> = Promise.resolve()
+  return (work) => {
+    const done = busy.then(work)
+    busy = done.catch(() => {})
     return done
   }
 }

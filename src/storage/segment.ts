@@ -93,10 +93,11 @@ export async function createSegment(disk: Disk, number: number, first: number): 
   const name = nameOf(number)
   const file = await disk.open(name + NEW)
   try {
-    await file.write(segmentHeader(first), 0)
+    await file.write(segmentHeader(first, disk.stamp), 0)
     await file.sync()
     await disk.rename(name + NEW, name)
     await disk.sync()
+    await disk.register?.(name)
   } catch (error) {
     await file.close().catch(() => {})
     // Do not leave temporary files on a full disk.

@@ -54,6 +54,10 @@ const NO_CHANGE: readonly Change[] = [{ key: '\0', value: undefined }]
 const offsets: number[] = []
 
 export interface StoreOptions {
+  /** From the folder's manifest. A store without one has an id of zeros. */
+  readonly id?: string | undefined
+  /** Called after each group commit. */
+  readonly onWritten?: (() => void) | undefined
   /** Receives damage reports. */
   readonly report?: StorageReport | undefined
   /** Lets the store drain on a full disk. It must be open; the store sets its size. */
@@ -86,15 +90,19 @@ export async function openStore(disk: Disk, options: StoreOptions = {}): Promise
         else directory.set(key, version, segment, record, payload.length, offset, size)
       })
     },
-    onWritten: (segment, base, last) => store!.written(segment, base, last),
+    onWritten(segment, base, last) {
+      store!.written(segment, base, last)
+      options.onWritten?.()
+    },
     onFailed: () => store!.failed()
   })
   await options.reserve?.refill(Reserve.sizeFor(directory.size, directory.bytes))
-  store = new LogStore(log, directory, version, options.reserve)
+  store = new LogStore(options.id ?? '0'.repeat(32), log, directory, version, options.reserve)
   return store
 }
 
 class LogStore implements Store {
+  readonly id: string
   readonly durable = true
   readonly #log: SegmentLog
   /** The index of committed values. */
@@ -112,7 +120,8 @@ class LogStore implements Store {
   #version: number
   #closed = false
 
-  constructor(log: SegmentLog, directory: KeyDir, version: number, reserve: Reserve | undefined) {
+  constructor(id: string, log: SegmentLog, directory: KeyDir, version: number, reserve: Reserve | undefined) {
+    this.id = id
     this.#log = log
     this.#directory = directory
     this.#version = version

@@ -10,6 +10,8 @@ export type WriteKind = 'intake' | 'normal' | 'drain'
 
 /** A key-value store with atomic batches. It is durable with a data folder, and in memory without one. */
 export interface Store {
+  /** 32 random hexadecimal digits. It is new when the store is created empty. Restarts, backups and copies keep it. */
+  readonly id: string
   /** False for the in-memory store. */
   readonly durable: boolean
   /**
@@ -58,6 +60,15 @@ export interface StorageEvent {
   bytes: number
   /** The file's full path, and what to do. */
   message?: string
+}
+
+/** A starting node found that its data folder is a copy, which may lack the latest writes. */
+export interface RestoredEvent {
+  kind: 'storage-restored'
+  /** Log files that were newer than the copy, under their new names. They can be deleted. */
+  setAside: string[]
+  /** The evidence, and what follows from it. */
+  message: string
 }
 
 export type StorageReport = (event: StorageEvent) => void

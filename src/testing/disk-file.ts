@@ -10,12 +10,18 @@ type Operation = { readonly at: number; readonly bytes: Uint8Array } | { readonl
 
 /** Holds two copies of a file: the bytes that programs read, and the bytes that survive a power loss. */
 export class FileContents {
+  /** Stands for the creation time. No two files of a disk have the same. */
+  readonly createdAt: number
   #visible = new Bytes()
   readonly #durable = new Bytes()
   /** Operations that are visible but not yet durable. */
   #unsynced: Operation[] = []
   /** The number of operations covered by finished syncs. */
   #settled = 0
+
+  constructor(createdAt: number) {
+    this.createdAt = createdAt
+  }
 
   get size(): number {
     return this.#visible.size

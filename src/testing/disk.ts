@@ -31,6 +31,17 @@ const DEFAULT_DISK: DiskConditions = {
 /** The files of a simulated disk at one moment, by path. */
 export type DiskSnapshot = ReadonlyMap<string, Uint8Array>
 
+/** The creation times of the files in snapshots, which a volume snapshot preserves. */
+const creationTimes = new WeakMap<Uint8Array, number>()
+
+/** How `copyBack` treats the files that are on the disk. */
+export interface CopyOptions {
+  /** Overwrites changed files instead of replacing them, as `cp` and `rsync --inplace` do. Default false. */
+  inPlace?: boolean
+  /** Deletes the files that the copy lacks, as `rsync --delete` does. Default true. */
+  deleteOthers?: boolean
+}
+
 /** An atomic directory change. Each path is bound to a file, or removed. */
 type DirectoryChange = readonly (readonly [path: string, contents: FileContents | undefined])[]
 
@@ -48,6 +59,7 @@ export class SimulatedDisk {
   readonly #durable = new Map<string, FileContents>()
   #unsynced: DirectoryChange[] = []
   #incarnation = 0
+  #lastCreatedAt = 0
 
   constructor(random: Random, conditions: Partial<DiskConditions> = {}) {
     this.#random = random
@@ -85,22 +97,58 @@ export class SimulatedDisk {
   }
 
   snapshot(): DiskSnapshot {
-    return new Map(Array.from(this.#visible, ([path, contents]) => [path, contents.read(0, contents.size)]))
+    const snapshot = new Map<string, Uint8Array>()
+    for (const [path, contents] of this.#visible) {
+      const bytes = contents.read(0, contents.size)
+      creationTimes.set(bytes, contents.createdAt)
+      snapshot.set(path, bytes)
+    }
+    return snapshot
   }
 
-  /** Replaces every file. A node that has the disk attached loses it. */
+  /** Replaces every file as a volume snapshot does, with its creation time. A node that has the disk attached loses it. */
   restore(snapshot: DiskSnapshot): void {
+    this.erase()
+    for (const [path, bytes] of snapshot) this.#put(path, bytes, creationTimes.get(bytes))
+  }
+
+  /** Puts a snapshot back file by file, as `rsync` does: equal files stay as they are. The node must be down. */
+  copyBack(snapshot: DiskSnapshot, { inPlace = false, deleteOthers = true }: CopyOptions = {}): void {
+    if (deleteOthers) for (const path of this.files().keys()) if (!snapshot.has(path)) this.delete(path)
+    for (const [path, bytes] of snapshot) {
+      const present = this.#visible.get(path)
+      const equal = present !== undefined && Buffer.compare(present.read(0, present.size), bytes) === 0
+      this.#put(path, bytes, equal || inPlace ? present?.createdAt : undefined)
+    }
+  }
+
+  /** Deletes a file for good. The node must be down. */
+  delete(path: string): void {
+    this.#unsynced = this.#unsynced.map((change) => change.filter(([changed]) => changed !== path))
+    this.#visible.delete(path)
+    this.#durable.delete(path)
+  }
+
+  /** Deletes every file. A node that has the disk attached loses it. */
+  erase(): void {
     this.#incarnation++
     this.#unsynced = []
     this.#visible.clear()
     this.#durable.clear()
-    for (const [path, bytes] of snapshot) {
-      const contents = new FileContents()
-      contents.write(bytes, 0)
-      contents.sync(contents.operations)
-      this.#visible.set(path, contents)
-      this.#durable.set(path, contents)
-    }
+  }
+
+  #put(path: string, bytes: Uint8Array, createdAt = this.#lastCreatedAt + 1): void {
+    this.#lastCreatedAt = Math.max(this.#lastCreatedAt, createdAt)
+    const contents = new FileContents(createdAt)
+    contents.write(bytes, 0)
+    contents.sync(contents.operations)
+    this.delete(path)
+    this.#visible.set(path, contents)
+    this.#durable.set(path, contents)
+  }
+
+  createdAt(path: string): number | undefined {
+    return this.#visible.get(path)?.createdAt
   }
 
   /** The size of each file, by path. */
@@ -116,7 +164,7 @@ export class SimulatedDisk {
     const known = this.#visible.get(path)
     if (known !== undefined) return known
     this.refuseReadOnly()
-    const contents = new FileContents()
+    const contents = new FileContents(++this.#lastCreatedAt)
     this.rename([[path, contents]])
     return contents
   }
@@ -224,6 +272,10 @@ class Attached implements Disk {
   list(): Promise<string[]> {
     const paths = () => [...this.#disk.files().keys()].filter((path) => isIn(this.#folder, path))
     return this.#after(0, () => paths().map((path) => path.slice(this.#folder.length)))
+  }
+
+  createdAt(name: string): Promise<number | undefined> {
+    return this.#after(0, () => this.#disk.createdAt(this.#folder + name))
   }
 
   open(name: string): Promise<DiskFile> {

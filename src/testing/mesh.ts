@@ -7,10 +7,13 @@ import { assemble } from '../node/assemble.ts'
 import { type NodeOptions, resolveConfig } from '../node/config/config.ts'
 import type { Node } from '../node/node.ts'
 import { openTracer } from '../node/open-tracer.ts'
-import { repairDisk } from '../storage/integrity.ts'
+import { FolderFiles } from '../storage/folder-files.ts'
+import type { Damage } from '../storage/integrity.ts'
+import { repairFolder } from '../storage/open-folder.ts'
 import type { DiskConditions, DiskSnapshot, SimulatedDisk } from './disk.ts'
 import type { NetworkConditions } from './medium.ts'
 import { checkDuration, checkMeshOptions } from './options.ts'
+import { seededRng } from './random.ts'
 import type { Trace } from './trace.ts'
 import { Waits } from './waits.ts'
 import { watchNode } from './watched-node.ts'
@@ -237,12 +240,16 @@ export class Mesh implements AsyncDisposable {
   }
 
   /** Crashes a node and repairs its disk as `phoenix data repair` does. `restart` starts the node again. */
-  async repair(i: number): ReturnType<typeof repairDisk> {
+  async repair(i: number): Promise<Damage[]> {
     const disk = this.#disk(i)
     if (this.#addresses.has(i)) this.crash(i)
     const attached = disk.attach(this.#world.time.clock())
-    await this.run(markRestored(attached.folder('groups')))
-    return this.run(repairDisk(attached))
+    const folder = new FolderFiles(attached, attached.folder('groups'))
+    const peer = String(this.nodes[i]!.peerId)
+    const rng = seededRng(`${peer}/repair/${this.now}`)
+    const damage = await this.run(repairFolder({ folder, peer, rng, markRestored }))
+    // A simulated disk has the store at its root.
+    return damage.map((found) => ({ ...found, file: found.file.replace(/^store\//, '') }))
   }
 
   #disk(i: number): SimulatedDisk {

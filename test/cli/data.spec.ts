@@ -6,12 +6,16 @@ import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { gunzipSync, gzipSync } from 'node:zlib'
+import { markRestored } from '../../src/consensus/replica/restore-marker.ts'
 import { createNode, type Node } from '../../src/index.ts'
+import { loadIdentity } from '../../src/network/identity.ts'
 import { packArchive } from '../../src/storage/archive.ts'
 import { FileDisk } from '../../src/storage/file-disk.ts'
+import { FolderFiles } from '../../src/storage/folder-files.ts'
 import { FolderSnapshot } from '../../src/storage/folder-snapshot.ts'
+import { openFolder } from '../../src/storage/open-folder.ts'
 import { openLog } from '../../src/storage/open-log.ts'
-import { openStore } from '../../src/storage/store.ts'
+import { systemRng } from '../../src/system/random.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { needs } from '../kit/programs.ts'
@@ -160,7 +164,16 @@ describe('phoenix data', () => {
   })
 
   it('takes consistent backups while the store rolls over and compacts', async () => {
-    const store = await openStore(new FileDisk('data/store'), { segmentBytes: 2_048 })
+    const { peer } = await loadIdentity('data')
+    const open = (path: string) =>
+      openFolder({
+        folder: FolderFiles.in(new FileDisk(path)),
+        peer,
+        rng: systemRng,
+        markRestored,
+        segmentBytes: 2_048
+      })
+    const { store, close } = await open('data')
     await store.write([{ key: 'cold', value: Buffer.from('kept') }])
     let acknowledged = 0
     let running = true
@@ -175,8 +188,8 @@ describe('phoenix data', () => {
         const before = acknowledged
         assert.equal((await phoenix('data backup file')).stderr.includes('ERR_'), false)
         await phoenix(`data restore file --data copy-${i}`)
-        const copy = await openStore(new FileDisk(`copy-${i}/store`))
-        const [cold, count] = [await copy.get('cold'), await copy.get('count')].map((value) =>
+        const copy = await open(`copy-${i}`)
+        const [cold, count] = [await copy.store.get('cold'), await copy.store.get('count')].map((value) =>
           String(Buffer.from(value!))
         )
         await copy.close()
@@ -186,7 +199,7 @@ describe('phoenix data', () => {
     } finally {
       running = false
       await writer
-      await store.close()
+      await close()
     }
   })
 

@@ -34,6 +34,10 @@ export class VolatileDisk implements Disk {
     return [...(await this.#known())]
   }
 
+  async folders(): Promise<string[]> {
+    return (await this.#disk.folders?.()) ?? []
+  }
+
   async open(name: string): Promise<DiskFile> {
     const names = await this.#known()
     let file = this.#files.get(name)

@@ -80,7 +80,7 @@ describe('the data folder of a node', () => {
     assert.equal(await readFile(join(folder.path, 'store'), 'utf8'), 'not a folder')
   })
 
-  it('has markers that reveal a lost or rolled-back store to a group member', async () => {
+  it('is refused if its store alone is lost or rolled back', async () => {
     await using folder = await temporaryFolder()
     const store = join(folder.path, 'store')
     const life = async (deed: (group: KeyValueGroup) => Promise<unknown> = async () => {}): Promise<void> => {
@@ -91,9 +91,8 @@ describe('the data folder of a node', () => {
     await cp(store, `${store}.copy`, { recursive: true })
     await life(async (group) => assert.equal(await group.read('x'), 1))
     await rm(store, { recursive: true })
-    const forgotten = refusesWith({ code: 'ERR_CORRUPT', details: { key: 'dataDir', group: 'config' } })
+    const forgotten = refusesWith({ code: 'ERR_CORRUPT', details: { key: 'dataDir', reason: 'missing' } })
     await assert.rejects(life(), forgotten)
-    await rm(store, { recursive: true })
     await cp(`${store}.copy`, store, { recursive: true })
     await assert.rejects(life(), forgotten)
   })

@@ -143,7 +143,7 @@ describe('SpillQueue', () => {
         }
         return file
       }
-      return new Proxy(disk, { get: (_, key) => (key === 'open' ? opened : Reflect.get(disk, key).bind?.(disk)) })
+      return new Proxy(disk, { get: (_, key) => (key === 'open' ? opened : Reflect.get(disk, key)?.bind?.(disk)) })
     }
     const life = new Life(new SimulatedDisk(seeded(1)), time, watched)
     for (let id = 0; id < 10; id++) life.push(id, false)

@@ -4,7 +4,10 @@ import { access, constants, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { IDENTITY_FILE, readIdentity } from '../../network/identity.ts'
-import { verifyData } from '../../node/data-folder.ts'
+import { damageError, verifyData } from '../../node/data-folder.ts'
+import { FileDisk } from '../../storage/file-disk.ts'
+import { checkFolder } from '../../storage/folder-check.ts'
+import { FolderFiles } from '../../storage/folder-files.ts'
 import { checkOwner } from '../../system/control/ownership.ts'
 import { looseMode } from '../../system/private-file.ts'
 import { type Check, failure, ok, reasonOf, warning } from './types.ts'
@@ -40,7 +43,11 @@ export const identity: Check = async ({ dataDir, security }) => {
   if (dataDir === undefined) return []
   const file = join(dataDir, IDENTITY_FILE)
   const found = await stat(file).catch(() => undefined)
-  if (found === undefined) return [ok('identity', 'none yet: the first start creates one')]
+  if (found === undefined) {
+    const state = await checkFolder(FolderFiles.in(new FileDisk(dataDir))).catch(() => undefined)
+    // The check of the stored data reports a key that is lost.
+    return state?.used ? [] : [ok('identity', 'none yet: the first start creates one')]
+  }
   try {
     const mode = looseMode(found.mode)
     if (mode !== undefined) {
@@ -52,7 +59,11 @@ export const identity: Check = async ({ dataDir, security }) => {
     return [ok('identity', `${known?.peer}${known?.encrypted ? ', encrypted' : ''}`)]
   } catch (error) {
     return [
-      failure('identity', reasonOf(error), `restore ${file} from a backup, or move it away to start as a new node`)
+      failure(
+        'identity',
+        reasonOf(error),
+        `restore ${file} from a backup, or use an empty folder to start as a new node`
+      )
     ]
   }
 }
@@ -61,7 +72,12 @@ export const storedData: Check = async ({ dataDir }, signal) => {
   if (dataDir === undefined) return []
   try {
     const { files, damage } = await verifyData(dataDir, { signal })
-    // The identity has a check of its own.
+    const [first] = damage
+    if (first?.file === IDENTITY_FILE && first.reason !== undefined) {
+      const remedy = 'put the right key back, or use an empty folder to start as a new node'
+      return [failure('stored data', `ERR_CORRUPT: ${damageError(dataDir, first).message}`, remedy)]
+    }
+    // A damaged identity has a check of its own.
     const damaged = new Set(damage.filter(({ file }) => file !== IDENTITY_FILE).map(({ file }) => join(dataDir, file)))
     if (damaged.size === 0) return [ok('stored data', `${files} files verified`)]
     const remedy = `stop the node and run \`phoenix data repair --data ${dataDir}\`, or restore a backup`

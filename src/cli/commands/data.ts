@@ -1,6 +1,7 @@
 /** `phoenix data`: backs up, restores, verifies and repairs a data folder. */
 
 import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
+import { FAULTS } from '../../storage/errors.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'
 import { withData } from '../options.ts'
@@ -41,8 +42,8 @@ export const data: Register = (program, cli) => {
       output.note('The folder has the identity of the original node. Stop that node before you start this one.')
     })
 
-  withData(group.command('verify').description('Check a running or stopped node for damaged files'))
-    .addHelpText('after', '\nChanges nothing. The exit code is 1 if a file is damaged.')
+  withData(group.command('verify').description('Check a running or stopped node for missing and damaged files'))
+    .addHelpText('after', '\nChanges nothing. The exit code is 1 if a file is missing or damaged.')
     .action(async (flags: Flags) => {
       const { verifyData, damageError } = await load()
       const output = new Output(cli, flags)
@@ -79,9 +80,10 @@ function optionsOf({ env, signal }: Cli, output: Output): MaintenanceOptions {
   }
 }
 
-function describe({ file, offset, bytes, keys, loss, original }: DamageReport): string {
+function describe({ file, offset, bytes, keys, loss, original, reason }: DamageReport): string {
+  const range = bytes === 0 ? `unreadable from byte ${offset}` : `${bytes} damaged bytes from byte ${offset}`
   const lines = [
-    bytes === 0 ? `${file}: unreadable from byte ${offset}` : `${file}: ${bytes} damaged bytes from byte ${offset}`,
+    reason === undefined ? `${file}: ${range}` : `${file} ${FAULTS[reason]}`,
     ...keys.map((key) => `  key       ${key}`),
     ...loss.map((text) => `  loss      ${text}`)
   ]

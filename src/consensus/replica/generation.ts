@@ -10,7 +10,8 @@ import { corrupt } from './records.ts'
  * file outside it. If the store's value is lower, votes and entries that peers rely on are gone.
  *
  * A copy of the whole folder has matching counters. So the store also records when the marker file was created, which
- * copying cannot preserve. The stored value is `COUNTER` or `COUNTER CREATED_MS`.
+ * copying cannot preserve. This covers folders that were last used by a release without a manifest. The stored
+ * value is `COUNTER` or `COUNTER CREATED_MS`.
  */
 export class Generation {
   readonly #store: Store

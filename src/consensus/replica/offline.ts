@@ -1,7 +1,10 @@
 import { FileDisk } from '../../storage/file-disk.ts'
+import { FolderFiles } from '../../storage/folder-files.ts'
 import { lockFolder } from '../../storage/folder-lock.ts'
-import { openStore } from '../../storage/store.ts'
+import { openFolder } from '../../storage/open-folder.ts'
+import { systemRng } from '../../system/random.ts'
 import { planRecovery, type RecoveryPlan } from './recovery-plan.ts'
+import { markRestored } from './restore-marker.ts'
 
 /** Locks a data folder while `use` decides on a recovery. Rejects with `ERR_CONFIG` if a node runs on the folder. */
 export async function withRecoveryPlan(
@@ -11,11 +14,11 @@ export async function withRecoveryPlan(
   use: (plan: RecoveryPlan) => Promise<void>
 ): Promise<void> {
   await using _lock = await lockFolder(dataDir)
-  const folder = new FileDisk(dataDir)
-  const store = await openStore(folder.folder('store'))
+  const folder = FolderFiles.in(new FileDisk(dataDir))
+  const { store, marks, close } = await openFolder({ folder, peer: self, rng: systemRng, markRestored })
   try {
-    await use(await planRecovery(store, folder.folder('groups'), group, self))
+    await use(await planRecovery(store, marks, group, self))
   } finally {
-    await store.close()
+    await close()
   }
 }

@@ -117,6 +117,7 @@ describe('a replica’s store', () => {
     const inner = createMemoryStore()
     const keys: string[] = []
     const slow: Store = {
+      id: inner.id,
       durable: true,
       version: (key) => inner.version(key),
       get: (key) => inner.get(key),

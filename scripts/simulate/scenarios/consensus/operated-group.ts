@@ -4,10 +4,12 @@ import type { Disk } from '../../../../src/base/ports.ts'
 import { planRecovery } from '../../../../src/consensus/replica/recovery-plan.ts'
 import { markRestored } from '../../../../src/consensus/replica/restore-marker.ts'
 import type { KeyValueGroup, NodeEvent } from '../../../../src/index.ts'
-import { openStore } from '../../../../src/storage/store.ts'
+import { FolderFiles } from '../../../../src/storage/folder-files.ts'
+import { openFolder } from '../../../../src/storage/open-folder.ts'
 import type { Store } from '../../../../src/storage/types.ts'
 import type { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { Mesh } from '../../../../src/testing/mesh.ts'
+import { seededRng } from '../../../../src/testing/random.ts'
 import { World, type WorldOptions } from '../../../../src/testing/world.ts'
 
 export const GROUP = 'config'
@@ -58,33 +60,15 @@ export class OperatedGroup implements AsyncDisposable {
   /** Stops the node, copies its folder and starts it again. */
   async backup(i: number): Promise<Backup> {
     this.crash(i)
-    const files = new Map<string, Uint8Array>()
-    for (const [path, size] of this.#disk(i).files()) {
-      const [folder, name] = this.#locate(i, path)
-      files.set(path, new Uint8Array(await this.mesh.run(folder.open(name).then((file) => file.read(0, size)))))
-    }
+    const files = this.mesh.snapshot(i)
     await this.restart(i)
     return files
   }
 
-  /** Stops the node and replaces its folder, as `cp -r` does. */
+  /** Stops the node and rolls its volume back to a snapshot, which the node cannot notice by itself. */
   async copyBack(i: number, backup: Backup): Promise<void> {
     this.crash(i)
-    const replace = async (): Promise<void> => {
-      for (const path of this.#disk(i).files().keys()) {
-        const [folder, name] = this.#locate(i, path)
-        await folder.remove(name)
-        await folder.sync()
-      }
-      for (const [path, bytes] of backup) {
-        const [folder, name] = this.#locate(i, path)
-        const file = await folder.open(name)
-        await file.write(bytes, 0)
-        await file.sync()
-        await folder.sync()
-      }
-    }
-    await this.mesh.run(replace())
+    this.mesh.restore(i, backup)
   }
 
   /** Stops the node and replaces its folder, as `phoenix data restore` does. */
@@ -105,8 +89,11 @@ export class OperatedGroup implements AsyncDisposable {
   async offline(i: number, use: (store: Store, marks: Disk) => Promise<void>): Promise<void> {
     this.crash(i)
     const root = this.#root(i)
-    const store = await this.mesh.run(openStore(root))
-    await this.mesh.run(use(store, root.folder('groups')).finally(() => store.close()))
+    const folder = new FolderFiles(root, root.folder('groups'))
+    const peer = this.peers([i])[0]!
+    const rng = seededRng(`${peer}/offline/${this.mesh.now}`)
+    const { store, marks, close } = await this.mesh.run(openFolder({ folder, peer, rng, markRestored }))
+    await this.mesh.run(use(store, marks).finally(close))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -127,12 +114,6 @@ export class OperatedGroup implements AsyncDisposable {
 
   #root(i: number): Disk {
     return this.#disk(i).attach(this.#world.time.clock(0))
-  }
-
-  #locate(i: number, path: string): [folder: Disk, name: string] {
-    const names = path.split('/').filter(Boolean)
-    const name = names.pop()!
-    return [names.reduce((disk, folder) => disk.folder(folder), this.#root(i)), name]
   }
 }
 
