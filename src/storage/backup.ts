@@ -16,6 +16,8 @@ import { RESTORE_STAGING } from './folder-lock.ts'
 import type { FolderSnapshot } from './folder-snapshot.ts'
 
 const CHUNK_BYTES = 262_144
+/** Deflate cannot shrink anything further. A pipe has no size, so this bounds only a regular file. */
+const MAX_GZIP_RATIO = 1_032
 
 /** Writes a snapshot as a gzipped archive of mode 600. `file` is replaced only once the archive is on disk. */
 export async function writeBackup(snapshot: FolderSnapshot, file: string): Promise<{ bytes: number; sha256: string }> {
@@ -60,7 +62,8 @@ export interface RestoreOptions {
  * Unpacks a backup into an empty or missing folder and returns the number of files. A failure leaves nothing behind.
  */
 export async function restoreBackup(file: string, target: string, options: RestoreOptions): Promise<number> {
-  const { size } = await stat(file)
+  const stats = await stat(file)
+  const size = stats.isFile() ? stats.size : 0
   await assertEmpty(target)
   const created = await makeFolder(target)
   // The staging folder is inside the target, which may be a mount point. No node starts while it exists.
@@ -77,7 +80,7 @@ export async function restoreBackup(file: string, target: string, options: Resto
     }
     await new FileDisk(target).sync()
     await rmdir(staging)
-    for (const folder of [target, ...created.map(dirname)]) await new FileDisk(folder).sync()
+    await new FileDisk(target).sync()
     return files
   } catch (error) {
     for (const path of [...moved, staging]) await rm(path, { recursive: true, force: true })
@@ -99,7 +102,7 @@ async function assertEmpty(target: string, except?: string): Promise<void> {
 }
 
 async function* readBackup(file: string, size: number, { roots, onProgress }: RestoreOptions): AsyncGenerator<Piece> {
-  const reader = new ArchiveReader(roots)
+  const reader = new ArchiveReader(roots, size === 0 ? undefined : size * MAX_GZIP_RATIO)
   const input = createReadStream(file, { highWaterMark: CHUNK_BYTES })
   const gunzip = createGunzip({ chunkSize: CHUNK_BYTES })
   // The loop below gets the errors of both streams.

@@ -49,7 +49,9 @@ export async function* stream<Name extends keyof Streams>(
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
   let partial = ''
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-    const lines = (partial + chunk.value).split('\n')
+    // Splitting only the new text keeps a long line linear.
+    const lines = chunk.value.split('\n')
+    lines[0] = partial + lines[0]
     partial = lines.pop()!
     for (const line of lines) {
       const item = JSON.parse(line)
