@@ -50,7 +50,7 @@ export class FileDisk implements Disk {
   }
 
   async open(name: string): Promise<DiskFile> {
-    await this.#make()
+    await makeFolder(this.path)
     const fd = await openAs(join(this.path, name), FLAGS)
     return new OpenFile(fd, fstatSync(fd).size)
   }
@@ -69,11 +69,6 @@ export class FileDisk implements Disk {
 
   folder(name: string): Disk {
     return new FileDisk(join(this.path, name))
-  }
-
-  async #make(): Promise<void> {
-    // A new folder is durable only once its parent is synced.
-    for (const made of await makeFolder(this.path)) await syncFolder(dirname(made))
   }
 }
 

@@ -4,29 +4,42 @@ import { mkdir, open, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 
 /**
- * Creates a folder and its missing parents with mode 0700, and returns those created, outermost first. `mkdir` with
- * `recursive` is avoided because it loops forever under folders such as /proc, which report ENOENT.
+ * Creates a folder and its missing parents durably with mode 0700, and returns those created, outermost first. Others
+ * may be creating them too. `mkdir` with `recursive` is avoided because it loops forever under folders such as /proc,
+ * which report ENOENT.
  */
 export async function makeFolder(path: string): Promise<string[]> {
   const folder = resolve(path)
-  const made = await make(folder)
-  if (made !== 'orphan') return made ? [folder] : []
+  try {
+    if (!(await make(folder))) return []
+    await syncParent(folder)
+    return [folder]
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(folder) === folder) throw error
+  }
   const above = await makeFolder(dirname(folder))
-  await mkdir(folder, { mode: 0o700 })
-  return [...above, folder]
+  const made = await make(folder)
+  // If somebody else was faster, their sync may not have finished.
+  await syncParent(folder)
+  return made ? [...above, folder] : above
 }
 
-/** Returns false if the folder exists, and 'orphan' if its parent is missing. */
-async function make(folder: string): Promise<boolean | 'orphan'> {
+/** Returns false if the folder exists. */
+async function make(folder: string): Promise<boolean> {
   try {
     await mkdir(folder, { mode: 0o700 })
     return true
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT' && dirname(folder) !== folder) return 'orphan'
-    if (code === 'EEXIST' && (await stat(folder)).isDirectory()) return false
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST' && (await stat(folder)).isDirectory()) return false
     throw error
   }
+}
+
+/** A parent that this user may write to but not read cannot be synced. */
+function syncParent(folder: string): Promise<void> {
+  return syncFolder(dirname(folder)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EACCES') throw error
+  })
 }
 
 /** Writes all of the files or none, and never replaces an existing one. Returns their paths. */

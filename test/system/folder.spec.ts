@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { stat, writeFile } from 'node:fs/promises'
+import { type FileHandle, open, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { mock } from 'node:test'
 import { makeFolder } from '../../src/system/folder.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 
@@ -11,6 +12,27 @@ describe('makeFolder', () => {
     assert.deepEqual(await makeFolder(path), [join(folder.path, 'a'), path])
     assert.equal((await stat(path)).mode & 0o777, 0o700)
     assert.deepEqual(await makeFolder(path), [])
+  })
+
+  it('lets callers race for the same parents, and reports each folder to one of them', async () => {
+    await using folder = await temporaryFolder()
+    const names = ['a/b/c/one', 'a/b/c/one', 'a/b/c/two', 'a/b/three']
+    const made = await Promise.all(names.map((name) => makeFolder(join(folder.path, name))))
+    assert.deepEqual(
+      made.flat().sort(),
+      ['a', 'a/b', 'a/b/c', 'a/b/c/one', 'a/b/c/two', 'a/b/three'].map((name) => join(folder.path, name))
+    )
+  })
+
+  it('syncs the parent of each folder that it creates', async () => {
+    await using folder = await temporaryFolder()
+    await using handle = await open(folder.path)
+    const synced: number[] = []
+    const sync = mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: FileHandle) {
+      synced.push((await this.stat()).ino)
+    })
+    await makeFolder(join(folder.path, 'a', 'b')).finally(() => sync.mock.restore())
+    assert.deepEqual(synced, [(await handle.stat()).ino, (await stat(join(folder.path, 'a'))).ino])
   })
 
   it('fails if the folder cannot be created, even under a parent that reports ENOENT', async () => {

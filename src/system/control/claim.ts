@@ -1,14 +1,17 @@
 /** Locks a data folder by binding a Unix socket in it, or a named pipe on Windows. */
 
-import { chmodSync } from 'node:fs'
+import { once } from 'node:events'
+import { chmodSync, statSync } from 'node:fs'
 import { lstat, unlink } from 'node:fs/promises'
 import { createConnection, createServer, type Server } from 'node:net'
 import { dirname, resolve } from 'node:path'
-import { isMainThread } from 'node:worker_threads'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { MeshError } from '../../../protocols/errors.ts'
 import { makeFolder } from '../folder.ts'
 import { protectFolder } from './ownership.ts'
 import { type SocketAddress, socketAddress } from './path.ts'
+
+const WRITABLE_BY_OTHERS = 0o022
 
 /**
  * Listens on a socket that only this user can open, replacing a stale one. Throws `ERR_CONFIG` if a live process holds
@@ -65,24 +68,41 @@ function addressOf(path: string): SocketAddress {
 }
 
 /** Resolves with the error code, or undefined on success. */
-function listen(server: Server, path: string): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const settle = (error?: NodeJS.ErrnoException) => {
-      server.off('listening', settle).off('error', settle)
-      resolve(error === undefined ? undefined : (error.code ?? error.message))
-    }
-    server.once('listening', settle).once('error', settle)
-    // `listen` binds synchronously, so the socket never exists with wider permissions.
-    const mask = isMainThread ? process.umask(0o177) : undefined
-    try {
-      // Without `exclusive`, node:cluster gives every worker the same socket, and each would hold the lock.
-      server.listen({ path, exclusive: true })
-    } finally {
-      if (mask !== undefined) process.umask(mask)
-    }
-    // Worker threads cannot change the umask, so restrict the mode right after binding.
-    if (mask === undefined && server.listening && process.platform !== 'win32') chmodSync(path, 0o600)
-  })
+async function listen(server: Server, path: string): Promise<string | undefined> {
+  try {
+    // Without `exclusive`, node:cluster gives every worker the same socket, and each would hold the lock.
+    server.listen({ path, exclusive: true })
+    await once(server, 'listening')
+    if (process.platform !== 'win32') await restrict(server, path)
+    return undefined
+  } catch (error) {
+    if (server.listening) server.close()
+    const { code, message } = error as NodeJS.ErrnoException
+    return code ?? message
+  }
+}
+
+/**
+ * Gives a socket that was just bound mode 600. The umask belongs to the application, and may have let other users
+ * connect in between. Their connections have not been accepted yet, and are dropped.
+ */
+async function restrict(server: Server, path: string): Promise<void> {
+  const { mode } = statSync(path)
+  chmodSync(path, 0o600)
+  if ((mode & WRITABLE_BY_OTHERS) === 0) return
+  const { maxConnections } = server
+  let dropped = true
+  const onDrop = (): void => {
+    dropped = true
+  }
+  server.on('drop', onDrop).maxConnections = 0
+  while (dropped) {
+    dropped = false
+    // The event loop polls for connections at least once between two of these.
+    await nextTurn()
+    await nextTurn()
+  }
+  server.off('drop', onDrop).maxConnections = maxConnections
 }
 
 /** Refuses to remove anything but a socket. */

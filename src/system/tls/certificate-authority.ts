@@ -1,9 +1,10 @@
 /** A minimal certificate authority, stored as a certificate, a key and a revocation list in one folder. */
 
 import { createPrivateKey, KeyObject, type webcrypto } from 'node:crypto'
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { readFile, rename, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { MeshError } from '../../../protocols/errors.ts'
+import { makeFolder, syncFolder } from '../folder.ts'
 import {
   ALGORITHM,
   certificateFor,
@@ -29,7 +30,7 @@ export class CertificateAuthority {
 
   /** Rejects with `ERR_IDENTITY` if one exists, since replacing it would invalidate its certificates. */
   static async create(folder: string, name: string, days: number): Promise<CertificateAuthority> {
-    await mkdir(folder, { recursive: true, mode: 0o700 })
+    await makeFolder(folder)
     const keys = await newKeys()
     await writeSecret(join(folder, AUTHORITY.key), keys.privateKey)
     const certificate = await rootCertificate(name, keys, days)
@@ -104,14 +105,15 @@ function secretOf(key: webcrypto.CryptoKey): string {
 
 async function writeSecret(path: string, key: webcrypto.CryptoKey): Promise<void> {
   try {
-    await writeFile(path, secretOf(key), { mode: 0o600, flag: 'wx' })
+    await writeFile(path, secretOf(key), { mode: 0o600, flag: 'wx', flush: true })
   } catch (cause) {
     throw new MeshError('ERR_IDENTITY', `${path} already exists or cannot be written`, { cause })
   }
 }
 
-/** Replaces a file atomically. */
+/** Replaces a file atomically and durably. */
 async function replace(path: string, text: string, mode = 0o644): Promise<void> {
-  await writeFile(`${path}.new`, text, { mode })
+  await writeFile(`${path}.new`, text, { mode, flush: true })
   await rename(`${path}.new`, path)
+  await syncFolder(dirname(path))
 }

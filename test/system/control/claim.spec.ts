@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
+import { chmodSync, statSync } from 'node:fs'
 import { link, readdir } from 'node:fs/promises'
-import { createServer, type Server } from 'node:net'
+import { createConnection, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { claim } from '../../../src/system/control/claim.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
@@ -23,6 +24,27 @@ async function deadSocket(path: string): Promise<void> {
 }
 
 describe('the data folder lock', () => {
+  it('drops connections that a loose umask admitted before the socket became private', async () => {
+    await using folder = await temporaryFolder()
+    const path = join(folder.path, 'loose.sock')
+    let accepted = 0
+    await using server = createServer((socket) => {
+      accepted++
+      socket.end()
+    })
+    const connect = () => once(createConnection(path).resume(), 'close').catch(() => {})
+    const early: Promise<unknown>[] = []
+    server.once('listening', () => {
+      chmodSync(path, 0o777)
+      early.push(connect(), connect(), connect())
+    })
+    await claim(server, path)
+    await Promise.all(early)
+    assert.deepEqual([early.length, accepted, statSync(path).mode & 0o777], [3, 0, 0o600])
+    await connect()
+    assert.equal(accepted, 1)
+  })
+
   it('has one winner when many race for a stale socket', async () => {
     await using folder = await temporaryFolder()
     for (let round = 0; round < 20; round++) {
