@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { gunzipSync, gzipSync } from 'node:zlib'
@@ -112,6 +112,40 @@ describe('phoenix data', () => {
     await assertDelivers(['order-one', 'order-three'])
   })
 
+  it('names what is missing, keeps the backup, and repairs everything but a key', async () => {
+    await (await nodeWithBacklog()).stop()
+    await follow('Back up')
+    const backup = await readFile('node.tar.gz')
+    const named = {
+      'identity.key': /identity\.key/,
+      store: /store\/0+1\.log/,
+      'store/publications': /publications\/0+1\.log/,
+      'groups/manifest': /groups\/manifest/
+    }
+    for (const [path, name] of Object.entries(named)) {
+      await rename(join(dataDir, path), 'away')
+      const verified = await phoenix('data verify')
+      assert.equal(verified.code, 1, path)
+      assert.match(verified.stdout, new RegExp(`${name.source} is missing`))
+      assert.match((await follow('Back up')).stderr, name)
+      await rename('away', join(dataDir, path))
+    }
+    await rename('data/identity.key', 'away')
+    assert.match((await phoenix('doctor --data data')).stdout, /failure +stored data: .*identity\.key is missing/)
+    assert.match((await phoenix('data repair')).stderr, /cannot rebuild a key/)
+    assert.match((await phoenix('keys generate')).stderr, /identity\.key is missing/)
+    await rename('away', 'data/identity.key')
+
+    await rm('data/store/publications', { recursive: true })
+    assert.match((await phoenix('data repair')).stdout, /is missing\n.*may miss publications/)
+    await assertDelivers(ORDERS)
+
+    for (const name of ['store', 'groups']) await rm(join(dataDir, name), { recursive: true })
+    assert.match((await follow('Back up')).stderr, /holds no store/)
+    assert.deepEqual(await readFile('node.tar.gz'), backup)
+    assert.equal((await phoenix('data backup key.tar.gz')).code, 0)
+  })
+
   it('verifies every kind of file', async () => {
     {
       await using node = await nodeWithBacklog()
@@ -144,6 +178,10 @@ describe('phoenix data', () => {
       truncated: good.subarray(0, -1),
       flipped: good.map((byte, i) => (i === 300 ? byte ^ 1 : byte)),
       edited: gzipSync(Buffer.from(tar.toString('latin1').replace('order-one', 'order-ONE'), 'latin1')),
+      blank: gzipSync(Buffer.alloc(2 ** 20)),
+      trailing: gzipSync(Buffer.concat([tar, Buffer.from('junk')])),
+      appended: Buffer.concat([good, Buffer.from('junk')]),
+      nested: gzipSync(good),
       partial: gzipSync(tar.subarray(0, 1_024)),
       escaping: gzipSync(await buffer(packArchive(source, ['store/../../../outside'])))
     }

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict'
-import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, cp, mkdir, readdir, readFile, rename, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { mock } from 'node:test'
+import { readFiles } from '../../scripts/upgrade/fixtures.ts'
 import type { Disk } from '../../src/base/ports.ts'
 import { openControlSocket } from '../../src/cli/serve.ts'
 import { createNode, type KeyValueGroup } from '../../src/index.ts'
+import { loadIdentity } from '../../src/network/identity.ts'
 import { createNodeOn } from '../../src/node/create.ts'
+import { FileDisk } from '../../src/storage/file-disk.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { hostProcess } from '../kit/host-process.ts'
 
@@ -95,6 +99,71 @@ describe('the data folder of a node', () => {
     await assert.rejects(life(), forgotten)
     await cp(`${store}.copy`, store, { recursive: true })
     await assert.rejects(life(), forgotten)
+  })
+
+  it('is opened without touching the umask, which belongs to the application', async () => {
+    await using folder = await temporaryFolder()
+    const umask = mock.method(process, 'umask')
+    try {
+      await using _door = await openControlSocket(folder.path)
+      await using _node = await createNode({ dataDir: folder.path })
+    } finally {
+      umask.mock.restore()
+    }
+    assert.equal(umask.mock.callCount(), 0)
+  })
+
+  it('is refused unchanged if its key is missing or belongs to another node', async () => {
+    await using folder = await temporaryFolder()
+    const [own, other] = [join(folder.path, 'own'), join(folder.path, 'other')]
+    for (const dataDir of [own, other]) await (await createNode({ dataDir })).stop()
+    const refuses = async (message: RegExp, security = {}): Promise<void> => {
+      const before = readFiles(own)
+      await assert.rejects(createNode({ dataDir: own, security }), { code: 'ERR_IDENTITY', message })
+      assert.deepEqual(readFiles(own), before)
+    }
+    await rm(join(own, 'identity.key'))
+    await refuses(/identity\.key is missing, but the folder holds the data of 12D3/)
+    await cp(join(other, 'identity.key'), join(own, 'identity.key'))
+    await refuses(/belongs to 12D3/)
+    await refuses(/belongs to 12D3/, { passphrase: 'would encrypt the key' })
+  })
+
+  it('may hold only a link to a read-only key, but not a link to nothing', async () => {
+    await using folder = await temporaryFolder()
+    const [dataDir, secret] = [join(folder.path, 'data'), join(folder.path, 'secret')]
+    await mkdir(dataDir)
+    await symlink(join(secret, 'identity.key'), join(dataDir, 'identity.key'))
+    await assert.rejects(createNode({ dataDir }), { code: 'ERR_IDENTITY', message: /link to a missing file/ })
+    const { peer } = await loadIdentity(secret)
+    await chmod(join(secret, 'identity.key'), 0o400)
+    await using node = await createNode({ dataDir })
+    assert.equal(String(node.peerId), peer)
+  })
+
+  it('counts as restored after a copy over it, but not after chmod, touch or a rename', async function () {
+    await using folder = await temporaryFolder()
+    const [first, dataDir, copy] = ['first', 'data', 'copy'].map((name) => join(folder.path, name)) as [
+      string,
+      string,
+      string
+    ]
+    const isRestored = async (path: string): Promise<boolean> => {
+      await (await createNode({ dataDir: path, logger: false })).stop()
+      return (await readdir(join(path, 'groups'))).includes('restored')
+    }
+    await isRestored(first)
+    if ((await new FileDisk(join(first, 'groups')).createdAt('manifest')) === undefined) this.skip()
+    await cp(first, copy, { recursive: true })
+    for (const name of Object.keys(readFiles(first))) {
+      await chmod(join(first, name), 0o660)
+      await utimes(join(first, name), new Date(), new Date())
+    }
+    await rename(first, dataDir)
+    assert.equal(await isRestored(dataDir), false)
+    for (const name of Object.keys(readFiles(copy)))
+      await writeFile(join(dataDir, name), await readFile(join(copy, name)))
+    assert.equal(await isRestored(dataDir), true)
   })
 
   it('is refused if it is damaged', async () => {

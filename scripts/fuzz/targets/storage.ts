@@ -2,6 +2,7 @@ import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/se
 import { decodeReference, encodeReference } from '../../../src/delivery/sender/outbox-reference.ts'
 import { ArchiveReader, packArchive } from '../../../src/storage/archive.ts'
 import { encodeBatch, salvageKeys } from '../../../src/storage/batch.ts'
+import { encodeManifest, parseManifest } from '../../../src/storage/manifest.ts'
 import { classifyTail } from '../../../src/storage/torn-write.ts'
 import { type Target, target } from './target.ts'
 
@@ -31,6 +32,22 @@ export const storage: readonly Target[] = [
     },
     inputs: [Buffer.concat(archive)],
     codes: ['ERR_CORRUPT']
+  }),
+  target({
+    name: 'manifest',
+    read: (bytes) => parseManifest(Buffer.from(bytes), 'manifest'),
+    write: encodeManifest,
+    values: [
+      {
+        id: '0123456789abcdef'.repeat(2),
+        peer: 'peer',
+        stamp: 7,
+        createdAt: 1_700,
+        logs: new Map([['store/spill/queue-0/000000000002.log', { first: 12, stamp: 7, createdAt: 1_600 }]]),
+        files: new Map([['groups/restored', true]])
+      }
+    ],
+    codes: ['ERR_CORRUPT', 'ERR_STORAGE']
   }),
   target({
     name: 'damaged record',
