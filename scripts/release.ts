@@ -5,7 +5,7 @@ import { join } from 'node:path'
 
 /** Upgrade tests compare the working tree with the first release, whose formats and protocols differ the most. */
 const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
-/** Benchmarks compare it with the latest release. */
+/** Benchmarks and the tests of stored data also compare it with the latest release. */
 export const LATEST_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
 
 const REPOSITORY = join(import.meta.dirname, '..')

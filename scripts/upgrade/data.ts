@@ -1,5 +1,7 @@
 // Has a release write a data folder with every kind of record. test/upgrade/data.spec.ts reads it back.
 import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Agent, Node, Receiver } from '../../src/index.ts'
 import { temporaryFolder } from '../../test/kit/folder.ts'
@@ -14,6 +16,8 @@ export interface DataFixture {
   files: Files
   /** The folder of another node, copied while it held a message that the first node has handled since. */
   senderFiles: Files
+  /** A backup of the folder, in base64. The first release had no backups. */
+  backup?: string
 }
 
 export const SECURITY = { passphrase: 'upgrade fixture passphrase' }
@@ -28,6 +32,7 @@ export const addToTotal: Receiver = async ({ data }, ctx) =>
 const PREFIXES = 'cursors gossip ids inbox keys/own keys/revoked letters meta numbers ordered outbox raft state'.split(
   ' '
 )
+const NEWER_PREFIXES = ['scheduled', 't']
 const FOLDERS = ['groups', 'publications', 'spill']
 /** Cursors and spill files are written in the background. */
 const FLUSH_MS = 3_000
@@ -44,6 +49,8 @@ export async function recordData(root: string): Promise<DataFixture> {
   await writeMessages(node, shop)
   await writeTopicsAndConsensus(node, shop)
   await writeSpills(node, shop)
+  const isFirstRelease = node.backup === undefined
+  if (!isFirstRelease) await writeNewerRecords(node, shop)
   const settings = node.gossip.map('settings', { durable: true })
   settings.set('limit', 2n ** 70n)
   await settings.flush()
@@ -54,11 +61,19 @@ export async function recordData(root: string): Promise<DataFixture> {
 
   // The copy is taken while the node runs, so it is what a crash would leave behind.
   const files = readFiles(folder.path)
+  const backup = isFirstRelease ? {} : { backup: await backupOf(node) }
   await node.stop({ drain: false })
   const content = Object.values(files).map(atob).join()
-  for (const prefix of PREFIXES) assert.ok(content.includes(`${prefix}/`), `no record under ${prefix}/`)
+  const prefixes = isFirstRelease ? PREFIXES : [...PREFIXES, ...NEWER_PREFIXES]
+  for (const prefix of prefixes) assert.ok(content.includes(`${prefix}/`), `no record under ${prefix}/`)
   for (const name of FOLDERS) assert.ok(Object.keys(files).join().includes(`${name}/`), `no file in ${name}/`)
-  return { recordedAt: Date.now(), peer: String(node.peerId), agentKey, revokedKey, files, senderFiles }
+  return { recordedAt: Date.now(), peer: String(node.peerId), agentKey, revokedKey, files, senderFiles, ...backup }
+}
+
+async function backupOf(node: Node): Promise<string> {
+  await using folder = await temporaryFolder()
+  const { path } = await node.backup(join(folder.path, 'node.tar.gz'))
+  return await readFile(path, 'base64')
 }
 
 async function writeInbox(node: Node, sender: Node, senderFolder: string): Promise<Files> {
@@ -85,6 +100,14 @@ async function writeMessages(node: Node, shop: Agent): Promise<void> {
   await node.agent('failing', { receive: (_, ctx) => ctx.nak() })
   const receipt = await shop.send('failing', 'rejected', { durable: true, guarantee: { maxRetries: 0 } })
   await assert.rejects(receipt.settled)
+}
+
+/** The kinds of record that the first release lacked. */
+async function writeNewerRecords(node: Node, shop: Agent): Promise<void> {
+  // A scheduled message that is due leaves a reference in the outbox. One that is being handled has an attempt record.
+  await shop.send('late', 'due', { durable: true, delay: 1 })
+  await node.agent('busy', { receive: () => new Promise(() => {}) })
+  await shop.send('busy', 'attempted', { durable: true })
 }
 
 async function writeTopicsAndConsensus(node: Node, shop: Agent): Promise<void> {

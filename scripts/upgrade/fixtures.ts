@@ -22,9 +22,12 @@ export function readFixture<T>(name: string): T {
   return JSON.parse(gunzipSync(readFileSync(pathOf(name))).toString())
 }
 
+/** Leaves out the store's reserve, which is large and holds no data. */
 export function readFiles(folder: string): Files {
   const entries = readdirSync(folder, { recursive: true, withFileTypes: true })
-  const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
+  const paths = entries
+    .filter((entry) => entry.isFile() && entry.name !== 'reserve')
+    .map(({ parentPath, name }) => join(parentPath, name))
   return Object.fromEntries(paths.map((path) => [relative(folder, path), readFileSync(path, 'base64')]))
 }
 

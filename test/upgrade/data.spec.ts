@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { addToTotal, type DataFixture, EXACTLY_ONCE, NUMBERS, SECURITY, SPILL } from '../../scripts/upgrade/data.ts'
 import { type Files, readFixture, writeFiles } from '../../scripts/upgrade/fixtures.ts'
 import {
@@ -9,12 +12,23 @@ import {
   type Node,
   type Subscription
 } from '../../src/index.ts'
+import { backupData, restoreData, verifyData } from '../../src/node/data-folder.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { until } from '../kit/until.ts'
 import { rewindClock } from './clock.ts'
 
-describe('a data folder written by the release', () => {
-  const fixture = readFixture<DataFixture>('data')
+const first = readFixture<DataFixture>('data')
+const latest = readFixture<DataFixture>('data-latest')
+
+describe('a data folder written by the first release', () => opensWhole(first))
+describe('a data folder written by the latest release', () => opensWhole(latest))
+describe('a backup written by the latest release', () =>
+  opensWhole(latest, async (file) => writeFile(file, latest.backup!, 'base64')))
+// The first release had no backups, but its folder may be backed up before the upgrade.
+describe("a backup of the first release's folder", () => opensWhole(first, (file, folder) => backupData(folder, file)))
+
+/** @param backUp Writes an archive of the unpacked folder, which is then restored and used instead. */
+function opensWhole(fixture: DataFixture, backUp?: (file: string, folder: string) => Promise<unknown>): void {
   const cleanup = new AsyncDisposableStack()
   let node: Node
   let shop: Agent
@@ -24,6 +38,15 @@ describe('a data folder written by the release', () => {
     const { path } = cleanup.use(await temporaryFolder())
     writeFiles(path, files)
     return path
+  }
+
+  async function dataFolder(): Promise<string> {
+    const folder = await unpack(fixture.files)
+    if (backUp === undefined) return folder
+    const [file, restored] = [join(folder, 'node.tar.gz'), await unpack({})]
+    await backUp(file, folder)
+    await restoreData(restored, file)
+    return restored
   }
 
   /** Registers an agent and returns what it receives, up to the message `last`. */
@@ -45,9 +68,11 @@ describe('a data folder written by the release', () => {
 
   before(async () => {
     cleanup.use(rewindClock(fixture.recordedAt + 1_000))
-    const options = { dataDir: await unpack(fixture.files), security: SECURITY }
+    const options = { dataDir: await dataFolder(), security: SECURITY }
+    assert.deepEqual((await verifyData(options.dataDir)).damage, [])
     // The second start reads whatever the first one migrated.
     await (await createNode(options)).stop({ drain: false })
+    assert.ok(existsSync(join(options.dataDir, 'groups', 'manifest')))
     node = cleanup.use(await createNode(options))
     shop = await node.agent('shop')
     group = await node.consensus('config', { voters: [node.peerId] })
@@ -112,4 +137,11 @@ describe('a data folder written by the release', () => {
     await until('the map to load', () => settings.size > 0)
     assert.equal(settings.get('limit'), 2n ** 70n)
   })
-})
+
+  if (fixture === first) return
+
+  it('delivers messages that were attempted, or that refer to their schedule record', async () => {
+    assert.deepEqual(await deliveredTo('busy', 'attempted'), ['attempted'])
+    assert.deepEqual(await deliveredTo('late', 'due'), ['due'])
+  })
+}
