@@ -29,6 +29,9 @@ const IO_ALLOWED = [
   'cli/(checks/|settings/|identity|payload)'
 ]
 
+/** The one upward import: a node loads the operations of the CLI when the first command connects. */
+const COMMAND_SERVER = '^src/node/commands\\.ts$'
+
 const CORE = '^src/.+/core/'
 const REPLICATED_STATE = '^src/consensus/core/state/'
 const PROTOCOL_TYPES = '^protocols/(errors|[^/]+/(messages?|constants))\\.ts$'
@@ -39,7 +42,7 @@ const rules = [
   { name: 'no-cycles', from: {}, to: { circular: true } },
   ...LAYERS.map((layer, index) => ({
     name: `no-upward-import-from-${layer}`,
-    from: { path: inFolders([layer]) },
+    from: { path: inFolders([layer]), pathNot: COMMAND_SERVER },
     to: { path: '^src/', pathNot: inFolders(LAYERS.slice(0, index + 1)) }
   })),
   {

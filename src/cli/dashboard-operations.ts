@@ -52,7 +52,7 @@ export function dashboardOperations(node: Node, sender: (signal: AbortSignal) =>
       try {
         while (node.state !== 'stopped') {
           yield own.snapshot()
-          await sleep(SNAPSHOT_INTERVAL_MS, undefined, { signal })
+          await sleep(SNAPSHOT_INTERVAL_MS, undefined, { signal, ref: false })
         }
       } finally {
         observers.delete(own)

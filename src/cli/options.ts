@@ -26,6 +26,14 @@ export function withSession(command: Command): Command {
     .addOption(new Option('--join-timeout <ms>', 'how long joining may take').argParser(milliseconds).default(10_000))
 }
 
+/** Flags of commands about one running node. `--bootstrap` is parsed, so that its refusal can give the reason. */
+export function withRunningNode(command: Command): Command {
+  for (const option of withSession(command).options) {
+    if (option.long === '--bootstrap' || option.long === '--join-timeout') option.hideHelp()
+  }
+  return command
+}
+
 /** Flags that select the message type and the receiving instance. */
 export function withTarget(command: Command): Command {
   return command

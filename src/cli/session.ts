@@ -2,6 +2,7 @@ import { parseText } from '../../protocols/envelope/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { bootstrapFile } from '../membership/bootstrap.ts'
 import type { Node } from '../node/node.ts'
+import { isLocked } from '../storage/folder-lock.ts'
 import { connectControl } from '../system/control/client.ts'
 import type { Cli } from './cli.ts'
 import { operationsOf } from './operations.ts'
@@ -36,20 +37,37 @@ export async function openSession(cli: Cli, flags: SessionFlags): Promise<Sessio
     .map((item) => item.trim())
     .filter((item) => item !== '')
   if (bootstrap.length > 0 && flags.data === undefined) return join(cli, bootstrap, flags.joinTimeout)
+  await refuseSilentNode(data)
   const advice = 'start one with: phoenix start --data …, or join a mesh with --bootstrap'
   throw new MeshError('ERR_STOPPED', `no node is running on the data folder ${data}; ${advice}`, { details: { data } })
 }
 
-/** A session for a `feature` that outlives the command, and so cannot use a temporary node. */
+/**
+ * A session for a `feature` that outlives the command or concerns one node's own state. A temporary node would answer
+ * from its own empty state, so `--bootstrap` is refused and PHOENIX_BOOTSTRAP is ignored.
+ */
 export async function openRunningSession(cli: Cli, flags: SessionFlags, feature: string): Promise<Session> {
   if (flags.bootstrap !== undefined) {
-    throw new MeshError('ERR_USAGE', `${feature} needs a node that keeps running. Use --data instead of --bootstrap.`)
+    const message =
+      `${feature} needs a node that keeps running, and --bootstrap starts a temporary one with no data. ` +
+      "Use --data instead of --bootstrap, on that node's machine."
+    throw new MeshError('ERR_USAGE', message)
   }
   const data = await dataOf(cli, flags)
   const running = await connect(cli, data)
   if (running !== undefined) return running
-  const message = `${feature} needs a running node, and the data folder ${data} has none. Run phoenix start first.`
+  await refuseSilentNode(data)
+  const message = `${feature} needs a running node, and the data folder ${data} has none. Run phoenix start first, or name another folder with --data.`
   throw new MeshError('ERR_STOPPED', message, { details: { data } })
+}
+
+/** Throws `ERR_UNSUPPORTED` if a process holds a folder whose control socket does not answer. */
+async function refuseSilentNode(data: string): Promise<void> {
+  if (!(await isLocked(data))) return
+  const message =
+    `A process is using the data folder ${data}, but it has no control socket. If it calls createNode() of an earlier ` +
+    'release, upgrade phoenix-mesh there and restart it. Otherwise look for control-unavailable in its log.'
+  throw new MeshError('ERR_UNSUPPORTED', message, { details: { data } })
 }
 
 async function connect(cli: Cli, data: string): Promise<Session | undefined> {

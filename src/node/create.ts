@@ -12,6 +12,7 @@ import { systemRng } from '../system/random.ts'
 import { udp } from '../system/udp.ts'
 import { tracingEnvironment } from '../telemetry/environment.ts'
 import { assemble } from './assemble.ts'
+import { serveCommands } from './commands.ts'
 import { type NodeOptions, resolveConfig } from './config/config.ts'
 import { withDefaultLogger } from './event-log.ts'
 import { gatewaysOf } from './gateways.ts'
@@ -84,6 +85,8 @@ export async function createNodeOn(
     memory: process.memoryUsage.rss,
     logging,
     isLoading,
+    // `phoenix start` opens the control socket itself, and answers once it has loaded its agents.
+    control: dataDir === undefined || isLoading ? undefined : (node: Node) => serveCommands(dataDir, node),
     identity: new HostKey(seedOf(identity))
   }
   if (dataDir === undefined) return assemble(config, platform, network.libp2p)

@@ -34,6 +34,8 @@ export type NodeEventBody =
   | ({ kind: 'reachability' } & Reachability)
   /** No bootstrap address could be reached; the node keeps trying. */
   | { kind: 'bootstrap-failed'; code: string; message: string }
+  /** The control socket could not be opened, so `phoenix` commands cannot reach this node. */
+  | { kind: 'control-unavailable'; code: string; message: string }
   | AgentChange
   | AgentEvent
   | ContractEvent

@@ -1,12 +1,13 @@
 /** Starts, drains and stops a node's services in dependency order. */
 
-import { MeshError } from '../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import { CONTROL_PLANE } from '../consensus/groups.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
 import { isAgentChange } from './events.ts'
 import { metricsOf } from './metrics/metrics.ts'
+import type { Node } from './node.ts'
 import { ReadinessTracker } from './readiness.ts'
 import type { Services } from './services.ts'
 
@@ -19,6 +20,7 @@ const IDLE_POLL_MS = 5
 export class Lifecycle {
   readonly #services: Services
   readonly #readiness: ReadinessTracker
+  #control: AsyncDisposable | undefined
   #closing = false
 
   constructor(services: Services) {
@@ -26,9 +28,10 @@ export class Lifecycle {
     this.#readiness = new ReadinessTracker(services)
   }
 
-  async start(): Promise<void> {
+  async start(node: Node): Promise<void> {
     const services = this.#services
     await services.persistence.open()
+    await this.#openControl(node)
     await services.keys.open()
     await services.delivery.load()
     await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
@@ -46,6 +49,16 @@ export class Lifecycle {
     services.events.endBacklog()
     this.#readiness.started()
     services.monitoring.reporter.phase = 'ready'
+  }
+
+  /** The node works without its control socket, so a failure does not fail the start. */
+  async #openControl(node: Node): Promise<void> {
+    try {
+      this.#control = await this.#services.platform.control?.(node)
+    } catch (error) {
+      const { code, message } = toRemoteShape(error)
+      this.#services.emit({ kind: 'control-unavailable', code, message })
+    }
   }
 
   async #openGateways(): Promise<void> {
@@ -176,6 +189,7 @@ export class Lifecycle {
     // Record the handled messages, even though their acknowledgements can no longer be sent.
     await services.receiver.quiet()
     await services.host.stop()
+    await this.#control?.[Symbol.asyncDispose]()
     await services.persistence.close()
     await services.platform.tracer?.stop()
     services.log.flush()

@@ -104,6 +104,8 @@ export function messageOf(event: NodeEvent): string {
       return `${event.name} is gone (${event.reason})`
     case 'bootstrap-failed':
       return `${event.code}: ${event.message}; trying again`
+    case 'control-unavailable':
+      return `${event.code}: ${event.message}; phoenix commands cannot reach this node until it restarts`
     case 'consensus-failed':
       return `${event.code}: ${event.message}; this node takes no part in group "${event.group}" until it restarts`
     case 'certificate-reloaded':

@@ -155,7 +155,7 @@ export class MeshNode implements Node {
   async #start(): Promise<void> {
     this.#state = 'starting'
     try {
-      await this.#lifecycle.start()
+      await this.#lifecycle.start(this)
       if (this.#state === 'starting') this.#state = 'started'
     } catch (error) {
       this.#state = 'stopped'

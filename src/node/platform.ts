@@ -7,6 +7,7 @@ import type { WatchedFile } from '../system/watched-file.ts'
 import type { ExportingTracer } from '../telemetry/types.ts'
 import type { LogConfig } from './event-log.ts'
 import type { NodeEvent } from './events.ts'
+import type { Node } from './node.ts'
 
 /** The injected platform of a node: network, clock, randomness and disk, either real or simulated. */
 export interface Platform {
@@ -23,6 +24,8 @@ export interface Platform {
   marks?: Disk | undefined
   /** Locks the data folder while the node runs. Rejects with `ERR_CONFIG` if another process holds the lock. */
   claim?: (() => Promise<AsyncDisposable>) | undefined
+  /** Opens the socket for `phoenix` commands. Omitted without a data folder, or if the caller serves it. */
+  control?: ((node: Node) => Promise<AsyncDisposable>) | undefined
   /** Archives the data folder. A simulated disk has no backups. */
   backup?: ((path: string, options: DataOptions) => Promise<BackupResult>) | undefined
   /** The process's cumulative busy time in ms. Omitted in simulations. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { MeshError } from '../../protocols/errors.ts'
-import { claim } from '../system/control/claim.ts'
+import { answers, claim } from '../system/control/claim.ts'
 
 /** A folder that exists inside the data folder until a restore is complete. */
 export const RESTORE_STAGING = 'restore.partial'
@@ -23,7 +23,16 @@ export async function lockFolder(dataDir: string): Promise<AsyncDisposable> {
     throw new MeshError('ERR_CONFIG', message, { details: { key: 'dataDir' } })
   }
   const server = createServer((socket) => socket.destroy())
-  await claim(server, resolve(dataDir, 'claim.sock'))
+  await claim(server, lockPath(dataDir))
   server.unref()
   return { [Symbol.asyncDispose]: () => new Promise((released) => server.close(() => released())) }
+}
+
+/** Whether a running process holds the folder's lock. */
+export function isLocked(dataDir: string): Promise<boolean> {
+  return answers(lockPath(dataDir)).catch(() => false)
+}
+
+function lockPath(dataDir: string): string {
+  return resolve(dataDir, 'claim.sock')
 }

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { parseDuration, parseSize } from '../../src/base/units.ts'
 import { Output, table } from '../../src/cli/output.ts'
-import { openControlSocket } from '../../src/cli/serve.ts'
 import { readSettings } from '../../src/cli/settings/settings.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
@@ -17,7 +16,6 @@ import { within } from './phoenix.ts'
 
 describe('input as people write it', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
-  let control: Awaited<ReturnType<typeof openControlSocket>>
   let node: Node
   let received: unknown
   const file = async (name: string, content: string | Uint8Array): Promise<string> => {
@@ -30,13 +28,10 @@ describe('input as people write it', () => {
 
   before(async () => {
     folder = await temporaryFolder()
-    control = await openControlSocket(folder.path)
-    node = await createNode()
-    control.answer(node)
+    node = await createNode({ dataDir: folder.path })
     await node.agent('echo', { handle: { echo: ({ data }) => (received = data) } })
   })
   after(async () => {
-    await control.close()
     await node.stop()
     await folder[Symbol.asyncDispose]()
   })

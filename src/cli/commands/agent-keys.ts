@@ -5,8 +5,7 @@ import type { AgentKey, RevokedKey } from '../../agent/host/keys.ts'
 import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output, table } from '../output.ts'
-import { openSession } from '../session.ts'
-import { dataOf } from '../settings/data-folder.ts'
+import { openRunningSession } from '../session.ts'
 
 interface Flags {
   data?: string
@@ -16,7 +15,7 @@ interface Flags {
 
 export function agentKeys(group: Command, cli: Cli): void {
   const call = async (flags: Flags, operation: string, params: object): Promise<unknown> => {
-    await using session = await openSession(cli, { data: await dataOf(cli, flags) })
+    await using session = await openRunningSession(cli, flags, 'phoenix keys')
     return await session.call(operation, params)
   }
 

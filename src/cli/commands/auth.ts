@@ -4,9 +4,9 @@ import { Argument, type Command, Option } from 'commander'
 import type { AuthorityExplanation } from '../../security/authorization/core/explain.ts'
 import { ACTIONS, type Rule } from '../../security/authorization/core/types.ts'
 import type { Cli, Register } from '../cli.ts'
-import { duration, withSession } from '../options.ts'
+import { duration, withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
-import { openSession, type SessionFlags } from '../session.ts'
+import { openRunningSession, type SessionFlags } from '../session.ts'
 
 interface Flags extends SessionFlags {
   json?: boolean
@@ -52,7 +52,7 @@ export const auth: Register = (program, cli) => {
     .argument('<holder>')
     .argument('<peerId>', 'the host of the holder')
   delegate.argument('<to>', 'the target that the holder may reach')
-  withSession(delegate)
+  withRunningNode(delegate)
     .addOption(new Option('--action <action>').choices(['request', 'send', 'publish', 'pipeline']).default('request'))
     .option('--type <type>', 'the permitted message type (default: any)')
     .option('--ttl <ms>', 'how long the delegation is valid (default: one hour)', duration)
@@ -61,7 +61,7 @@ export const auth: Register = (program, cli) => {
     .action(async (agent: string, name: string, peer: string, to: string, _: DelegateFlags, command: Command) => {
       const flags = command.optsWithGlobals<DelegateFlags>()
       const { action, type, ttl, delegation } = flags
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix auth')
       const given = await session.call('delegate', {
         agent,
         name,
@@ -73,7 +73,7 @@ export const auth: Register = (program, cli) => {
 }
 
 function withRules(command: Command): Command {
-  return withSession(command).option('--rules <file>', 'read the rules from this file instead of a node')
+  return withRunningNode(command).option('--rules <file>', 'read the rules from this file instead of a node')
 }
 
 /** With --rules, runs the operation on the file and needs no node. */
@@ -88,7 +88,7 @@ async function runOperation(
     const operations = await fileOperations(flags.rules)
     return await operations[operation]!(params, cli.signal)
   }
-  await using session = await openSession(cli, flags)
+  await using session = await openRunningSession(cli, flags, 'phoenix auth')
   return await session.call(operation, params)
 }
 

@@ -3,9 +3,9 @@
 import { type Command, Option } from 'commander'
 import type { ConsensusStatus } from '../../consensus/types.ts'
 import type { Cli, Register } from '../cli.ts'
-import { withSession } from '../options.ts'
+import { withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
-import { openSession, type SessionFlags } from '../session.ts'
+import { openRunningSession, type SessionFlags } from '../session.ts'
 import { consensusRecover } from './consensus-recover.ts'
 
 type Flags = SessionFlags & { json?: boolean; to?: string }
@@ -19,7 +19,7 @@ type Printed = [value: unknown, text: string]
 export const consensus: Register = (program, cli) => {
   const group = program.command('consensus').description('Inspect and administer consensus groups')
   const withGroup = (name: string, what: string, isDefault = false): Command =>
-    withSession(group.command(name, { isDefault }).description(what).argument('[group]'))
+    withRunningNode(group.command(name, { isDefault }).description(what).argument('[group]'))
 
   action(cli, withGroup('status', 'Show the leader and log position', true), async (call) => {
     const found = (await call('consensus')) as PrintedStatus[]
@@ -57,7 +57,7 @@ function action(cli: Cli, command: Command, ask: (call: (name: string) => Promis
     )
     .action(async (name: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix consensus')
       const { to } = flags
       output.value(...(await ask((operation) => session.call(operation, { group: name, to }))))
     })

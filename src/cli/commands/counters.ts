@@ -1,16 +1,18 @@
 /** `phoenix counters`: prints a node's flow-control counters. */
 
 import type { Register } from '../cli.ts'
-import { withSession } from '../options.ts'
+import { withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
-import { openSession, type SessionFlags } from '../session.ts'
+import { openRunningSession, type SessionFlags } from '../session.ts'
 
 export const counters: Register = (program, cli) => {
-  withSession(program.command('counters').description('Count messages dropped, refused, spilled, redirected or shed'))
+  withRunningNode(
+    program.command('counters').description('Count messages dropped, refused, spilled, redirected or shed')
+  )
     .addHelpText('after', '\nExamples:\n  $ phoenix counters --data ./data\n  $ phoenix counters --json')
     .action(async (flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix counters')
       const counted = (await session.call('counters', {})) as Record<string, number>
       const rows = Object.entries(counted).map(([name, count]) => [name, String(count)])
       output.value(counted, table(['COUNTER', 'MESSAGES'], rows))

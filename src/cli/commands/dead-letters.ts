@@ -4,9 +4,9 @@ import type { DeadLetter } from '../../delivery/sender/dead-letters.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
-import { withSession } from '../options.ts'
+import { withRunningNode } from '../options.ts'
 import { formatValue, Output, table } from '../output.ts'
-import { openSession, type SessionFlags } from '../session.ts'
+import { openRunningSession, type SessionFlags } from '../session.ts'
 
 type Flags = SessionFlags & { json?: boolean; agent?: string }
 
@@ -15,7 +15,7 @@ type PrintedLetter = Omit<DeadLetter, 'message'>
 
 export const deadLetters: Register = (program, cli) => {
   const group = program.command('dead-letters').description('Inspect and replay messages that could not be delivered')
-  withSession(group.command('list', { isDefault: true }).description('List dead letters, oldest first'))
+  withRunningNode(group.command('list', { isDefault: true }).description('List dead letters, oldest first'))
     .option('--agent <name>', 'list only messages addressed to this agent')
     .addHelpText(
       'after',
@@ -23,7 +23,7 @@ export const deadLetters: Register = (program, cli) => {
     )
     .action(async (flags: Flags) => {
       const output = new Output(cli, flags)
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
       const letters: PrintedLetter[] = []
       for await (const letter of session.stream('deadLetters', { agent: flags.agent })) {
         if (output.json) output.value(letter, '')
@@ -31,27 +31,27 @@ export const deadLetters: Register = (program, cli) => {
       }
       if (!output.json) output.value(letters, letters.length === 0 ? 'no dead letters' : table(HEAD, letters.map(row)))
     })
-  withSession(group.command('show').description('Show a dead letter and its data').argument('<id>'))
+  withRunningNode(group.command('show').description('Show a dead letter and its data').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters show 0190b0a2-…')
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
       const letter = (await session.call('deadLetter', { id })) as PrintedLetter
       output.value(letter, formatDeadLetter(letter))
     })
-  withSession(group.command('replay').description('Send a dead letter again').argument('<id>'))
+  withRunningNode(group.command('replay').description('Send a dead letter again').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters replay 0190b0a2-…')
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
       const receipt = (await session.call('replayDeadLetter', { id })) as Receipt | null
       output.value(receipt, receipt === null ? `processed ${id}` : `${receipt.status} ${receipt.id}`)
     })
-  withSession(group.command('drop').description('Delete a dead letter').argument('<id>'))
+  withRunningNode(group.command('drop').description('Delete a dead letter').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters drop 0190b0a2-…')
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
-      await using session = await openSession(cli, flags)
+      await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
       await session.call('dropDeadLetter', { id })
       output.value({ id }, `dropped ${id}`)
     })

@@ -8,7 +8,7 @@ import type { Register } from '../cli.ts'
 import { byteSize, guarantee, priorities, withSession, withTarget } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { payload } from '../payload.ts'
-import { openSession, type SessionFlags } from '../session.ts'
+import { openRunningSession, openSession, type SessionFlags } from '../session.ts'
 
 interface Flags extends SessionFlags {
   json?: boolean
@@ -50,7 +50,9 @@ export const explain: Register = (program, cli) => {
       }
       const data = size === undefined ? await payload(argument, cli.stdin, output) : 'x'.repeat(size)
       const options = { type, key, priority, consistency, latency, delivery }
-      await using session = await openSession(cli, flags)
+      await using session = await (sent === undefined
+        ? openSession(cli, flags)
+        : openRunningSession(cli, flags, 'phoenix explain --sent'))
       const asked = (): Promise<unknown> => {
         if (sent !== undefined) return session.call('explainSent', { id: sent })
         if (topic !== undefined) return session.call('explainPublication', { topic, data, options })

@@ -115,7 +115,8 @@ async function removeStale(path: string): Promise<void> {
   })
 }
 
-async function answers(path: string): Promise<boolean> {
+/** Whether a live process listens on the socket. */
+export async function answers(path: string): Promise<boolean> {
   using address = addressOf(path)
   return await new Promise((resolve) => {
     const socket = createConnection(address.name)

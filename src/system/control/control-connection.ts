@@ -7,10 +7,10 @@ import { type ErrorShape, MAX_CALLS, MAX_LINE, type Operations, type Request, ty
 /** Serves calls on one control socket connection. Closing it cancels all calls in flight. */
 export class ControlConnection {
   readonly #socket: Socket
-  readonly #operations: Operations | Promise<Operations>
+  readonly #operations: () => Promise<Operations>
   readonly #calls = new Map<number, AbortController>()
 
-  constructor(socket: Socket, operations: Operations | Promise<Operations>) {
+  constructor(socket: Socket, operations: () => Promise<Operations>) {
     this.#socket = socket
     this.#operations = operations
   }
@@ -59,7 +59,7 @@ export class ControlConnection {
 
   async #answer(id: number, name: string, params: unknown, signal: AbortSignal): Promise<void> {
     try {
-      const operations = await this.#operations
+      const operations = await this.#operations()
       const operation = Object.hasOwn(operations, name) ? operations[name] : undefined
       if (operation === undefined) throw new MeshError('ERR_UNSUPPORTED', `this node has no operation ${name}`)
       const result = await operation(params, signal)

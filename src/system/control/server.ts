@@ -13,24 +13,29 @@ export interface ControlServer extends AsyncDisposable {
 }
 
 /**
- * Listens on `<dataDir>/control.sock` for this user only. Calls wait until `operations` resolves. Rejects with
- * `ERR_CONFIG` if another node runs on the folder.
+ * Listens on `<dataDir>/control.sock` for this user only. If `operations` is a function, the first call runs it, and
+ * calls wait for its result. Neither the socket nor its connections keep the process alive. Rejects with `ERR_CONFIG`
+ * if another node runs on the folder.
  *
  * @example
  * await using control = await serveControl('./data', { peers: () => node.peers() })
  */
 export async function serveControl(
   dataDir: string,
-  operations: Operations | Promise<Operations>
+  operations: Operations | (() => Promise<Operations>)
 ): Promise<ControlServer> {
   const path = controlPath(dataDir)
   const sockets = new Set<Socket>()
+  let loading: Promise<Operations> | undefined
+  const load = async (): Promise<Operations> =>
+    typeof operations === 'function' ? (loading ??= operations()) : operations
   const server = createServer((socket) => {
-    sockets.add(socket)
+    sockets.add(socket.unref())
     socket.once('close', () => sockets.delete(socket))
-    new ControlConnection(socket, operations).start()
+    new ControlConnection(socket, load).start()
   })
   await claim(server, path)
+  server.unref()
   const close = async () => {
     const closed = new Promise<void>((resolve) => server.close(() => resolve()))
     for (const socket of sockets) socket.destroy()
