@@ -15,8 +15,8 @@ The node may be run by \`phoenix start\`, or by a program that passes \`dataDir\
 the node's user. \`phoenix start\` also reads a [configuration file and environment variables](configuration.md).
 
 With \`--bootstrap\`, a command joins the mesh as a temporary node instead. Commands about one node's own state refuse
-that flag: \`dead-letters\`, \`counters\`, \`consensus\`, \`auth\` and \`explain --sent\`. \`phoenix dashboard --bootstrap\` shows the
-dead letters and consensus groups of the whole mesh.
+that flag: \`dead-letters\`, \`counters\`, \`top\`, \`consensus\`, \`auth\` and \`explain --sent\`.
+\`phoenix dashboard --bootstrap\` shows the dead letters and consensus groups of the whole mesh.
 
 \`--json\` prints one JSON value, or one per line for a stream. The exit code is 0 on success, 1 on failure and 2 for
 bad usage.`

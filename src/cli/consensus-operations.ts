@@ -2,12 +2,19 @@
 
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
+import type { Group } from '../consensus/group.ts'
 import type { ConsensusGroup } from '../consensus/types.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
 
 const shape = v.object({ group: v.optional(v.string()), to: v.optional(v.string()) })
+const changeShape = v.object({
+  group: v.string(),
+  add: v.optional(v.string()),
+  remove: v.optional(v.string()),
+  timeout: v.number()
+})
 
 /** Operations reject with `ERR_NO_CONSENSUS` if the group is not open, or `ERR_CONFIG` if it is ambiguous. */
 export function consensusOperations(node: Node): Operations {
@@ -23,6 +30,10 @@ export function consensusOperations(node: Node): Operations {
       await one.transferLeadership(to, { signal })
       return { group: one.name }
     },
+    changeMembers: async (params, signal) => {
+      const { group, timeout, ...change } = parseParameters(changeShape, params)
+      return { group, ...(await (groupOf(node, group) as Group).changeMembers(change, { signal, timeout })) }
+    },
     snapshot: async (params, signal) => {
       const one = groupOf(node, parseParameters(shape, params).group)
       return { group: one.name, ...(await one.snapshot({ signal })) }
@@ -36,10 +47,9 @@ function groupOf(node: Node, name: string | undefined): ConsensusGroup {
   const named = name === undefined ? groups : groups.filter((group) => group.name === name)
   if (named.length === 1) return named[0]!
   if (named.length === 0) {
-    throw new MeshError(
-      'ERR_NO_CONSENSUS',
-      `this node has opened ${name === undefined ? 'no group' : `no group ${name}`}`
-    )
+    const advice = groups.length === 0 ? '' : `. Its groups are: ${groups.map((group) => group.name).join(', ')}`
+    const missing = name === undefined ? 'no group' : `no group ${name}`
+    throw new MeshError('ERR_NO_CONSENSUS', `this node has opened ${missing}${advice}`)
   }
   const text = `Several groups are open. Name one of: ${groups.map((group) => group.name).join(', ')}`
   throw new MeshError('ERR_CONFIG', text, { details: { key: 'group' } })

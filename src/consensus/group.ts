@@ -10,7 +10,9 @@ import type { GroupClient } from './client/group-client.ts'
 import type { LocalReplica, ProposalReply } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import { Candidacy, type Candidate } from './election.ts'
+import type { KnownMembers } from './known-members.ts'
 import { acquire, type LockLease, toLockTimeout } from './lock-lease.ts'
+import { changeMembers, type MemberChange, type MemberChangeResult } from './member-change.ts'
 import { checkKey, checkName, checkObject, lockOf, membersOf, peerOf, readOf, waitOf, watchOf } from './options.ts'
 import type {
   ConsensusGroup,
@@ -35,6 +37,7 @@ export interface GroupComponents {
   readonly self: string
   readonly client: GroupClient
   readonly replica: LocalReplica
+  readonly knownMembers: KnownMembers
   readonly clock: Clock
   nonce(): string
   /** Throws `ERR_FORBIDDEN` if local rules deny the action. Checking here makes the result independent of who leads. */
@@ -49,7 +52,7 @@ interface Held {
 }
 
 /** The operations that do not depend on the state machine. */
-abstract class Group implements ConsensusGroup {
+export abstract class Group implements ConsensusGroup {
   readonly name: string
   /** Internal. */
   readonly parts: GroupComponents
@@ -150,6 +153,12 @@ abstract class Group implements ConsensusGroup {
     const members = membersOf(voters, learners)
     this.parts.allow('admin')
     await this.parts.client.change(members.voters, members.learners, waitOf(wait, 'changeVoters'))
+  }
+
+  /** Internal. Used by `phoenix consensus add`, `remove` and `replace`. */
+  async changeMembers(change: MemberChange, options: WaitOptions): Promise<MemberChangeResult> {
+    this.parts.allow('admin')
+    return changeMembers(this, this.parts, change, waitOf(options, 'changeMembers'))
   }
 
   status(): ConsensusStatus {

@@ -23,6 +23,7 @@ import { Sequences } from './core/state/sequences.ts'
 import type { StateMachine } from './core/state/types.ts'
 import type { GroupEvent } from './events.ts'
 import { type GroupComponents, KeyValues, OwnMachine } from './group.ts'
+import { KnownMembers } from './known-members.ts'
 import { MemberRecords } from './member-records.ts'
 import { type GroupSettings, settingsOf } from './options.ts'
 import { ReplicaManager } from './replica/replica-manager.ts'
@@ -161,7 +162,14 @@ export class ConsensusGroups implements OrderingGroups {
   async #begin(name: string, { voters, learners, machine }: GroupSettings): Promise<KeyValues | OwnMachine> {
     const { self, clock, rng } = this.#components
     const state = stateOf(machine)
-    const replica = await this.#replicas.open(name, { voters, learners, state })
+    const knownMembers = new KnownMembers(this.#components.store(), name)
+    await knownMembers.load()
+    const replica = await this.#replicas.open(name, { voters, learners, state }).catch((error: unknown) => {
+      const current = knownMembers.currentVoters(error)
+      if (current === undefined) throw error
+      return this.#replicas.open(name, { voters: current, state })
+    })
+    knownMembers.follow(replica, voters)
     const client = this.#driver.open(name, { voters, learners }, replica)
     this.#expirers.push(new LeaseExpirer(replica, clock))
     this.#reportLeaders(name, replica)
@@ -170,6 +178,7 @@ export class ConsensusGroups implements OrderingGroups {
       self,
       client,
       replica,
+      knownMembers,
       clock,
       allow: (action) => {
         const refusal = this.#components.refusalOfOwn(action, name)

@@ -252,9 +252,9 @@ export interface Node extends AsyncDisposable {
    * Opens a Raft group. This node is a member if it is in `voters` or `learners`, and otherwise a client. Make the same
    * call on every node. Opening a name again returns the same group. `voters` only sets the initial membership.
    *
-   * Rejects with `ERR_VOTERS_MISMATCH` if `voters` is neither the initial list nor the result of `changeVoters()`, and
-   * with `ERR_CORRUPT` if the disk lacks data that other members rely on. Can also reject with `ERR_CONFIG`,
-   * `ERR_STORAGE` or `ERR_STOPPED`.
+   * Rejects with `ERR_VOTERS_MISMATCH` if `voters` is neither the initial nor the current list. Once the voters have
+   * changed, a restarted node accepts any list with a past or present member. Rejects with `ERR_CORRUPT` if the disk
+   * lacks data that other members rely on. Can also reject with `ERR_CONFIG`, `ERR_STORAGE` or `ERR_STOPPED`.
    *
    * @example
    * const config = await node.consensus('config', { voters: [a, b, c] })

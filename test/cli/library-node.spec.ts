@@ -16,6 +16,7 @@ const LOCAL_COMMANDS = [
   'dead-letters replay job',
   'dead-letters drop job',
   'counters',
+  'top --count 1',
   'consensus status',
   'consensus members',
   'consensus transfer',

@@ -47,7 +47,7 @@ async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
       throw new MeshError('ERR_USAGE', text, { details: { ...summary } })
     }
     await confirm()
-    const next = 'Start the node: it opens the group as its only voter. Then add voters with changeVoters().'
+    const next = 'Start the node: it opens the group as its only voter. Then add voters with phoenix consensus add.'
     output.value({ ...summary, recovered: true }, `Recovered ${JSON.stringify(group)}. ${next}`)
   })
 }

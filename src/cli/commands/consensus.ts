@@ -6,6 +6,7 @@ import type { Cli, Register } from '../cli.ts'
 import { withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession, type SessionFlags } from '../session.ts'
+import { consensusMembers } from './consensus-members.ts'
 import { consensusRecover } from './consensus-recover.ts'
 
 type Flags = SessionFlags & { json?: boolean; to?: string }
@@ -46,6 +47,7 @@ export const consensus: Register = (program, cli) => {
     const taken = (await call('snapshot')) as { group: string; index: number; term: number }
     return [taken, `${taken.group}: snapshot at index ${taken.index}, term ${taken.term}`]
   })
+  consensusMembers(group, cli)
   consensusRecover(group, cli)
 }
 

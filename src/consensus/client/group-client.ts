@@ -182,6 +182,12 @@ export class GroupClient {
     return index
   }
 
+  /** Resolves once `members` includes every change that was committed before the call. */
+  async refresh(wait: Wait): Promise<void> {
+    const done = await this.#calls.lead({ op: 'index' }, wait)
+    if (!this.#reads.isLeftOut(done)) await this.#components.replica.reached(done.index, wait)
+  }
+
   async change(voters: readonly string[], learners: readonly string[], wait: Wait): Promise<void> {
     await this.#calls.lead({ op: 'change', voters, learners }, wait)
     this.#members = { voters, learners }

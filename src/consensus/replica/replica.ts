@@ -122,7 +122,8 @@ export class Replica {
     const newcomers = target.voters.filter((peer) => !voters.includes(peer) && !learners.includes(peer))
     const learning = { voters, learners: [...learners, ...newcomers] }
     checkMembers(learning)
-    if (newcomers.length > 0) await this.#reconfigure(learning)
+    // Even without newcomers: in an idle group, a dead voter has the whole log until an entry is added.
+    await this.#reconfigure(learning)
     const { status, changes } = this.#engine
     const electionTicks = this.#components.options.raft.electionTicks ?? ELECTION_TICKS
     try {
