@@ -22,6 +22,8 @@ export interface Hello {
   runtime?: string
   /** Optional protocol extensions that its sender implements. */
   features?: readonly string[]
+  /** The random id of the sender's store. It changes when the node starts with an empty disk. */
+  store?: string
 }
 
 /** Cumulative limits since the start of the stream, so credit frames can be repeated or merged safely. */
@@ -46,7 +48,13 @@ export function decodeHello(body: Uint8Array): Hello {
   if (hello.compressions !== undefined && !Array.isArray(hello.compressions)) {
     throw new MeshError('ERR_MALFORMED', 'the compressions of a hello must be a list')
   }
+  if (hello.store !== undefined && !isStoreId(hello.store))
+    throw new MeshError('ERR_MALFORMED', 'the store id of a hello must have 32 hexadecimal digits')
   return hello as Hello
+}
+
+export function isStoreId(value: unknown): value is string {
+  return typeof value === 'string' && /^[\da-f]{32}$/.test(value)
 }
 
 export function encodeCredit(credit: Credit): Uint8Array {

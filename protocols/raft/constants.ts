@@ -9,6 +9,8 @@ export const MAX_GROUP_BYTES = 255
 export const MAX_PEER_BYTES = 128
 /** Maximum length of each list in a configuration: voters, outgoing voters and learners. */
 export const MAX_MEMBERS = 64
+/** Store ids that a replica keeps: those of the largest configuration, and of some former members. */
+export const MAX_KNOWN_STORES = 4 * MAX_MEMBERS
 /** Maximum term, index or round. Leaves headroom for exact addition. */
 export const MAX_NUMBER = 2 ** 52
 /** Commands are kept small because every replica writes them to disk. */
@@ -32,7 +34,9 @@ export const Kind = {
   timeoutNow: 0x16,
   /** A part of a snapshot. Counted. */
   snapshot: 0x17,
-  snapshotReply: 0x18
+  snapshotReply: 0x18,
+  /** The store ids of a group's members. Sent only to a peer whose hello has a store id. */
+  stores: 0x19
 } as const
 
 /** The frame kinds that consume flow-control credit. */

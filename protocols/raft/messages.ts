@@ -69,3 +69,21 @@ export type MessageContent =
 export type GroupMessage = MessageContent & { readonly group: string; readonly term: number }
 
 export type GroupMessageOf<Kind extends MessageContent['kind']> = Extract<GroupMessage, { kind: Kind }>
+
+/** The store that holds a member's log. */
+export interface KnownStore {
+  readonly peer: string
+  /** The store's random id. */
+  readonly store: string
+  /** How often the member has replaced its store. */
+  readonly serial: number
+}
+
+/** The stores that the sender knows. A reply echoes the request's `version`. */
+export interface StoreList {
+  readonly reply: boolean
+  readonly version: number
+  readonly stores: readonly KnownStore[]
+}
+
+export type GroupStoreList = StoreList & { readonly group: string }

@@ -138,12 +138,12 @@ export interface ConsensusStatus {
   readonly voters: readonly string[]
   readonly learners: readonly string[]
   /**
-   * Why the local replica is out of service until a restart: a failed write (`ERR_STORAGE`) or inconsistent data
-   * (`ERR_CORRUPT`). Also reported as `consensus-failed`.
+   * Why the local replica is out of service: a failed write (`ERR_STORAGE`), until the disk accepts it, or inconsistent
+   * data (`ERR_CORRUPT`), until a restart. Also reported as `consensus-failed`.
    */
   readonly ended: { readonly code: string; readonly message: string } | undefined
   /**
-   * Present while this node may not vote. `'restored'`: its data is an older copy and it has not caught up yet.
+   * Present while this node may not vote. `'restored'`: its data is an older copy or was lost, and it is catching up.
    * `'fenced'`: the group was recovered on another node, and `changeVoters` has not added this one again.
    */
   readonly recovery?: 'restored' | 'fenced'

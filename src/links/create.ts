@@ -17,13 +17,14 @@ interface Config extends Pick<LinkTableInit, 'formats'> {
 interface Components extends FeatureContext<LinkEvent> {
   gate: Gatekeeper | undefined
   secureChannels: NonNullable<LinkTableInit['secureChannels']>
+  storeId: () => string
   /** Called when a peer sends data, which shows that it is alive. */
   onHeard: (peer: string) => void
 }
 
 /** Creates the node's link table. A refused link counts as misconduct of its peer. */
 export function createLinks({ limits, formats, compression }: Config, components: Components): LinkTable {
-  const { host, clock, rng, counters, emit, gate, secureChannels, onHeard } = components
+  const { host, clock, rng, counters, emit, gate, secureChannels, storeId, onHeard } = components
   return new LinkTable({
     host,
     clock,
@@ -40,6 +41,7 @@ export function createLinks({ limits, formats, compression }: Config, components
       idleTimeout: limits.idleTimeout
     },
     secureChannels,
+    storeId,
     onHeard,
     onEvent: (event) => {
       if (event.kind === 'refused') {

@@ -37,6 +37,8 @@ export interface LinkTableOptions {
     }
   /** Enables agent-to-agent secure links. */
   secureChannels?: LinkSecurityFactory | undefined
+  /** The id of the node's store, which is open before the first link. */
+  storeId?: (() => string) | undefined
   onEvent: (event: LinkEvent) => void
   /** Called whenever data arrives from a peer, as evidence of liveness. */
   onHeard: (peer: string) => void
@@ -55,7 +57,7 @@ const MAX_STALE_HELLOS = 32
 export class LinkTable implements Links, LinkOwner {
   readonly clock: Clock
   readonly turn: FlushScheduler
-  readonly hello: Hello
+  readonly #hello: Hello
   readonly limits: LinkTableOptions['limits']
   /** How many streams were reset, by error code. */
   readonly refusals = new Map<string, number>()
@@ -82,7 +84,7 @@ export class LinkTable implements Links, LinkOwner {
     this.turn = new FlushScheduler(options.clock)
     this.#inbound = new InboundLinks(options.limits)
     this.#uncountedQuota = new PeerQuota(FREE_FRAMES, options.clock.monotonic())
-    this.hello = {
+    this.#hello = {
       version: FRAMING_VERSION,
       ...options.limits.window,
       maxFrame: options.limits.maxFrame,
@@ -204,6 +206,11 @@ export class LinkTable implements Links, LinkOwner {
   }
 
   // ---- LinkOwner ---------------------------------------------------------------------------------------------------
+
+  get hello(): Hello {
+    const store = this.#options.storeId?.()
+    return store === undefined ? this.#hello : { ...this.#hello, store }
+  }
 
   maxFrameOf(peer: string): number {
     return this.#hellos.get(peer)?.maxFrame ?? this.limits.maxFrame

@@ -107,7 +107,10 @@ export function messageOf(event: NodeEvent): string {
     case 'control-unavailable':
       return `${event.code}: ${event.message}; phoenix commands cannot reach this node until it restarts`
     case 'consensus-failed':
-      return `${event.code}: ${event.message}; this node takes no part in group "${event.group}" until it restarts`
+      return (
+        `${event.code}: ${event.message}; this node takes no part in group "${event.group}" until ` +
+        (event.code === 'ERR_STORAGE' ? 'its disk accepts writes again' : 'it restarts')
+      )
     case 'certificate-reloaded':
       return `${event.key} was reloaded and applies to new connections`
     case 'certificate-refused':

@@ -169,6 +169,7 @@ export class Services {
     const later = {
       keys: () => this.keys,
       unsealing: () => this.unsealing,
+      storeId: () => this.store.id,
       onHeard: (peer: string) => this.membership.heard(peer),
       zoneOf: (peer: string) => (peer === host.peer ? config.zone : this.membership.member(peer)?.record.zone),
       hostsAgent: (agent: string) => this.registry.has(agent)

@@ -103,7 +103,7 @@ describe('consensus: faults', () => {
     }
   })
 
-  it('reports why a sole replica stopped, and recovers on restart', async () => {
+  it('reports why a sole replica is out of service, and continues once its disk works', async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 2, disks: true })
     const [group] = await openGroups(mesh, 1)
     await group!.propose('x', 1)
@@ -111,18 +111,16 @@ describe('consensus: faults', () => {
     const failure = { code: 'ERR_NO_QUORUM', details: { group: 'config', ended: 'ERR_STORAGE' } }
     await assert.rejects(group!.propose('x', 2, { timeout: 1_000 }), (error: MeshError) => {
       assert.deepEqual({ code: error.code, details: error.details }, failure)
-      assert.match(error.message, /the local replica has stopped: cannot write to the data folder \(EIO\)/)
+      assert.match(error.message, /the local replica is out of service: cannot write to the data folder \(EIO\)/)
       assert.equal((error.cause as MeshError).code, 'ERR_STORAGE')
       return true
     })
     mesh.disk(0).syncFailure = 0
-    await assert.rejects(group!.propose('x', 3, { timeout: 1_000 }), { code: 'ERR_NO_QUORUM' })
+    await group!.propose('x', 3)
+    assert.equal(group!.status().ended, undefined)
     await mesh.restart(0)
     const [again] = await openGroups(mesh, 1)
-    await again!.propose('y', 1, { timeout: 20_000 })
-    // After a failed sync, the disk's contents are unknown.
-    assert([1, 2].includes((await again!.read('x')) as number))
-    assert.equal(again!.status().ended, undefined)
+    assert.equal(await again!.read('x'), 3)
   })
 
   it('reports the leader once per term', async () => {

@@ -24,11 +24,12 @@ async function started(voters: number, clients = 1): Promise<OperatedGroup> {
 }
 
 describe('restored voters', () => {
-  it('explain a missing quorum when a majority was restored, and rejoin after a recovery', async () => {
+  it('explain a missing quorum while a voter is absent, and rejoin after a recovery', async () => {
     await using site = await started(3)
     const backups = [await site.backup(0), await site.backup(1)]
     await write(site, 'new')
     for (const [i, backup] of backups.entries()) await site.restore(i, backup)
+    site.crash(2)
     await site.restart(0, 1)
     await assert.rejects(site.groups[0]!.propose('other', 1), { code: 'ERR_NO_QUORUM', message: /consensus recover/ })
     await site.recover(2)
@@ -39,6 +40,38 @@ describe('restored voters', () => {
     site.crash(2)
     assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
     assert.deepEqual([...new Set(phases(site, 0))], ['restored', 'fenced', 'rejoined'])
+  })
+
+  for (const newest of ['intact', 'restored']) {
+    it(`continue from the ${newest} voter's newer log once all are present, and report it`, async () => {
+      await using site = await started(3)
+      const backups = [await site.backup(0), await site.backup(1)]
+      if (newest === 'restored') site.crash(2)
+      await write(site, 'new')
+      const { token } = await site.groups[3]!.lock('door', WAIT)
+      if (newest === 'restored') backups[1] = await site.backup(1)
+      site.crash(0, 1, 2)
+      for (const [i, backup] of backups.entries()) await site.restore(i, backup)
+      await site.restart(0, 1)
+      await site.mesh.advance(20_000)
+      assert.deepEqual([phases(site, 0), phases(site, 1)], [['restored'], ['restored']])
+      await site.restart(2)
+      assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
+      assert.ok((await site.groups[0]!.lock('other', WAIT)).token > token)
+      const reports = site.events.flat().filter((event) => 'phase' in event && event.phase === 'recovered')
+      assert.equal(reports.length, 1)
+      assert.match(JSON.stringify(reports), /are lost\. Its log ended at index \d+/)
+    })
+  }
+
+  it('start no epoch while the intact voters can still elect a leader', async () => {
+    await using site = await started(5)
+    for (const i of [0, 1]) await site.restore(i, await site.backup(i))
+    site.mesh.partition([0, 1, 2], [3, 4])
+    await site.restart(0, 1)
+    await site.mesh.advance(10_000)
+    site.mesh.heal()
+    assert.ok((await site.groups[5]!.propose('key', 'new', WAIT)).index < 100)
   })
 
   for (const lost of ['b', 'w/0000000000000002']) {
@@ -130,6 +163,125 @@ describe('restored voters', () => {
       site.voters.flatMap((i) => phases(site, i)),
       ['conflict']
     )
+  })
+})
+
+describe('voters with an empty disk', () => {
+  async function erase(site: OperatedGroup, ...nodes: number[]): Promise<void> {
+    site.crash(...nodes)
+    for (const i of nodes) site.disk(i).erase()
+    await site.restart(...nodes)
+  }
+
+  async function rejoined(site: OperatedGroup, i: number, value: string): Promise<void> {
+    await site.mesh.advance(30_000)
+    assert.deepEqual(phases(site, i), ['restored', 'rejoined'])
+    assert.equal(await site.groups[i]!.read('key', EVENTUAL), value)
+  }
+
+  it('abstain across a restart until a voter with the latest writes is back', async () => {
+    await using site = await started(3)
+    site.crash(1)
+    await write(site, 'new')
+    site.crash(0)
+    await site.restart(1)
+    await erase(site, 2)
+    await site.mesh.advance(2_000)
+    await site.restart(2)
+    await assert.rejects(site.groups[2]!.read('key', WAIT), { code: 'ERR_NO_QUORUM', message: /may have been lost/ })
+    await site.restart(0)
+    await rejoined(site, 2, 'new')
+  })
+
+  it('are accepted by a voter that was down while they caught up', async () => {
+    await using site = await started(5)
+    site.crash(4)
+    for (const value of ['first', 'second']) {
+      await erase(site, 0)
+      await write(site, value)
+      await rejoined(site, 0, value)
+    }
+    site.crash(1, 2)
+    await site.restart(4)
+    assert.equal(await site.groups[4]!.read('key', WAIT), 'second')
+    assert.deepEqual(phases(site, 0), ['restored', 'rejoined'])
+  })
+
+  it('abstain again if the previous disk comes back', async () => {
+    await using site = await started(3)
+    const previous = await site.backup(2)
+    await erase(site, 2)
+    await rejoined(site, 2, 'old')
+    site.crash(1)
+    await write(site, 'new')
+    site.crash(0)
+    await site.copyBack(2, previous)
+    await site.restart(1, 2)
+    await assert.rejects(site.groups[1]!.read('key', WAIT), { code: 'ERR_NO_QUORUM' })
+    await site.restart(0)
+    await rejoined(site, 2, 'new')
+  })
+
+  it('continue when a majority started on the wrong volumes and gets the right ones back', async () => {
+    await using site = await started(3)
+    site.crash(0, 1)
+    const volumes = [site.mesh.snapshot(0), site.mesh.snapshot(1)]
+    await erase(site, 0, 1)
+    await site.mesh.advance(10_000)
+    for (const [i, volume] of volumes.entries()) await site.copyBack(i, volume)
+    await site.restart(0, 1)
+    assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
+    assert.ok(site.groups[0]!.status().commit < 100, 'no new epoch')
+  })
+
+  it('wait for an operator if they are a majority, and are added again after the recovery', async () => {
+    await using site = await started(3)
+    await erase(site, 0, 1)
+    await assert.rejects(site.groups[0]!.read('key', WAIT), { code: 'ERR_NO_QUORUM', message: /consensus recover/ })
+    await assert.rejects(site.groups[2]!.read('key', WAIT), { code: 'ERR_NO_QUORUM' })
+    await site.recover(2)
+    await site.restart(2)
+    await site.mesh.advance(3_000)
+    await site.groups[2]!.changeVoters(site.peers(), WAIT)
+    await site.mesh.advance(1_000)
+    site.crash(2)
+    assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
+  })
+
+  it('do not count as present when another voter was restored', async () => {
+    await using site = await started(3)
+    await site.restore(0, await site.backup(0))
+    await erase(site, 1)
+    await site.restart(0)
+    await assert.rejects(site.groups[2]!.read('key', WAIT), { code: 'ERR_NO_QUORUM' })
+  })
+
+  it('catch up from the other voter of a pair', async () => {
+    await using site = await started(2)
+    await erase(site, 0)
+    await rejoined(site, 0, 'old')
+    await write(site, 'new')
+  })
+
+  it('do not found a second group that had a single founder and has grown', async () => {
+    await using site = await started(1, 2)
+    await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
+    await write(site, 'new')
+    await site.groups[0]!.transferLeadership(site.peers([1])[0], WAIT)
+    await site.mesh.advance(1_000)
+    await erase(site, 0)
+    await rejoined(site, 0, 'new')
+  })
+
+  it('can be added under a peer ID that was removed', async () => {
+    await using site = await started(3)
+    await site.groups[3]!.changeVoters(site.peers([0, 1]), WAIT)
+    await erase(site, 2)
+    await site.mesh.advance(5_000)
+    await site.groups[3]!.changeVoters(site.peers(), WAIT)
+    await site.mesh.advance(1_000)
+    site.crash(0)
+    assert.equal(await site.groups[2]!.read('key', WAIT), 'old')
   })
 })
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { chmod, cp, readdir, rename, stat, writeFile } from 'node:fs/promises'
+import { chmod, cp, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { releaseRoot } from '../../scripts/release.ts'
@@ -135,6 +135,29 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders',
     assert.equal(await restored.read('key', WAIT), 'new')
   })
 
+  it('keeps a voter with only its key from voting, in a group with a released node', async () => {
+    for (const i of [0, 1, 2]) await start(i, i === 0 ? released : createNode)
+    await groups[0]!.propose('key', 'old', WAIT)
+    await until('the second voter knows the store of the third', async () => {
+      const { role, progress } = groups[1]!.status()
+      if (role !== 'leader') await groups[1]!.transferLeadership(voters[1], WAIT).catch(() => {})
+      return progress.some(({ peer, match }) => peer === voters[2] && match > 0)
+    })
+    await stop(1)
+    await groups[0]!.propose('key', 'new', WAIT)
+    await stop(0, 2)
+    for (const name of await readdir(folder(2)))
+      if (name !== 'identity.key') await rm(join(folder(2), name), { recursive: true })
+    await start(1)
+    const emptied = await start(2)
+    await until('it abstains', () => emptied.status().recovery === 'restored')
+    await assert.rejects(groups[1]!.read('key', { timeout: 3_000 }), { code: 'ERR_NO_QUORUM' })
+    await start(0, released)
+    await until('it votes again', () => emptied.status().recovery === undefined)
+    await stop(0)
+    assert.equal(await emptied.read('key', WAIT), 'new')
+  })
+
   describe('after a plain copy of the folder', () => {
     const copy = (from: number, to: number) =>
       cp(folder(from), folder(to), { recursive: true, preserveTimestamps: true })
@@ -159,6 +182,16 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders',
       await start(1)
       await until('it votes again', () => restored.status().recovery === undefined)
       assert.equal(await restored.read('key', WAIT), 'new')
+    })
+
+    it('continues by itself when two of three voters have moved', async () => {
+      for (const i of [0, 1, 2]) await start(i)
+      await groups[0]!.propose('key', 'kept', WAIT)
+      await stop(1, 2)
+      for (const i of [1, 2]) await copy(i, i + 2)
+      for (const i of [3, 4]) await start(i)
+      assert.equal(await groups[3]!.compareAndSet('key', 'kept', 'new', WAIT), true)
+      await until('both vote again', () => [3, 4].every((i) => groups[i]!.status().recovery === undefined))
     })
 
     it('keeps the tokens of a single voter rising, and takes a renamed folder for the original', async () => {

@@ -12,7 +12,8 @@ import { BatchWriter, openPacket, packetToSign, readRumours, sealPacket } from '
 import * as raft from '../../../protocols/raft/codec.ts'
 import { MAX_BEATS } from '../../../protocols/raft/constants.ts'
 import type { Configuration, GroupMessage } from '../../../protocols/raft/messages.ts'
-import { decodeRecovery, encodeRecovery } from '../../../src/consensus/replica/records.ts'
+import { decodeStoreList, encodeStoreList } from '../../../protocols/raft/stores.ts'
+import { decodeRecovery, decodeStores, encodeRecovery, encodeStores } from '../../../src/consensus/replica/records.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)
@@ -51,6 +52,11 @@ const replicas: readonly (readonly GroupMessage[])[] = [
   [{ ...group, kind: 'snapshot-reply', index: 11, received: 4 }],
   new Array<GroupMessage>(2).fill({ ...group, kind: 'heartbeat', commit: 7, round: 3 }),
   new Array<GroupMessage>(2).fill({ ...group, kind: 'heartbeat-reply', round: 3 })
+]
+
+const stores = [
+  { peer: 'a', store: '0f'.repeat(16), serial: 0 },
+  { peer: 'b', store: 'a1'.repeat(16), serial: 300 }
 ]
 
 function encodeReplicas(messages: readonly GroupMessage[]): raft.Frame {
@@ -110,6 +116,19 @@ export const groups: readonly Target[] = [
     read: decodeRecovery,
     write: encodeRecovery,
     values: [{ restored: true, request: 'id', restoreId: 'id', epoch: 2 ** 50, announcer: 'a', former: ['a', 'b'] }],
+    codes: ['ERR_CORRUPT']
+  }),
+  target({
+    name: 'raft store list',
+    read: decodeStoreList,
+    write: encodeStoreList,
+    values: [{ group: 'registers', reply: true, version: 3, stores }]
+  }),
+  target({
+    name: 'raft store record',
+    read: decodeStores,
+    write: encodeStores,
+    values: [stores],
     codes: ['ERR_CORRUPT']
   }),
   target({

@@ -44,7 +44,7 @@ export const recovery: readonly Mutant[] = [
     name: 'restored voters continue from the oldest backup',
     guarantee,
     scenario,
-    file: 'src/consensus/core/raft/recovery-guard.ts',
+    file: 'src/consensus/core/raft/epoch-election.ts',
     find: 'id < peer : lead > 0',
     replace: 'id < peer : lead < 0'
   },
@@ -61,8 +61,8 @@ export const recovery: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/consensus/replica/recovery.ts',
-    find: 'this.#save().catch(',
-    replace: 'if (!this.#guard.fenced) this.#save().catch('
+    find: 'this.#saving = this.#save().catch(',
+    replace: 'if (!this.#guard.fenced) this.#saving = this.#save().catch('
   },
   {
     name: 'one backup restored twice gives the same epoch',
@@ -87,5 +87,45 @@ export const recovery: readonly Mutant[] = [
     file: 'src/consensus/replica/raft-driver.ts',
     find: 'if (write?.sync === false) this.#saveCommitSoon()',
     replace: ''
+  },
+  {
+    name: 'a voter with an empty disk is not noticed',
+    guarantee,
+    scenario: 'consensus-voter-disks',
+    file: 'src/links/link-table.ts',
+    find: 'store === undefined ? this.#hello : { ...this.#hello, store }',
+    replace: 'this.#hello'
+  },
+  {
+    name: "the members' store ids are not stored",
+    guarantee,
+    scenario: 'consensus-voter-disks',
+    file: 'src/consensus/replica/load.ts',
+    find: 'known === undefined ? [] : decodeStores(known)',
+    replace: '[]'
+  },
+  {
+    name: 'a new store is never accepted',
+    guarantee,
+    scenario: 'consensus-voter-disks',
+    file: 'src/consensus/core/raft/known-stores.ts',
+    find: 'serial: this.#own.serial + 1',
+    replace: 'serial: this.#own.serial'
+  },
+  {
+    name: 'an epoch starts without an absent voter',
+    guarantee,
+    scenario: 'consensus-voter-disks',
+    file: 'src/consensus/core/raft/epoch-election.ts',
+    find: 'if (heard === undefined || heard.tick < this.#neededSince!) return false',
+    replace: 'if (heard === undefined) return true'
+  },
+  {
+    name: 'a failed write is taken for written',
+    guarantee,
+    scenario: 'consensus-voter-disks',
+    file: 'src/consensus/replica/write-queue.ts',
+    find: 'if (!waiting.inFlight) this.#start(waiting)',
+    replace: 'if (!waiting.inFlight) this.#succeeded(waiting)'
   }
 ]

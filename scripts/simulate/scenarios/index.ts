@@ -6,6 +6,7 @@ import { causal } from './causal.ts'
 import { consensus } from './consensus/consensus.ts'
 import { lateDisks } from './consensus/late-disks.ts'
 import { consensusRecovery } from './consensus/recovery.ts'
+import { voterDisks } from './consensus/voter-disks.ts'
 import { dataFaults } from './data-faults/data-faults.ts'
 import { determinism } from './determinism.ts'
 import { durable } from './durable.ts'
@@ -68,7 +69,8 @@ const claims: readonly Scenario[] = [
   raft,
   consensus,
   consensusRecovery,
-  lateDisks
+  lateDisks,
+  voterDisks
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]

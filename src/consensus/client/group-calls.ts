@@ -151,7 +151,7 @@ export class GroupCalls {
       return new MeshError('ERR_NO_QUORUM', `${text}. ${RECOVERY_MESSAGES[recovery]}`, { details: { group, recovery } })
     }
     if (cause === undefined) return new MeshError('ERR_NO_QUORUM', text, { details: { group } })
-    const why = `${text}; the local replica has stopped: ${cause.message}`
+    const why = `${text}; the local replica is out of service: ${cause.message}`
     return new MeshError('ERR_NO_QUORUM', why, { cause, details: { group, ended: cause.code } })
   }
 }

@@ -68,8 +68,8 @@ export class ConsensusServer {
       return
     }
     const { replica } = served
-    if (replica.recovery === 'fenced') {
-      asker.answer(failure(call.id, refusalOf('not-leader', name, undefined), replica))
+    if (replica.recovery === 'fenced' || replica.ended !== undefined) {
+      asker.answer(failure(call.id, replica.ended ?? refusalOf('not-leader', name, undefined), replica))
       return
     }
     const seen = indexSeenBy(call)
@@ -91,7 +91,7 @@ export class ConsensusServer {
 
   #read({ replica, reads }: ServedGroup, call: Extract<CallBody, { op: 'read' }>, reader: Reader): void {
     if (call.least === undefined) reads.add(call, reader)
-    else if (replica.ended === undefined && call.least <= replica.applied) respond(replica, call, reader)
+    else if (call.least <= replica.applied) respond(replica, call, reader)
     else
       replica.reached(call.least, { timeout: POLL }).then(
         () => respond(replica, call, reader),

@@ -9,9 +9,8 @@ import { corrupt } from './records.ts'
  * Detects a lost or rolled-back Raft store. A counter of the group's opens is written to the store and then to a marker
  * file outside it. If the store's value is lower, votes and entries that peers rely on are gone.
  *
- * A copy of the whole folder has matching counters. So the store also records when the marker file was created, which
- * copying cannot preserve. This covers folders that were last used by a release without a manifest. The stored
- * value is `COUNTER` or `COUNTER CREATED_MS`.
+ * The stored value is `COUNTER`. A release without a manifest stores `COUNTER CREATED_MS`, with the creation time of
+ * the marker file, which reveals a copy of such a folder.
  */
 export class Generation {
   readonly #store: Store
@@ -38,8 +37,8 @@ export class Generation {
     const what = stored === 0 ? 'is lost' : 'is an older copy'
     throw new MeshError(
       'ERR_CORRUPT',
-      `This node's log of group "${this.#group}" ${what}. Remove the node from another member ` +
-        'with changeVoters(), then add it as a new host with an empty dataDir.',
+      `This node's log of group "${this.#group}" ${what}. Stop the node and run "phoenix data repair". ` +
+        'It then catches up from the other voters.',
       { details: { group: this.#group, key: 'dataDir', stored, marked } }
     )
   }
@@ -57,9 +56,6 @@ export class Generation {
     const next = (await this.#stored()) + 1
     await this.#store.write([{ key: this.#key, value: Buffer.from(String(next)) }])
     await writeMark(this.#marks, this.#file, `${next} ${this.#group}\n`)
-    const createdAt = await this.#marks.createdAt?.(this.#file)
-    if (createdAt === undefined) return
-    await this.#store.write([{ key: this.#key, value: Buffer.from(`${next} ${createdAt}`) }])
   }
 
   async #stored(): Promise<number> {

@@ -1,6 +1,7 @@
 /** Loads and verifies a replica's state from the store. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import type { KnownStore } from '../../../protocols/raft/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Disk } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
@@ -13,6 +14,7 @@ import {
   decodeBase,
   decodeLogRecord,
   decodeRecovery,
+  decodeStores,
   decodeWitness,
   encodeBase,
   encodeRecovery,
@@ -26,6 +28,9 @@ export interface LoadedReplica {
   readonly snapshot: Snapshot
   readonly entries: readonly Entry[]
   readonly recovery: RecoveryRecord
+  readonly storeId: string
+  /** The stores of the group's members, as far as they are known. */
+  readonly stores: readonly KnownStore[]
 }
 
 /**
@@ -61,7 +66,10 @@ export async function loadReplica(
   if (newlyRestored) await acceptRestore(store, keys, found, recovery)
   const { hardState, entries, kept } = log
   const raftStore = new RaftStore(store, keys, { base, kept, hardState, fresh, begin: () => generation.advance() })
-  return { store: raftStore, hardState, snapshot: { ...base.snapshot, data }, entries, recovery }
+  const known = await store.get(keys.stores)
+  const stores = known === undefined ? [] : decodeStores(known)
+  const snapshot = { ...base.snapshot, data }
+  return { store: raftStore, hardState, snapshot, entries, recovery, storeId: store.id, stores }
 }
 
 interface Contents {

@@ -54,7 +54,7 @@ export class RaftPersistence {
         pending.made = true
         this.#settle()
       },
-      // The disk's contents are now unknown, so the write can be neither retried nor skipped.
+      // The store has given up retrying, and the write cannot be skipped.
       (error) => {
         if (!this.#over) this.#components.failed(error)
       }

@@ -53,6 +53,8 @@ export class RaftDriver {
   leader: string | undefined
   /** The error that stopped the replica. */
   ended: MeshError | undefined
+  /** Set while the disk refuses writes. The caller must withhold messages meanwhile, which would fill memory. */
+  stalled: MeshError | undefined
   readonly #components: RaftDriverComponents
   readonly #raft: Raft
   readonly #persistence: RaftPersistence
@@ -60,6 +62,7 @@ export class RaftDriver {
   #draining = false
   #gathering = false
   #changed = false
+  #abstains = false
   #ticks = 0
   #saveTimer: Timer | undefined
   /** The state machine is ahead of the commit index, so no ordinary snapshot may be taken. */
@@ -129,8 +132,30 @@ export class RaftDriver {
 
   /** Stops or resumes leading and campaigning. */
   abstain(abstains: boolean): void {
+    this.#abstains = abstains
     this.#changed = true
-    this.input({ kind: 'abstain', abstains })
+    this.input({ kind: 'abstain', abstains: abstains || this.stalled !== undefined })
+  }
+
+  /** From now on, a failed write takes the replica out of service only until the write succeeds. */
+  retryWrites(): void {
+    const { group, clock, loaded, report } = this.#components
+    const setStalled = (error: MeshError | undefined): void => {
+      this.stalled = error
+      this.abstain(this.#abstains)
+    }
+    loaded.store.writes.enableRetries({
+      clock,
+      stalled: (error) => {
+        setStalled(error)
+        report({ kind: 'consensus-failed', group, code: error.code, message: error.message })
+      },
+      resumed: () => {
+        setStalled(undefined)
+        const message = 'The disk accepts writes again, and this node takes part in the group again.'
+        report({ kind: 'consensus-recovery', group, phase: 'rejoined', message })
+      }
+    })
   }
 
   /**
@@ -320,6 +345,7 @@ export class RaftDriver {
     this.ended = error
     this.#saveTimer?.cancel()
     this.#persistence.stop()
+    this.#components.loaded.store.writes.stop(error)
     this.#notices.stop()
     this.proposals.refused(error)
     this.proposals.lost(error)

@@ -1,5 +1,6 @@
 /** Stores a replica's log and snapshot in the node's key-value store. */
 
+import type { KnownStore } from '../../../protocols/raft/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Write as RaftWrite } from '../core/raft/ready.ts'
@@ -9,9 +10,11 @@ import {
   encodeBase,
   encodeLogRecord,
   encodeRecovery,
+  encodeStores,
   encodeWitness,
   type RecoveryRecord
 } from './records.ts'
+import { WriteQueue } from './write-queue.ts'
 
 type Write = Pick<RaftWrite, 'hardState' | 'snapshot' | 'entries'>
 
@@ -53,6 +56,11 @@ export class Keys {
     return `${this.#prefix}/r`
   }
 
+  /** Holds the store ids of the members. */
+  get stores(): string {
+    return `${this.#prefix}/m`
+  }
+
   record(number: number): string {
     return this.records + digits(number)
   }
@@ -81,6 +89,7 @@ export interface Stored {
  * contains everything that was acknowledged.
  */
 export class RaftStore {
+  readonly writes = new WriteQueue()
   readonly #store: Store
   readonly #keys: Keys
   #base: Base
@@ -111,7 +120,7 @@ export class RaftStore {
   /** Resolves once this and all earlier writes are on disk. After a rejection, no further write is allowed. */
   write(write: Write): Promise<void> {
     if (this.#begin !== undefined) {
-      this.#installing = this.#begin()
+      this.#installing = this.writes.add(this.#begin)
       this.#begin = undefined
     }
     if (this.#installing === undefined && write.snapshot === undefined) return this.#append(write)
@@ -138,14 +147,21 @@ export class RaftStore {
     this.#store.writeLater([{ key: this.#keys.witness, value: encodeWitness(this.#synced) }])
   }
 
-  saveRecovery(record: RecoveryRecord): Promise<void> {
-    return this.#store.write([{ key: this.#keys.recovery, value: encodeRecovery(record) }])
+  saveRecovery(record: RecoveryRecord, stores: readonly KnownStore[]): Promise<void> {
+    return this.#write([
+      { key: this.#keys.recovery, value: encodeRecovery(record) },
+      { key: this.#keys.stores, value: encodeStores(stores) }
+    ])
+  }
+
+  #write(changes: readonly Change[]): Promise<void> {
+    return this.writes.add(() => this.#store.write(changes))
   }
 
   async #append(write: Write): Promise<void> {
     const changes = this.#changes(write)
     const number = this.#last
-    await this.#store.write(changes)
+    await this.#write(changes)
     this.#synced = number
   }
 
@@ -169,22 +185,26 @@ export class RaftStore {
    * Atomically replaces the log with the snapshot. The change takes a record number, so that its loss shows as a gap.
    */
   async #install(write: Write, snapshot: Snapshot): Promise<void> {
-    const parts = await this.#writeParts(snapshot)
+    const parts = await this.#writeParts(snapshot, (changes) => this.#write(changes))
     this.#hardState = write.hardState ?? this.#hardState
     const changes = this.#replace(snapshot, parts, this.#kept.length, 1)
     if (write.entries.length > 0) changes.push(...this.#changes({ ...write, hardState: undefined }))
     const number = this.#last
-    await this.#store.write(changes)
+    await this.#write(changes)
     this.#synced = number
   }
 
   /**
    * Stores a local snapshot and deletes the records that it covers. Returns false if another snapshot supersedes it.
+   * Parts that cannot be written are not retried, because the log may still fit on the disk.
    */
   async saveSnapshot(snapshot: Snapshot): Promise<boolean> {
     const isNews = (): boolean => this.#installing === undefined && snapshot.index > this.#base.snapshot.index
     if (!isNews()) return false
-    const parts = await this.#writeParts(snapshot)
+    const parts = await this.#writeParts(snapshot, (changes) => this.#store.write(changes)).catch((error: unknown) => {
+      this.#store.writeLater(this.#partsOf(snapshot.index, Math.ceil(snapshot.data.byteLength / PART_BYTES)))
+      throw error
+    })
     if (!isNews()) {
       // The leader's snapshot has a higher index, so deleting these parts cannot affect it.
       this.#store.writeLater(this.#partsOf(snapshot.index, parts))
@@ -192,7 +212,7 @@ export class RaftStore {
     }
     // Delete only a prefix of fully covered records, so that the rest stays contiguous.
     const free = this.#kept.findIndex((last) => last > snapshot.index)
-    await this.#store.write(this.#replace(snapshot, parts, free < 0 ? this.#kept.length : free, 0))
+    await this.#write(this.#replace(snapshot, parts, free < 0 ? this.#kept.length : free, 0))
     return true
   }
 
@@ -222,11 +242,11 @@ export class RaftStore {
   }
 
   /** Parts take effect only with the new base. Writing them one at a time avoids a second copy in memory. */
-  async #writeParts({ index, data }: Snapshot): Promise<number> {
+  async #writeParts({ index, data }: Snapshot, write: (changes: Change[]) => Promise<void>): Promise<number> {
     let part = 0
     for (let at = 0; at < data.byteLength; at += PART_BYTES) {
       const value = data.subarray(at, at + PART_BYTES)
-      await this.#store.write([{ key: this.#keys.part(index, part++), value }])
+      await write([{ key: this.#keys.part(index, part++), value }])
     }
     return part
   }

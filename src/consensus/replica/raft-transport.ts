@@ -9,8 +9,9 @@ import {
   type Heartbeat,
   type HeartbeatReply
 } from '../../../protocols/raft/codec.ts'
-import { MAX_BEATS, RAFT } from '../../../protocols/raft/constants.ts'
-import type { GroupMessage } from '../../../protocols/raft/messages.ts'
+import { Kind, MAX_BEATS, RAFT } from '../../../protocols/raft/constants.ts'
+import type { GroupMessage, GroupStoreList } from '../../../protocols/raft/messages.ts'
+import { encodeStoreList } from '../../../protocols/raft/stores.ts'
 import type { Lane, Links } from '../../links/types.ts'
 import type { Message } from '../core/raft/types.ts'
 
@@ -43,6 +44,16 @@ export class RaftTransport {
     if (message.kind === 'heartbeat') this.#beatsOf(to).heartbeats.push(message)
     else if (message.kind === 'heartbeat-reply') this.#beatsOf(to).replies.push(message)
     else this.#put(to, laneOf(message.kind), encodeMessage(message), [group])
+  }
+
+  /** Sends nothing until the peer's hello shows that it knows this frame. The sender repeats unanswered lists. */
+  sendStores(peer: string, list: GroupStoreList): void {
+    try {
+      const link = this.#links.to(peer, RAFT, 'control')
+      if (link.reader?.store !== undefined) link.send(Kind.stores, encodeStoreList(list), false)
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+    }
   }
 
   /** Flushes after the queued microtasks, so that one tick's heartbeats of all groups share a frame. */

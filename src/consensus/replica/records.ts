@@ -10,6 +10,8 @@ import {
   writeConfiguration,
   writeEntries
 } from '../../../protocols/raft/entries.ts'
+import type { KnownStore } from '../../../protocols/raft/messages.ts'
+import { readStores, writeStores } from '../../../protocols/raft/stores.ts'
 import { MAX_FORMER_MEMBERS, type RecoveryState } from '../core/raft/recovery-guard.ts'
 import type { Entry, HardState, SnapshotMeta } from '../core/raft/types.ts'
 
@@ -90,7 +92,7 @@ export function decodeWitness(bytes: Uint8Array): number {
   return decode(bytes, (reader) => reader.number())
 }
 
-/** Stored only for groups that were restored, recovered or fenced. */
+/** Stored for every group that has heard from another member, or was restored or recovered. */
 export interface RecoveryRecord extends RecoveryState {
   /** The latest restore of the data folder that this group has noticed. */
   readonly restoreId: string
@@ -124,6 +126,17 @@ export function decodeRecovery(bytes: Uint8Array): RecoveryRecord {
     announcer: reader.text(MAX_PEER_BYTES, 0),
     former: Array.from({ length: reader.number(MAX_FORMER_MEMBERS) }, () => reader.text(MAX_PEER_BYTES))
   }))
+}
+
+export function encodeStores(stores: readonly KnownStore[]): Uint8Array {
+  const writer = new ByteWriter().number(VERSION)
+  writeStores(writer, stores)
+  return new Uint8Array(writer.view())
+}
+
+/** Throws `ERR_CORRUPT`. */
+export function decodeStores(bytes: Uint8Array): KnownStore[] {
+  return decode(bytes, readStores)
 }
 
 function decode<T>(bytes: Uint8Array, read: (reader: Reader) => T): T {

@@ -1,5 +1,6 @@
 /** Drives a running replica through a restore or group recovery. */
 
+import type { StoreList } from '../../../protocols/raft/messages.ts'
 import { isMember } from '../core/raft/configuration.ts'
 import { type RecoveryEffect, RecoveryGuard } from '../core/raft/recovery-guard.ts'
 import type { Configuration, Message } from '../core/raft/types.ts'
@@ -10,12 +11,14 @@ export interface RecoveryComponents extends RaftDriverComponents {
   /** The voters that the program opened the group with. */
   readonly founders: readonly string[]
   isAlive(peer: string): boolean
+  sendStores(to: string, list: StoreList): void
 }
 
 export const RECOVERY_MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
   restored:
-    "This node's data may be an older copy, so it does not vote until it has caught up with a leader. " +
-    'If the other voters cannot elect one, run "phoenix consensus recover" on the node with the newest data.',
+    "This node's data may be an older copy or may have been lost, so it does not vote until it has caught up. " +
+    'Start all other voters. If the group still has no leader, ' +
+    'run "phoenix consensus recover" on the node with the newest data.',
   fenced: 'The group was recovered on another node. This node is a client until changeVoters() adds it again.',
   rejoined: 'This node takes part in the group again.',
   recovered: "The group continues from this node's data. Any writes that this node did not have are lost.",
@@ -33,6 +36,8 @@ export class Recovery {
   #startingEpoch = false
   #startedEpoch = false
   #reportedConflict = false
+  /** Settles once the guard's state is on disk. */
+  #saving: Promise<void> = Promise.resolve()
 
   constructor(components: RecoveryComponents, engine: RaftDriver) {
     this.#components = components
@@ -40,6 +45,8 @@ export class Recovery {
     this.#guard = new RecoveryGuard({
       raft: engine.view,
       state: components.loaded.recovery,
+      store: components.loaded.storeId,
+      stores: components.loaded.stores,
       founders: components.founders,
       isAlive: components.isAlive,
       sink: { push: (effect) => this.#perform(effect) }
@@ -63,8 +70,12 @@ export class Recovery {
     else this.#refresh()
   }
 
-  admit(message: Message, known: boolean): boolean {
-    return !this.#startingEpoch && this.#guard.admit(message, known)
+  admit(message: Message, known: boolean, store: string | undefined): boolean {
+    return !this.#startingEpoch && this.#guard.admit(message, known, store)
+  }
+
+  receiveStores(from: string, known: boolean, list: StoreList): void {
+    if (!this.#startingEpoch) this.#guard.receiveStores(from, known, list)
   }
 
   tick(): void {
@@ -101,8 +112,13 @@ export class Recovery {
         break
       case 'save':
         if (this.#startingEpoch) break
-        this.#save().catch((error) => this.#engine.fail(error))
+        this.#saving = this.#save().catch((error) => this.#engine.fail(error))
         this.#refresh()
+        break
+      case 'send-stores':
+        void this.#saving.then(() => {
+          if (this.#engine.ended === undefined) this.#components.sendStores(effect.to, effect.list)
+        })
         break
       case 'start-epoch':
         void this.#startEpoch(this.#engine.view.configuration)
@@ -116,6 +132,7 @@ export class Recovery {
   /** The record is saved after the snapshot, so a crash in between repeats the recovery. A failure ends the replica. */
   async #startEpoch(configuration: Configuration): Promise<void> {
     const engine = this.#engine
+    const { last } = engine.view.log
     this.#startingEpoch = this.#startedEpoch = true
     try {
       this.#guard.startedEpoch(await engine.startEpoch(configuration, this.#guard.state.epoch))
@@ -128,12 +145,13 @@ export class Recovery {
     this.#status = undefined
     engine.abstain(false)
     engine.input({ kind: 'campaign' })
-    this.#report('recovered')
+    this.#report('recovered', { message: `${RECOVERY_MESSAGES.recovered} Its log ended at index ${last}.` })
   }
 
   #save(): Promise<void> {
     const { store, recovery } = this.#components.loaded
-    return store.saveRecovery({ ...this.#guard.state, restoreId: recovery.restoreId, request: undefined })
+    const record = { ...this.#guard.state, restoreId: recovery.restoreId, request: undefined }
+    return store.saveRecovery(record, this.#guard.stores)
   }
 
   #refresh(): void {
@@ -152,12 +170,12 @@ export class Recovery {
   #reportConflict(peer: string): void {
     if (this.#reportedConflict) return
     this.#reportedConflict = true
-    this.#report('conflict', peer)
+    this.#report('conflict', { peer })
   }
 
-  #report(phase: RecoveryPhase, peer?: string): void {
+  #report(phase: RecoveryPhase, details?: { peer: string } | { message: string }): void {
     const { group, self, report } = this.#components
     if (!isMember(this.#engine.view.configuration, self)) return
-    report({ kind: 'consensus-recovery', group, phase, message: RECOVERY_MESSAGES[phase], ...(peer && { peer }) })
+    report({ kind: 'consensus-recovery', group, phase, message: RECOVERY_MESSAGES[phase], ...details })
   }
 }

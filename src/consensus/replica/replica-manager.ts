@@ -2,8 +2,9 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeMessages } from '../../../protocols/raft/codec.ts'
-import { COUNTED_KINDS, MAX_COMMAND_BYTES, RAFT } from '../../../protocols/raft/constants.ts'
+import { COUNTED_KINDS, Kind, MAX_COMMAND_BYTES, RAFT } from '../../../protocols/raft/constants.ts'
 import type { GroupMessage } from '../../../protocols/raft/messages.ts'
+import { decodeStoreList } from '../../../protocols/raft/stores.ts'
 import { attemptAll } from '../../base/attempt-all.ts'
 import type { Random } from '../../base/core/machine.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
@@ -91,6 +92,7 @@ export class ReplicaManager implements LinkHandler {
         options: this.#optionsOf(options),
         maxCommand: this.#maxCommand,
         founders: voters,
+        sendStores: (to, list) => this.#outgoing.sendStores(to, { ...list, group }),
         isAlive: this.#components.isAlive ?? (() => true)
       })
       await replica.start()
@@ -151,20 +153,31 @@ export class ReplicaManager implements LinkHandler {
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
 
   frame(link: Link, kind: number, body: Uint8Array): void {
+    if (kind === Kind.stores) {
+      const list = decodeStoreList(body)
+      this.#replicaFor(link.peer, list.group)?.receiveStores(link.peer, list)
+      return
+    }
     const counted = COUNTED_KINDS.has(kind)
     // Copy, because the log retains the data and the link reuses its buffer.
     const messages = decodeMessages(kind, counted ? new Uint8Array(body) : body)
-    for (const message of messages) this.#receive(link.peer, message)
+    for (const message of messages) this.#receive(link, message)
     // Credit can be returned immediately, since the leader's window bounds the data in flight.
     if (counted) link.consumed(body.byteLength)
   }
 
-  /** The sender is taken from the authenticated link, so it cannot be forged. */
-  #receive(from: string, { group, ...content }: GroupMessage): void {
+  /** The sender and its store id are taken from the authenticated link, so they cannot be forged. */
+  #receive({ peer: from, reader }: Link, { group, ...content }: GroupMessage): void {
+    this.#replicaFor(from, group)?.receive({ ...content, from, to: this.#components.self } as Message, reader?.store)
+  }
+
+  /** Returns the replica if it accepts the peer's frames, and counts the frame as dropped otherwise. */
+  #replicaFor(peer: string, group: string): Replica | undefined {
     const replica = this.#groups.get(group)
-    const isHeard = replica?.ended === undefined && this.#components.admits?.(from, group) !== false
-    if (replica === undefined || !isHeard) this.dropped++
-    else replica.receive({ ...content, from, to: this.#components.self } as Message)
+    if (replica !== undefined && replica.ended === undefined && this.#components.admits?.(peer, group) !== false)
+      return replica
+    this.dropped++
+    return undefined
   }
 
   closed(link: Link): void {

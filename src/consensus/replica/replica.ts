@@ -1,6 +1,7 @@
 /** This node's replica of one Raft group. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import type { StoreList } from '../../../protocols/raft/messages.ts'
 import { isJoint, type TargetConfiguration } from '../core/raft/configuration.ts'
 import type { Configuration, Message, SnapshotMeta } from '../core/raft/types.ts'
 import type { WaitUntilApplied } from './applied-waiters.ts'
@@ -45,6 +46,7 @@ export class Replica {
     await this.reached(this.#engine.view.commit)
     await this.#recovery.start()
     this.#engine.checkAlive()
+    this.#engine.retryWrites()
   }
 
   /**
@@ -174,9 +176,9 @@ export class Replica {
     return this.#engine.applier.index
   }
 
-  /** `ERR_STOPPED`, or the error with which the replica failed. */
+  /** Why the replica is out of service: `ERR_STOPPED`, a fatal error, or a disk error that clears with its cause. */
   get ended(): MeshError | undefined {
-    return this.#engine.ended
+    return this.#engine.ended ?? this.#engine.stalled
   }
 
   /**
@@ -196,10 +198,14 @@ export class Replica {
     return () => this.#engine.listeners.delete(listener)
   }
 
-  /** Drops messages from unknown peers. */
-  receive(message: Message): void {
+  /** Drops messages from unknown peers and unknown stores. `store` is undefined if the sender is an older version. */
+  receive(message: Message, store?: string): void {
     const known = this.#peerFilter.has(message.from)
-    if (this.#recovery.admit(message, known)) this.#engine.input({ kind: 'receive', message })
+    if (this.#recovery.admit(message, known, store)) this.#engine.input({ kind: 'receive', message })
+  }
+
+  receiveStores(from: string, list: StoreList): void {
+    this.#recovery.receiveStores(from, this.#peerFilter.has(from), list)
   }
 
   /** A client has seen `index` committed, which may reveal that the log went back in time. */
@@ -218,6 +224,7 @@ export class Replica {
   }
 
   tick(): void {
+    if (this.ended !== undefined) return
     this.#engine.tick()
     this.#recovery.tick()
   }

@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { Clock } from '../../base/ports.ts'
+import { isRetryableWrite } from '../../storage/write-retry.ts'
 import type { Snapshot, SnapshotMeta } from '../core/raft/types.ts'
 import { join } from '../core/state/snapshot.ts'
 import type { AppliedHistory } from './applied-history.ts'
@@ -25,7 +26,7 @@ export interface SnapshotterComponents {
   compact(index: number, snapshot: Snapshot): void
   /** Throws if the replica has stopped. */
   checkAlive(): void
-  /** Reports a disk failure, which stops the replica. */
+  /** Reports a permanent disk failure, which stops the replica. */
   failed(error: unknown): void
   /** Reports that an automatic snapshot failed. */
   refused(error: unknown): void
@@ -109,7 +110,7 @@ export class Snapshotter {
     checkAlive()
     // The log may be compacted only once the snapshot is on disk.
     const kept = await store.saveSnapshot(snapshot).catch((error) => {
-      this.#components.failed(error)
+      if (!isRetryableWrite(error)) this.#components.failed(error)
       throw error
     })
     checkAlive()

@@ -80,13 +80,16 @@ export const DEFAULT_OPTIONS: ReplicaOptions = {
   raft: {}
 }
 
-/** Why a replica does not vote: its data is an older copy, or the group was recovered on another node. */
+/** Why a replica does not vote: its data is an older copy or was lost, or the group was recovered on another node. */
 export type RecoveryStatus = 'restored' | 'fenced'
 
 export type RecoveryPhase = RecoveryStatus | 'rejoined' | 'recovered' | 'conflict'
 
 export type ConsensusEvent =
-  /** The replica has stopped until the node restarts, because its disk failed or its state is inconsistent. */
+  /**
+   * The replica is out of service. After `ERR_STORAGE` it rejoins once its disk accepts writes. After `ERR_CORRUPT` it
+   * stays out until the node restarts.
+   */
   | { kind: 'consensus-failed'; group: string; code: string; message: string }
   /** A snapshot failed. The log keeps growing until a later attempt succeeds. */
   | { kind: 'snapshot-failed'; group: string; code: string; message: string }

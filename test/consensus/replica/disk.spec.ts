@@ -103,7 +103,7 @@ describe('a replica and its disk', () => {
   })
 
   for (const who of ['leader', 'follower'] as const) {
-    it(`stops if a ${who}'s disk fails, while the group continues`, async () => {
+    it(`leaves the group while a ${who}'s disk fails, and rejoins by itself`, async () => {
       await using cluster = await Cluster.of(3, { disks: {} })
       await cluster.propose(...numbered(3))
       const leader = await cluster.leader()
@@ -113,27 +113,55 @@ describe('a replica and its disk', () => {
       victim.replica.onChange(() => {
         changed = true
       })
-      const waiting = assert.rejects(victim.replica.reached(1_000), { code: 'ERR_STORAGE' })
       cluster.disk(i).conditions.syncFailure = 1
       const proposed = leader.replica.propose(bytes('whose fate is open')).catch(({ code }) => code)
       await cluster.until('it has ended', () => victim.replica.ended !== undefined)
-      await waiting
-      if (who === 'leader') assert.equal(await cluster.run(proposed), 'ERR_STORAGE')
+      if (who === 'leader') assert.equal(await cluster.run(proposed), 'ERR_PROPOSAL_LOST')
       assert.deepEqual(
         victim.events.map((event) => [event.kind, 'code' in event && event.code]),
         [['consensus-failed', 'ERR_STORAGE']]
       )
       assert.equal(victim.role, 'follower')
       await cluster.until('the caller gets the error', () => changed)
-      await assert.rejects(victim.replica.propose(bytes('x')), { code: 'ERR_STORAGE' })
-      assert.throws(() => victim.replica.query('machine', 'count'), { code: 'ERR_STORAGE' })
-      cluster.crash(i)
-      cluster.disk(i).conditions.syncFailure = 0
+      await assert.rejects(victim.replica.propose(bytes('x')), { code: 'ERR_NOT_LEADER' })
       await cluster.propose('they continue')
+      await cluster.world.time.advance(5_000)
+      assert.equal(victim.events.length, 1, 'failed retries are not reported')
+      cluster.disk(i).conditions.syncFailure = 0
+      await cluster.until('it has caught up', () => victim.ledger.lines.includes('they continue'))
+      assert.deepEqual([victim.replica.ended, victim.events.at(-1)!.kind], [undefined, 'consensus-recovery'])
+      await cluster.world.time.advance(1_000)
       await cluster.restart(i)
-      await cluster.until('it is one of them again', () => cluster.hosts[i]!.ledger.lines.includes('they continue'))
+      assert.deepEqual(cluster.hosts[i]!.ledger.lines, victim.ledger.lines, 'the retried log has no gap')
     })
   }
+
+  it('retries the snapshot of a leader on a full disk', async () => {
+    await using cluster = await Cluster.of(3, { disks: {}, options: { trailingEntries: 0 } })
+    const leader = await cluster.leader()
+    const i = cluster.hosts.findIndex((host) => host !== leader)
+    cluster.crash(i)
+    await cluster.propose(...[...'abcd'].map((letter) => letter.repeat(700_000)))
+    await cluster.run(leader.replica.snapshot())
+    const replica = await cluster.restart(i)
+    cluster.disk(i).conditions.capacity = 1_500_000
+    await cluster.until('the disk is full', () => replica.ended !== undefined)
+    cluster.disk(i).conditions.capacity = Infinity
+    await cluster.agree(4)
+    await cluster.restart(i)
+    assert.equal(cluster.hosts[i]!.ledger.lines.length, 4)
+  })
+
+  it('keeps committing when only its own snapshot does not fit', async () => {
+    await using cluster = await Cluster.of(1, { disks: {} })
+    await cluster.propose(...[...'abcd'].map((letter) => letter.repeat(700_000)))
+    const { replica, store } = await cluster.leader()
+    const disk = cluster.disk(0)
+    disk.conditions.capacity = [...disk.files().values()].reduce((sum, size) => sum + size, 1_500_000)
+    await assert.rejects(cluster.run(replica.snapshot()), { code: 'ERR_STORAGE' })
+    await cluster.propose('small')
+    assert.deepEqual([replica.ended, await keysOf(store, 'raft/orders/s/')], [undefined, []])
+  })
 
   it('refuses to start with a missing record', async () => {
     const without = (at: number) => tampered((store, keys) => store.write([{ key: keys.at(at)!, value: undefined }]))

@@ -48,6 +48,7 @@ export class Host {
       rng: place.rng,
       formats: ['messagepack'],
       limits: LIMITS,
+      storeId: () => store.id,
       onEvent: () => {},
       onHeard: () => {}
     })

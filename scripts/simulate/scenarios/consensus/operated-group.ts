@@ -53,6 +53,10 @@ export class OperatedGroup implements AsyncDisposable {
     }
   }
 
+  disk(i: number): SimulatedDisk {
+    return this.#world.disks.get(`node-${i}`)!
+  }
+
   crash(...nodes: readonly number[]): void {
     for (const i of nodes) this.mesh.crash(i)
   }
@@ -108,12 +112,8 @@ export class OperatedGroup implements AsyncDisposable {
     this.groups[i] = await node.consensus(GROUP, { voters: this.peers() })
   }
 
-  #disk(i: number): SimulatedDisk {
-    return this.#world.disks.get(`node-${i}`)!
-  }
-
   #root(i: number): Disk {
-    return this.#disk(i).attach(this.#world.time.clock(0))
+    return this.disk(i).attach(this.#world.time.clock(0))
   }
 }
 

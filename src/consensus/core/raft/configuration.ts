@@ -21,6 +21,11 @@ export function isJoint({ outgoing }: Configuration): boolean {
   return outgoing.length > 0
 }
 
+/** Whether there are exactly two voters, so that every quorum has both. */
+export function isPair(configuration: Configuration): boolean {
+  return configuration.voters.length === 2 && !isJoint(configuration)
+}
+
 /** All voters and learners, without duplicates. */
 export function members({ voters, outgoing, learners }: Configuration): string[] {
   return [...new Set([...voters, ...outgoing, ...learners])]

@@ -1,8 +1,11 @@
-/** Keeps Raft safe after a replica is restored from a backup or a group is rebuilt from a minority. */
+/** Keeps Raft safe after a replica's data is restored or lost, or a group is rebuilt from a minority. */
 
+import type { KnownStore, StoreList } from '../../../../protocols/raft/messages.ts'
 import type { Sink } from '../../../base/core/machine.ts'
-import { isJoint, isMember, isVoter, members } from './configuration.ts'
+import { isMember, isPair, isVoter, members } from './configuration.ts'
 import { fencedEpoch, opensEpoch, predatesEpoch } from './epoch.ts'
+import { EpochElection, isRestoreNotice } from './epoch-election.ts'
+import { KnownStores, type KnownStoresEffect, type KnownStoresOptions } from './known-stores.ts'
 import type { RaftView } from './raft.ts'
 import type { Message, MessageContent, MessageOf } from './types.ts'
 
@@ -19,29 +22,26 @@ export interface RecoveryState {
 }
 
 export type RecoveryEffect =
+  | KnownStoresEffect
   | { readonly kind: 'send'; readonly message: Message }
-  /** `state` has changed. It must reach the disk before any later write of the log. */
+  /** `state` or `stores` has changed. Both must reach the disk before any later write of the log. */
   | { readonly kind: 'save' }
-  /** All voters were restored and this one has the newest log. It must start an epoch with the same members. */
+  /** The intact voters are no quorum, and this voter has the newest log. It must start an epoch with the same members. */
   | { readonly kind: 'start-epoch' }
-  /** The peer leads an earlier epoch and cannot be fenced, because it is not known as a former member. */
+  /** The peer belongs to another history of the group, and cannot be fenced because it is no former member. */
   | { readonly kind: 'conflict'; readonly peer: string }
 
-export interface RecoveryGuardOptions {
-  readonly raft: RaftView
+export interface RecoveryGuardOptions extends KnownStoresOptions {
   readonly state: RecoveryState
   /** The voters that the program opened the group with. */
   readonly founders: readonly string[]
   readonly sink: Sink<RecoveryEffect>
-  isAlive(peer: string): boolean
 }
 
 export const MAX_FORMER_MEMBERS = 1_024
 /** Ticks between fences or restore notices. Shorter than an election timeout, so that a fence arrives first. */
 const ANNOUNCE_TICKS = 3
-/** Ticks for which a restore notice is valid. */
-const NOTICE_TICKS = 10
-/** Ticks without a leader or an unknown member after which a restored replica trusts its configuration. */
+/** Ticks without a leader or an unknown member after which a replica trusts its configuration. */
 const QUIET_TICKS = 15
 /** Ticks after which a leader that sends no entries is taken to have none to send. */
 const STALLED_TICKS = 30
@@ -55,6 +55,9 @@ const STALLED_TICKS = 30
  * new term also resets what the leader believes about this replica's log. The replica votes again once it has applied
  * an entry of that term.
  *
+ * A replica with an empty disk cannot know that it has lost data. The members that knew its previous store ignore it
+ * and tell it so. It then counts as restored, and its new store is accepted once it follows such a leader.
+ *
  * A fenced replica ignores earlier epochs and does not campaign. It keeps its log until a leader of the new epoch adds
  * it to the group and sends a snapshot.
  */
@@ -66,8 +69,8 @@ export class RecoveryGuard {
   readonly #challenged = new Map<string, number>()
   /** Leaders from this term on were elected after the restore. */
   #trustedTerm = Infinity
-  /** The latest restore notice of each peer. */
-  readonly #notices = new Map<string, { readonly vote: MessageOf<'vote'>; readonly tick: number }>()
+  readonly #stores: KnownStores
+  readonly #epochElection: EpochElection
   /** The latest heartbeat. Its commit index is never above what this replica has acknowledged in its term. */
   #heartbeat: MessageOf<'heartbeat'> | undefined
   #peersHaveEntries = false
@@ -79,44 +82,75 @@ export class RecoveryGuard {
   constructor(options: RecoveryGuardOptions) {
     this.#options = options
     this.#raft = options.raft
-    this.#state = options.state
+    this.#stores = new KnownStores(options)
+    this.#epochElection = new EpochElection(options.raft)
+    this.#state = { ...options.state, restored: options.state.restored || this.#stores.replaced }
   }
 
   get state(): RecoveryState {
     return this.#state
   }
 
+  get stores(): KnownStore[] {
+    return this.#stores.all
+  }
+
   get fenced(): boolean {
     return this.#raft.applied < this.#state.epoch
   }
 
-  /** Whether Raft may see the message. `known` is false if the sender is not known to be a member. */
-  admit(message: Message, known: boolean): boolean {
+  /**
+   * Whether Raft may see the message. `known` is false if the sender is not known to be a member. `store` is the id of
+   * the sender's store, if it has announced one.
+   */
+  admit(message: Message, known: boolean, store: string | undefined): boolean {
+    const { kind, from } = message
     const announced = fencedEpoch(message)
     if (announced !== undefined) {
-      this.#onFence(message.from, announced, known)
+      this.#onFence(from, announced, known)
       return false
     }
+    // A member with a new store needs an election before that store can be accepted.
+    if (known && store !== undefined && !this.#stores.check(from, store) && kind !== 'timeout-now') return false
     if (predatesEpoch(message, this.#state.epoch)) {
       this.#onEarlierEpoch(message)
       return false
     }
     if (!known) {
       this.#quietSince = this.#ticks
+      this.#stores.askStranger(from)
       return false
     }
-    if (message.kind === 'append' || message.kind === 'snapshot') this.#receivedEntries = true
+    if (kind === 'vote' && message.pre) this.#epochElection.heard(message)
+    if (isFromLeader(message)) this.#quietSince = this.#ticks
+    if (kind === 'append' || kind === 'snapshot') this.#receivedEntries = true
     if (!this.#state.restored && this.#provesRollback(message)) this.#setRestored(true)
     return this.#state.restored ? this.#admitWhileRestored(message) : !isRestoreNotice(message)
   }
 
+  /**
+   * A replica with an empty log also believes a stranger that knew its previous store, because all the members that
+   * it was opened with may have been replaced. A replica with entries only reports the conflict.
+   */
+  receiveStores(from: string, known: boolean, list: StoreList): void {
+    const previous = this.#stores.contradiction(list)
+    if (previous !== undefined && (known || this.#raft.log.last === 0)) {
+      this.#stores.accept(previous)
+      this.#update({ restored: true })
+    } else if (previous !== undefined) this.#options.sink.push({ kind: 'conflict', peer: from })
+    if (known) this.#stores.receive(from, list)
+  }
+
   tick(): void {
-    const { id, log, applied, configuration } = this.#raft
+    const { id, role, log, applied, configuration } = this.#raft
     if (this.#state.restored && (log.term(applied) ?? 0) >= this.#trustedTerm) this.#setRestored(false)
     if (!this.#receivedEntries) this.#checkStalled()
+    if (role === 'leader') this.#quietSince = this.#ticks
+    this.#stores.tick()
+    this.#epochElection.tick(this.#state.restored)
     if (++this.#ticks % ANNOUNCE_TICKS !== 0 || this.fenced) return
     if (!this.#state.restored) this.#fenceFormerMembers()
-    else if (isVoter(configuration, id) && this.#trustedTerm === Infinity) this.#announceRestore()
+    if (isVoter(configuration, id) && this.#trustedTerm === Infinity) this.#seekEpoch()
   }
 
   /** This replica has started an epoch, and the snapshot is on disk. */
@@ -197,11 +231,13 @@ export class RecoveryGuard {
   #admitWhileRestored(message: Message): boolean {
     const { kind, from, term } = message
     if (kind === 'vote') return this.#admitCandidate(message)
-    if (kind !== 'heartbeat' && kind !== 'append' && kind !== 'snapshot') return false
-    this.#quietSince = this.#ticks
+    if (!isFromLeader(message)) return false
     this.#peersHaveEntries = true
     if (term > (this.#challenged.get(from) ?? Infinity)) this.#trustedTerm = Math.min(this.#trustedTerm, term)
-    if (term >= this.#trustedTerm) return true
+    if (term >= this.#trustedTerm) {
+      this.#stores.supersede()
+      return true
+    }
     if (!this.#challenged.has(from)) this.#challenged.set(from, term)
     this.#requestElection(message)
     return false
@@ -211,39 +247,33 @@ export class RecoveryGuard {
   #admitCandidate(vote: MessageOf<'vote'>): boolean {
     const { log, configuration } = this.#raft
     if (vote.lastIndex > 0) this.#peersHaveEntries = true
-    if (vote.pre && vote.force) {
-      this.#notices.set(vote.from, { vote, tick: this.#ticks })
-      return false
-    }
-    if (opensEpoch(vote) && vote.lastIndex > log.last) {
+    if (isRestoreNotice(vote)) return false
+    const { replaced } = this.#stores
+    if (opensEpoch(vote) && vote.lastIndex > log.last && !replaced) {
       this.#enterEpoch(vote.lastIndex, vote.from)
     } else {
       // With two voters, the other one took part in every election and every commit.
-      const isPair = configuration.voters.length === 2 && !isJoint(configuration) && isVoter(configuration, vote.from)
-      const isNewGroup = log.last === 0 && !this.#peersHaveEntries
-      if (this.fenced || !this.#isQuiet || !(isPair || isNewGroup)) return false
+      const isOnlyOther = isPair(configuration) && isVoter(configuration, vote.from)
+      const isNewGroup = log.last === 0 && !this.#peersHaveEntries && !replaced
+      if (this.fenced || !this.#isQuiet || !(isOnlyOther || isNewGroup)) return false
     }
     this.#setRestored(false)
     return true
   }
 
-  #announceRestore(): void {
-    const { id, term, log, configuration } = this.#raft
-    const others = members(configuration).filter((peer) => peer !== id && isVoter(configuration, peer))
+  /** Announces a restore, and starts an epoch if this voter wins the `EpochElection`. */
+  #seekEpoch(): void {
+    const { id, term, log } = this.#raft
+    const { restored } = this.#state
+    if (!restored && !this.#epochElection.needed) return
+    const { others } = this.#epochElection
+    // The lost store may have had the newest log, so only an operator may decide to go on without it.
+    if (this.#stores.replaced && (others.length > 0 || log.last === 0)) return
     const notice = { kind: 'vote', pre: true, force: true, lastIndex: log.last, lastTerm: log.lastTerm } as const
-    for (const peer of others) this.#send(peer, term + 1, notice)
+    if (restored) for (const peer of others) this.#send(peer, term + 1, notice)
     // A lone voter whose program names other voters has probably been joined by them since the backup.
     if (others.length === 0 && this.#options.founders.some((peer) => peer !== id)) return
-    if (this.#isQuiet && others.every((peer) => this.#outranks(peer))) this.#options.sink.push({ kind: 'start-epoch' })
-  }
-
-  /** Whether the peer is restored too and has an older log. Peer ids break ties. */
-  #outranks(peer: string): boolean {
-    const { id, log } = this.#raft
-    const notice = this.#notices.get(peer)
-    if (notice === undefined || this.#ticks - notice.tick > NOTICE_TICKS) return false
-    const lead = log.lastTerm - notice.vote.lastTerm || log.last - notice.vote.lastIndex
-    return lead === 0 ? id < peer : lead > 0
+    if (this.#isQuiet && this.#epochElection.won) this.#options.sink.push({ kind: 'start-epoch' })
   }
 
   get #isQuiet(): boolean {
@@ -252,8 +282,10 @@ export class RecoveryGuard {
 
   #setRestored(restored: boolean): void {
     this.#challenged.clear()
-    this.#notices.clear()
+    this.#epochElection.reset()
     this.#trustedTerm = Infinity
+    // If only the first of these two changes reaches the disk, the replica is still restored.
+    if (!restored) this.#stores.supersede()
     this.#update({ restored })
   }
 
@@ -272,6 +304,6 @@ export function withFormerMembers({ former }: RecoveryState, peers: readonly str
   return [...new Set([...peers, ...former])].slice(0, MAX_FORMER_MEMBERS)
 }
 
-function isRestoreNotice(message: Message): boolean {
-  return message.kind === 'vote' && message.pre && message.force
+function isFromLeader({ kind }: Message): boolean {
+  return kind === 'heartbeat' || kind === 'append' || kind === 'snapshot'
 }
