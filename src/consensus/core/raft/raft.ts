@@ -74,8 +74,8 @@ export type RaftEffect =
  * 4. In order, restore snapshots that are on disk and apply `committed`. Then input `applied` to get the next batch.
  * 5. Serve each of `reads` once its index is applied, and retry abandoned reads at the next leader.
  *
- * A failed write must be repeated or stop the node. Only the leader accepts proposals and reads. Messages may be lost, duplicated or
- * reordered.
+ * A failed write must be repeated or stop the node. Only the leader accepts proposals and reads. Messages may be
+ * lost, duplicated or reordered.
  *
  * To take a snapshot, the driver stores the state at an applied index together with `describe(index)`, then inputs
  * `compact`. The snapshot's data must not change afterwards.

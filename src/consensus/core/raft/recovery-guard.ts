@@ -26,7 +26,7 @@ export type RecoveryEffect =
   | { readonly kind: 'send'; readonly message: Message }
   /** `state` or `stores` has changed. Both must reach the disk before any later write of the log. */
   | { readonly kind: 'save' }
-  /** The intact voters are no quorum, and this voter has the newest log. It must start an epoch with the same members. */
+  /** This voter has won the `EpochElection`. It must start an epoch with the same members. */
   | { readonly kind: 'start-epoch' }
   /** The peer belongs to another history of the group, and cannot be fenced because it is no former member. */
   | { readonly kind: 'conflict'; readonly peer: string }
