@@ -1,7 +1,7 @@
 /** Encodes and decodes client calls to a consensus group, and their answers. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_GROUP_BYTES, MAX_MEMBERS, MAX_PEER_BYTES } from '../raft/constants.ts'
 import { MAX_BATCH, MAX_MESSAGE_BYTES, MAX_PART_BYTES, Op } from './constants.ts'
@@ -41,7 +41,7 @@ export function decodeCalls(body: Uint8Array): Calls {
 }
 
 function decodeAnyCalls(body: Uint8Array): Calls {
-  const [group, calls] = fields.tuple(unpack(body), 2)
+  const [group, calls] = fields.tuple(unpackControl(body), 2)
   if (group === '') throw fields.malformed('a group')
   return { group: fields.text(group, MAX_GROUP_BYTES), calls: batch(calls).map(decodeCall) }
 }
@@ -124,7 +124,7 @@ export function decodeAnswers(body: Uint8Array): Answer[] {
 }
 
 function decodeAnyAnswers(body: Uint8Array): Answer[] {
-  return batch(unpack(body)).map((value) => {
+  return batch(unpackControl(body)).map((value) => {
     if (!Array.isArray(value)) throw fields.malformed('an answer')
     if (typeof value[1] === 'number') {
       const [id, index, term, bare, rest] = fields.tuple(value, 5)
@@ -153,7 +153,7 @@ export function encodeCancel(ids: readonly number[]): Uint8Array {
 
 /** `ERR_MALFORMED`. */
 export function decodeCancel(body: Uint8Array): number[] {
-  return batch(unpack(body)).map((id) => fields.count(id))
+  return batch(unpackControl(body)).map((id) => fields.count(id))
 }
 
 function batch(value: unknown): readonly unknown[] {

@@ -1,7 +1,7 @@
 /** Encodes and decodes the datagram key exchange, headers and acknowledgements. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { type Cursor, writeVarint } from '../envelope/varint.ts'
 import { HEADER_BYTES, KEY_BYTES, MAX_ADDRESSES } from './constants.ts'
 import type { Acknowledgement, Answer, Endpoint, Offer } from './messages.ts'
@@ -17,7 +17,7 @@ export function encodeOffer({ session, key }: Offer): Uint8Array {
 
 /** Throws `ERR_MALFORMED`. */
 export function decodeOffer(body: Uint8Array): Offer {
-  const [session, key] = fields.tuple(unpack(body), 2)
+  const [session, key] = fields.tuple(unpackControl(body), 2)
   return { session: sessionOf(session), key: keyOf(key) }
 }
 
@@ -27,7 +27,7 @@ export function encodeAnswer({ session, key, offered, addresses }: Answer): Uint
 
 /** Throws `ERR_MALFORMED`. */
 export function decodeAnswer(body: Uint8Array): Answer {
-  const [session, key, offered, addresses] = fields.tuple(unpack(body), 4)
+  const [session, key, offered, addresses] = fields.tuple(unpackControl(body), 4)
   return {
     session: sessionOf(session),
     key: keyOf(key),

@@ -1,7 +1,7 @@
 /** Writes and parses delegation tokens: chains of signed grants. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { DELEGATION_DOMAIN, MAX_DELEGATION_LENGTH, MAX_LINKS, MAX_NAME_BYTES } from './constants.ts'
 import type { Delegation, Grant, Holder } from './messages.ts'
 
@@ -56,14 +56,14 @@ export function readDelegation(text: string): OpenedDelegation {
 
 function partsOf(text: string): unknown[] {
   if (text.length > MAX_DELEGATION_LENGTH) throw fields.malformed(`at most ${MAX_DELEGATION_LENGTH} characters`)
-  const parts = unpack(Buffer.from(text, 'base64url'))
+  const parts = unpackControl(Buffer.from(text, 'base64url'))
   const isChain = Array.isArray(parts) && parts.length >= 4 && parts.length % 2 === 0
   if (!isChain || parts.length > 2 + 2 * MAX_LINKS) throw fields.malformed(`one to ${MAX_LINKS} grants`)
   return parts
 }
 
 function grantOf(bytes: Uint8Array): Grant {
-  const [peer, agent, action, to, type, until] = fields.tuple(unpack(bytes), 6)
+  const [peer, agent, action, to, type, until] = fields.tuple(unpackControl(bytes), 6)
   return {
     peer: name(peer, 'a PeerId'),
     agent: name(agent, 'an agent'),

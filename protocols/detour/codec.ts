@@ -1,7 +1,7 @@
 /** Encodes and decodes requests for a relayed path to a peer. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MAX_PEER_BYTES, MAX_RELAYS, MAX_REQUEST_BYTES } from './constants.ts'
 
 /** Requests a relayed path to a peer that the origin cannot dial. */
@@ -31,7 +31,7 @@ export function decodeRequest(bytes: Uint8Array): DetourRequest | undefined {
   if (length > MAX_REQUEST_BYTES || bytes.length > 2 + length)
     throw fields.malformed('one request without trailing bytes')
   if (bytes.length < 2 + length) return undefined
-  const [target, ttl, path] = fields.tuple(unpack(bytes.subarray(2)), 3)
+  const [target, ttl, path] = fields.tuple(unpackControl(bytes.subarray(2)), 3)
   const way = fields.list(path, MAX_RELAYS + 1, 'peers').map((peer) => fields.text(peer, MAX_PEER_BYTES))
   if (way.length === 0) throw fields.malformed('an origin')
   return { target: fields.text(target, MAX_PEER_BYTES), ttl: fields.count(ttl, 'a ttl', MAX_RELAYS), path: way }

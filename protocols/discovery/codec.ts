@@ -1,6 +1,7 @@
 /** Encodes and decodes discovery queries and answers. Decoders throw `ERR_MALFORMED`. */
 
 import * as v from 'valibot'
+import { checkControl } from '../envelope/decoded-size/check.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_ANSWER_BYTES, MAX_DEPTH, MAX_FRAME_BYTES, MAX_PATTERNS } from './constants.ts'
 import type { AgentDescription, Query } from './messages.ts'
@@ -56,6 +57,7 @@ export function decodeAnswer(bytes: Uint8Array): AgentDescription[] {
 
 function textOf(bytes: Uint8Array, limit: number): string {
   if (bytes.length > limit) throw new MeshError('ERR_MALFORMED', `A discovery message exceeds ${limit} bytes.`)
+  checkControl(bytes, 'json')
   return new TextDecoder().decode(bytes)
 }
 

@@ -1,5 +1,6 @@
 /** Reads and writes Erlang process messages, including `gen_server` calls, casts and replies. */
 
+import { checkTerm, type DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { Tag } from '../envelope/erlang-term/constants.ts'
 import { readData } from '../envelope/erlang-term/data-reader.ts'
 import { writeData } from '../envelope/erlang-term/data-writer.ts'
@@ -8,6 +9,7 @@ import type { TermOutput } from '../envelope/erlang-term/output.ts'
 import { readTerm } from '../envelope/erlang-term/term-reader.ts'
 import { writeAtom, writeTerm, writeTupleHead } from '../envelope/erlang-term/term-writer.ts'
 import { Atom, ImproperList, Pid, Reference, type Term, Tuple } from '../envelope/erlang-term/terms.ts'
+import { readControlTerm } from './control-term.ts'
 import type { Addressee } from './messages.ts'
 
 /**
@@ -37,7 +39,7 @@ export type Mail =
   | { readonly kind: 'reply'; readonly reference: Reference; readonly data: unknown }
 
 /** Only references created by the node `asker` mark a reply. Throws `ERR_MALFORMED`. */
-export function readMail(input: TermInput, asker?: string): Mail {
+export function readMail(input: TermInput, asker?: string, limit?: DecodeLimit): Mail {
   const start = input.position
   if (input.byte() === Tag.smallTuple) {
     const arity = input.byte()
@@ -45,19 +47,22 @@ export function readMail(input: TermInput, asker?: string): Mail {
     if (arity === 2 && tag === Tag.newerReference && asker !== undefined) {
       input.position--
       const reference = readTerm(input) as Reference
-      if (reference.node === asker) return { kind: 'reply', reference, data: readOrFault(input) }
+      if (reference.node === asker) return { kind: 'reply', reference, data: readOrFault(input, limit) }
       input.position = start + 3
     }
     const name = input.atom(tag)
-    if (name === '$gen_call' && arity === 3) return { kind: 'call', client: readClient(input), ...readPayload(input) }
-    if (name === '$gen_cast' && arity === 2) return { kind: 'cast', ...readPayload(input) }
+    if (name === '$gen_call' && arity === 3)
+      return { kind: 'call', client: readClient(input), ...readPayload(input, limit) }
+    if (name === '$gen_cast' && arity === 2) return { kind: 'cast', ...readPayload(input, limit) }
   }
   input.position = start
-  return { kind: 'message', data: readOrFault(input) }
+  return { kind: 'message', data: readOrFault(input, limit) }
 }
 
-function readOrFault(input: TermInput): unknown {
+/** Returns the error if the term is malformed or exceeds the limit. */
+function readOrFault(input: TermInput, limit: DecodeLimit | undefined): unknown {
   try {
+    checkTerm(input, limit)
     return readData(input)
   } catch (fault) {
     return fault
@@ -65,23 +70,23 @@ function readOrFault(input: TermInput): unknown {
 }
 
 function readClient(input: TermInput): Client {
-  const from = readTerm(input)
+  const from = readControlTerm(input)
   const [pid, tag] = from instanceof Tuple ? from.elements : []
   if (!(pid instanceof Pid) || tag === undefined) throw malformed('call without a valid caller')
   return { pid, tag }
 }
 
-function readPayload(input: TermInput): TypedPayload {
+function readPayload(input: TermInput, limit: DecodeLimit | undefined): TypedPayload {
   const start = input.position
   const pair = input.byte() === Tag.smallTuple && input.byte() === 2
   if (!pair) input.position = start
   const type = input.atom(input.byte())
   // `{'$date', 0}` and `true` are data
   if (type !== undefined && !/^(\$.*|true|false|nil|null|undefined|)$/.test(type)) {
-    return { type, data: pair ? readOrFault(input) : undefined }
+    return { type, data: pair ? readOrFault(input, limit) : undefined }
   }
   input.position = start
-  return { type: undefined, data: readOrFault(input) }
+  return { type: undefined, data: readOrFault(input, limit) }
 }
 
 /** `{Type, Data}`, or the data alone. */

@@ -1,9 +1,11 @@
+import { CONTROL_LIMIT, checkTerm, isTooLarge } from '../envelope/decoded-size/check.ts'
 import { Tag, VERSION } from '../envelope/erlang-term/constants.ts'
 import { readData } from '../envelope/erlang-term/data-reader.ts'
 import { malformed, type TermInput } from '../envelope/erlang-term/input.ts'
-import { readIdentifier, readSmall, readTerm } from '../envelope/erlang-term/term-reader.ts'
+import { readIdentifier, readSmall } from '../envelope/erlang-term/term-reader.ts'
 import { Pid, Reference } from '../envelope/erlang-term/terms.ts'
 import { Operation } from './constants.ts'
+import { readControlTerm } from './control-term.ts'
 import type { Signal } from './messages.ts'
 
 /**
@@ -19,7 +21,7 @@ export function readSignal(input: TermInput, headed: boolean): Signal {
     case Operation.regSend:
     case Operation.regSendTraced: {
       const from = readPid(input)
-      readTerm(input)
+      readControlTerm(input)
       return sent(input, headed, { kind: 'send', from, to: readName(input) }, rest - 2)
     }
     case Operation.sendSender:
@@ -29,7 +31,7 @@ export function readSignal(input: TermInput, headed: boolean): Signal {
       return sent(input, headed, { kind: 'send', from: readPid(input), to: readProcess(input) }, rest - 1)
     case Operation.send:
     case Operation.sendTraced:
-      readTerm(input)
+      readControlTerm(input)
       return sent(input, headed, { kind: 'send', from: undefined, to: readPid(input) }, rest - 1)
     default:
       return readOther(input, headed, operation, rest)
@@ -38,7 +40,7 @@ export function readSignal(input: TermInput, headed: boolean): Signal {
 
 /** Skips `left` unused elements, such as a trace token. */
 function sent(input: TermInput, headed: boolean, signal: Signal, left: number): Signal {
-  for (; left > 0; left--) readTerm(input)
+  for (; left > 0; left--) readControlTerm(input)
   readVersion(input, headed)
   return signal
 }
@@ -52,17 +54,17 @@ function readOther(input: TermInput, headed: boolean, operation: number, rest: n
     }
     case Operation.monitorExit:
     case Operation.payloadMonitorExit: {
-      readTerm(input)
+      readControlTerm(input)
       readPid(input)
       const reference = readReference(input)
       if (operation === Operation.payloadMonitorExit) readVersion(input, headed)
-      return { kind: 'down', reference, reason: readData(input) }
+      return { kind: 'down', reference, reason: readReason(input) }
     }
     case Operation.link:
       return { kind: 'link', from: readPid(input), to: readPid(input) }
     case Operation.unlinkId:
     case Operation.unlinkIdAck: {
-      const id = readTerm(input)
+      const id = readControlTerm(input)
       if (typeof id !== 'number' && typeof id !== 'bigint') throw malformed('expected a number')
       const kind = operation === Operation.unlinkId ? 'unlink' : 'unlinked'
       return { kind, id, from: readPid(input), to: readPid(input) }
@@ -77,6 +79,17 @@ function readOther(input: TermInput, headed: boolean, operation: number, rest: n
       if (rest < 0) throw malformed('incomplete control message')
       return { kind: 'other' }
   }
+}
+
+/** A crashed process may give its whole state as the reason, which must not cost the connection. */
+function readReason(input: TermInput): unknown {
+  try {
+    checkTerm(input, CONTROL_LIMIT)
+  } catch (error) {
+    if (isTooLarge(error)) return 'a reason that is too large to decode'
+    throw error
+  }
+  return readData(input)
 }
 
 function readVersion(input: TermInput, headed: boolean): void {

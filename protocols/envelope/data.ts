@@ -4,11 +4,11 @@ import { MeshError } from '../errors.ts'
 import * as erlang from './erlang-term/data.ts'
 import * as json from './json.ts'
 import { isBytes } from './kinds.ts'
+import type { DataFormat } from './message.ts'
 import * as messagepack from './messagepack.ts'
 import * as protobuf from './protobuf/index.ts'
 
-/** The encoding of a message's `data` on a link. `'none'` encodes undefined as zero bytes. */
-export type DataFormat = 'none' | 'bytes' | 'messagepack' | 'json' | 'protobuf' | 'erlang-term'
+export type { DataFormat }
 
 /**
  * Encodes one value. With `'bytes'`, returns the value itself without copying.

@@ -16,9 +16,7 @@ export function parseEscapedNames(
   names: readonly Name[],
   parse: (text: string) => unknown = JSON.parse
 ): unknown {
-  // The placeholder prefix needs no escaping and occurs nowhere else in the text.
-  let mark = '@'
-  while (text.includes(mark)) mark += '@'
+  const mark = unusedMark(text)
   const originals: string[] = []
   let shown = ''
   let at = 0
@@ -30,19 +28,26 @@ export function parseEscapedNames(
   return renamed(parse(shown + text.slice(at)), mark, originals)
 }
 
+/** Returns a placeholder prefix that needs no escaping. It is random, so that no text can be made to contain it. */
+export function unusedMark(text: string): string {
+  const mark = `@${Math.random().toString(36).slice(2)}@`
+  return text.includes(mark) ? unusedMark(text) : mark
+}
+
 /** Finds the escaped keys in valid JSON, in order and in linear time. */
 export function escapedNames(text: string): Name[] {
   const found: Name[] = []
   if (!text.includes('\\')) return found
   for (let from = text.indexOf('"'); from !== -1; ) {
-    const { to, escaped } = textFrom(text, from)
+    const { to, escaped } = endOfString(text, from)
     if (escaped && isName(text, to)) found.push({ from, to })
     from = text.indexOf('"', to)
   }
   return found
 }
 
-function textFrom(text: string, from: number): { to: number; escaped: boolean } {
+/** Scans the string whose opening quotation mark is at `from`. */
+export function endOfString(text: string, from: number): { to: number; escaped: boolean } {
   let escaped = false
   let at = from + 1
   for (; text.charCodeAt(at) !== 0x22; at++) {
@@ -65,7 +70,7 @@ function renamed(value: unknown, mark: string, originals: readonly string[]): un
   const root = { value }
   const open: object[] = [root]
   for (let owner = open.pop(); owner !== undefined; owner = open.pop()) {
-    for (const [name, part] of Object.entries(owner)) {
+    for (const [name, part] of Array.isArray(owner) ? owner.entries() : Object.entries(owner)) {
       if (typeof part !== 'object' || part === null) continue
       const whole = Array.isArray(part) ? part : withNames(part, mark, originals)
       if (whole !== part) Object.defineProperty(owner, name, { value: whole })

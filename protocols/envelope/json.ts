@@ -1,6 +1,8 @@
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../errors.ts'
+import { checkData, type DecodeLimit } from './decoded-size/check.ts'
 import { escapedNames, parseEscapedNames } from './escaped-names.ts'
+import { type Bigints, hasBigints, parseBigints } from './exact-integers.ts'
 import { invalidJson } from './json-errors.ts'
 import { isBytes, Kind, survey } from './kinds.ts'
 import { plainForm } from './plain-form.ts'
@@ -72,28 +74,17 @@ export function stringify(value: unknown): Uint8Array {
 }
 
 /** Throws `ERR_MALFORMED` for invalid UTF-8, invalid JSON, excessive nesting or an invalid tagged form. */
-export function parse(bytes: Uint8Array): unknown {
+export function parse(bytes: Uint8Array, limit?: DecodeLimit): unknown {
   if (bytes[0] === 0xef) throw new MeshError('ERR_MALFORMED', 'JSON on a link must not start with a byte order mark')
-  return lower(parsePlain(bytes))
+  return lower(parsePlain(bytes, limit))
 }
 
-/** Parses JSON without decoding tagged forms. Throws `ERR_MALFORMED`. */
-export function parsePlain(bytes: Uint8Array, bigints?: Bigints): unknown {
+/** Parses JSON without decoding tagged forms. Throws `ERR_MALFORMED`, or `ERR_MESSAGE_TOO_LARGE` above `limit`. */
+export function parsePlain(bytes: Uint8Array, limit?: DecodeLimit): unknown {
   if (!isUtf8(bytes)) throw new MeshError('ERR_MALFORMED', 'the text is not valid UTF-8')
-  return parseText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'), bigints)
+  checkData(bytes, 'json', limit)
+  return parseText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'))
 }
-
-/**
- * Selects the integers beyond `Number.MAX_SAFE_INTEGER` that are parsed as bigints. `'if-changed'` keeps a number that
- * prints with the same digits, so every number that a node wrote is read as a number again.
- */
-type Bigints = 'always' | 'if-changed'
-
-/** The first test is several times faster than the second, which rules out fractions and most strings. */
-const LONG_DIGITS = /\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d/
-const LONG_INTEGER = /(?:^|[\s:,[])-?\d{16}/
-/** Parsing decimal digits takes superlinear time. */
-const MAX_DIGITS = 4_096
 
 /**
  * The parser for all JSON input. It keeps the digits of large integers and skips a byte order mark. Throws
@@ -101,27 +92,18 @@ const MAX_DIGITS = 4_096
  */
 export function parseText(given: string, bigints: Bigints = 'if-changed'): unknown {
   const text = given.charCodeAt(0) === 0xfeff ? given.slice(1) : given
-  const parse = LONG_DIGITS.test(text) && LONG_INTEGER.test(text) ? exactParser(bigints) : JSON.parse
   try {
-    const value = parse(text)
+    let value = JSON.parse(text)
     const names = escapedNames(text)
-    return names.length === 0 ? value : parseEscapedNames(text, names, parse)
+    const isInexact = hasBigints(text, bigints)
+    if (names.length === 0 && !isInexact) return value
+    // The first tree can be collected while the second is built.
+    value = undefined
+    const parse = isInexact ? (valid: string) => parseBigints(valid, bigints) : JSON.parse
+    return names.length === 0 ? parse(text) : parseEscapedNames(text, names, parse)
   } catch (cause) {
     throw cause instanceof MeshError ? cause : invalidJson(text, cause as Error)
   }
-}
-
-function exactParser(bigints: Bigints): (text: string) => unknown {
-  return (text) =>
-    JSON.parse(text, (_key, value: unknown, { source = '' }: { source?: string } = {}) => {
-      if (typeof value !== 'number' || Number.isSafeInteger(value)) return value
-      const digits = /^(-?\d+)(?:\.0+)?$/.exec(source)?.[1]
-      if (digits === undefined) return value
-      if (digits.length > MAX_DIGITS) {
-        throw new MeshError('ERR_MALFORMED', `the JSON has an integer of more than ${MAX_DIGITS} digits`)
-      }
-      return bigints === 'if-changed' && String(value) === digits ? value : BigInt(digits)
-    })
 }
 
 export function utf8(text: string): Uint8Array {

@@ -134,3 +134,6 @@ export interface Message<T = unknown> {
    */
   extensions?: Record<string, ExtensionValue> | undefined
 }
+
+/** The encoding of a message's `data` on a link. `'none'` encodes undefined as zero bytes. */
+export type DataFormat = 'none' | 'bytes' | 'messagepack' | 'json' | 'protobuf' | 'erlang-term'

@@ -5,6 +5,7 @@
 
 import { copyFrom } from './copy.ts'
 import { cachedString } from './string-cache.ts'
+import { trimList } from './trim-list.ts'
 import { readTypedArray, TYPED_ARRAY_KEY } from './typed-arrays.ts'
 
 /** Deeper values are rare, and the fallback enforces the real limit. */
@@ -135,7 +136,7 @@ function readItems(count: number, level: number): unknown {
     if (item === OTHER) return OTHER
     items.push(item)
   }
-  return items
+  return trimList(items, end)
 }
 
 /** Whether a token starts a double or an integer of up to 32 bits. */

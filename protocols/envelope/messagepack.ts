@@ -1,5 +1,6 @@
 import { Packr, Unpackr } from 'msgpackr'
 import { MeshError } from '../errors.ts'
+import { checkControl } from './decoded-size/check.ts'
 import { Kind, survey } from './kinds.ts'
 import { readPlain } from './messagepack-plain-reader.ts'
 import { writePlain } from './messagepack-plain-writer.ts'
@@ -44,6 +45,12 @@ export function packInto(value: unknown, target: Uint8Array, at: number): number
 /** Decodes exactly one value. Byte arrays in the result are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function unpack(bytes: Uint8Array): unknown {
   return readPlain(bytes, 0, false, unpackAny)
+}
+
+/** Like `unpack` for a protocol's own structure from a peer, whose number of values has a fixed limit. */
+export function unpackControl(bytes: Uint8Array): unknown {
+  checkControl(bytes, 'messagepack')
+  return unpack(bytes)
 }
 
 /** Like `unpack` for the bytes from offset `from`, but the result shares no memory with them. */

@@ -3,6 +3,8 @@
 import { inflate } from './compression.ts'
 import { copyFrom } from './copy.ts'
 import { type DataFormat, decodeData } from './data.ts'
+import { checkData, type DecodeLimit, mayExceed } from './decoded-size/check.ts'
+import { Tag } from './erlang-term/constants.ts'
 import type { Compression } from './message.ts'
 import { unpackCopy } from './messagepack.ts'
 import { CompressionCode, DataCode } from './outgoing.ts'
@@ -42,4 +44,24 @@ export function readData(bytes: Uint8Array, code: number): unknown {
 /** Like `readData` for the bytes from offset `from`, but the result shares no memory with them. */
 export function readDataCopy(bytes: Uint8Array, from: number, code: number): unknown {
   return code === DataCode.messagepack ? unpackCopy(bytes, from) : readData(copyFrom(bytes, from), code)
+}
+
+/** Whether the bytes from offset `from` need a scan. Compressed data always does, since its length proves nothing. */
+export function needsCheck(bytes: Uint8Array, from: number, code: number, limit: DecodeLimit): boolean {
+  if (code <= DataCode.bytes) return false
+  if (code > FORMAT) return (code & FORMAT) > DataCode.bytes
+  return (
+    mayExceed(bytes.length - from, limit) || (code === DataCode['erlang-term'] && bytes[from + 1] === Tag.compressed)
+  )
+}
+
+/** Decompresses if necessary, then calls `checkData`. Returns the uncompressed bytes and the estimate. */
+export function checkPayload(bytes: Uint8Array, code: number, limit: DecodeLimit): { plain: Uint8Array; size: number } {
+  const plain = code > FORMAT ? inflate(bytes, compressionOf(code)) : bytes
+  return { plain, size: checkData(plain, formatOf(code), limit) }
+}
+
+/** Like `readData` for data from outside the node. Throws `ERR_MESSAGE_TOO_LARGE` above `limit`. */
+export function readDataWithin(bytes: Uint8Array, code: number, limit: DecodeLimit): unknown {
+  return decodeData(checkPayload(bytes, code, limit).plain, formatOf(code))
 }

@@ -1,7 +1,10 @@
 /** Encodes and decodes messages that do not depend on a link's header state. */
 
+import type { MeshError } from '../errors.ts'
+import { type DecodeLimit, mayExceed } from './decoded-size/check.ts'
 import { HeaderDecoder } from './header-decoder.ts'
 import { HeaderEncoder } from './header-encoder.ts'
+import { FORMAT_MASK, FORMAT_SHIFT } from './header-layout.ts'
 import type { Outgoing } from './outgoing.ts'
 import { Slab } from './slab.ts'
 import type { WireMessage } from './wire-message.ts'
@@ -47,4 +50,24 @@ export class StandaloneDecoder {
   decode(bytes: Uint8Array): WireMessage {
     return this.#decoder.read(bytes)
   }
+
+  /** Returns the error if the message's data fails the check. A malformed header is left for `decode` to report. */
+  refusal(bytes: Uint8Array, limit: DecodeLimit): MeshError | undefined {
+    if (!mayExceed(bytes.length, limit) && isUncompressed(bytes)) return undefined
+    let message: WireMessage | undefined
+    try {
+      message = this.decode(bytes)
+      message.check(limit)
+      return undefined
+    } catch (error) {
+      // Data that fails the scan, such as by its depth, must not be decoded either.
+      return message && (error as MeshError)
+    }
+  }
+}
+
+/** Reads only the flags. The formats that they can name are not compressed, and have no compression of their own. */
+function isUncompressed(bytes: Uint8Array): boolean {
+  const code = (bytes[0]! >> FORMAT_SHIFT) & FORMAT_MASK
+  return code !== 0
 }

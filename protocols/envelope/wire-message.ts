@@ -1,8 +1,11 @@
 /** The lazily decoded form of a received message. */
 
+import { MeshError } from '../errors.ts'
 import { Protection } from '../secure-channel/constants.ts'
 import type { AttributeSet } from './attributes.ts'
 import { inflatedLength } from './compression.ts'
+import { decodeData } from './data.ts'
+import type { DecodeLimit } from './decoded-size/check.ts'
 import { formatId, formatTrace } from './id.ts'
 import { isoTime } from './iso-time.ts'
 import type {
@@ -17,7 +20,7 @@ import type {
 import { nextSpan, rootTrace, traceOf } from './message-trace.ts'
 import type { Extra, Outgoing } from './outgoing.ts'
 import { PLAIN_FORM } from './plain-form.ts'
-import { isCompressed, readData, readDataCopy } from './read-data.ts'
+import { checkPayload, formatOf, isCompressed, needsCheck, readData, readDataCopy } from './read-data.ts'
 import { isSampled, TraceFlag } from './trace.ts'
 
 /** The fields of a request that its reply refers to. */
@@ -35,8 +38,8 @@ export interface Proven {
 }
 
 /**
- * Data that decompresses by more than this factor stays compressed while queued, so that byte credit still bounds
- * memory. The value is an estimate.
+ * Data that grows by more than this factor when it is decompressed or decoded stays encoded while queued, so that byte
+ * credit still bounds memory. The value is an estimate.
  */
 const HELD_RATIO = 8
 const UNREAD = Symbol('unread')
@@ -72,6 +75,10 @@ export class WireMessage implements Message {
   /** Set by the layer that verified the message. */
   proven: Proven | undefined
   #security: SecurityContext | undefined
+  /** Why `decodeWithin` refused the data. Such a message must not reach a handler. */
+  refusal: MeshError | undefined
+  /** Whether the encoded data is kept, so that `park` can release the much larger decoded form. */
+  #isBulky = false
 
   constructor(
     attributes: AttributeSet,
@@ -134,6 +141,44 @@ export class WireMessage implements Message {
         : readData(body.subarray(this.#dataAt), this.#code)
     }
     return this.#data
+  }
+
+  /** Whether the data is long enough that it could exceed the limit. */
+  needsCheck(limit: DecodeLimit): boolean {
+    return needsCheck(this.#body, this.#dataAt, this.#code, limit)
+  }
+
+  /**
+   * Decodes data from outside the node now. If the limit refuses it, `refusal` is set and the data is undefined. Throws
+   * `ERR_MALFORMED`.
+   */
+  decodeWithin(limit: DecodeLimit): this {
+    if (this.needsCheck(limit)) this.#decodeChecked(limit)
+    else void this.data
+    return this
+  }
+
+  #decodeChecked(limit: DecodeLimit): void {
+    try {
+      const { plain, size } = checkPayload(this.#body.subarray(this.#dataAt), this.#code, limit)
+      if (this.compressed) this.#data = decodeData(plain, formatOf(this.#code))
+      else void this.data
+      this.#isBulky = size > HELD_RATIO * this.#body.length
+    } catch (error) {
+      if (!(error instanceof MeshError) || error.code === 'ERR_MALFORMED') throw error
+      this.refusal = error
+      this.#data = undefined
+    }
+  }
+
+  /** Checks the data against the limit without decoding it. Throws `ERR_MESSAGE_TOO_LARGE` or `ERR_MALFORMED`. */
+  check(limit: DecodeLimit): void {
+    if (this.needsCheck(limit)) checkPayload(this.#body.subarray(this.#dataAt), this.#code, limit)
+  }
+
+  /** Releases bulky data while the message waits in a queue. It is decoded again when it is read. */
+  park(): void {
+    if (this.#isBulky) this.#data = UNREAD
   }
 
   get compressed(): boolean {
@@ -201,6 +246,7 @@ export class WireMessage implements Message {
   /** Replaces the data with a stream that arrives in separate frames, or with a value that was never encoded. */
   carry(data: unknown): void {
     this.#data = data
+    this.#isBulky = false
   }
 
   get routing(): RoutingMetadata | undefined {
@@ -224,6 +270,10 @@ export class WireMessage implements Message {
 
   /** Decodes the data now, so that invalid bytes throw `ERR_MALFORMED` here, and releases the receive buffer. */
   detach(): this {
+    if (this.#isBulky || this.refusal !== undefined) {
+      if (this.#body.length < this.#body.buffer.byteLength) this.#body = new Uint8Array(this.#body)
+      return this
+    }
     void this.data
     // A signature covers the original encoding, so keep it.
     if (this.proven !== undefined && (this.proven.protection & Protection.signed) !== 0) {
@@ -242,7 +292,7 @@ export class WireMessage implements Message {
 
   /** Releases the data once it is stored elsewhere. */
   forget(): void {
-    this.#data = undefined
+    this.carry(undefined)
     this.#body = EMPTY
     this.#traceAt = -1
   }

@@ -1,7 +1,7 @@
 /** Encodes and decodes a link's hello and credit frames. */
 
 import type { Compression, Format } from '../envelope/message.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_FRAMING_BODY } from './constants.ts'
@@ -39,7 +39,7 @@ export function encodeHello(hello: Hello): Uint8Array {
 export function decodeHello(body: Uint8Array): Hello {
   if (body.length > MAX_FRAMING_BODY)
     throw new MeshError('ERR_MALFORMED', `the hello frame is too large (${body.length} bytes)`)
-  const hello = unpack(body) as Partial<Hello>
+  const hello = unpackControl(body) as Partial<Hello>
   for (const key of ['version', 'frames', 'bytes', 'maxFrame'] as const) {
     if (!Number.isSafeInteger(hello?.[key]) || hello[key]! < 0)
       throw new MeshError('ERR_MALFORMED', `the hello frame has no valid ${key}`)

@@ -1,7 +1,7 @@
 /** Encodes and decodes gossip frames. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import { FRAME, LIVES, MAX_LIVES, MAX_PEER_BYTES, MAX_RANGES, MAX_TTL } from './constants.ts'
 import { fields } from './fields.ts'
@@ -32,11 +32,11 @@ export function encodeGossip(message: GossipMessage): { kind: number; body: Uint
 export function decodeGossip(kind: number, body: Uint8Array): GossipMessage {
   switch (kind) {
     case FRAME.compare: {
-      const [sum] = fields.tuple(unpack(body), 1)
+      const [sum] = fields.tuple(unpackControl(body), 1)
       return { kind: 'compare', sum: fields.count(sum) }
     }
     case FRAME.digest: {
-      const [reply, lives] = fields.tuple(unpack(body), 2)
+      const [reply, lives] = fields.tuple(unpackControl(body), 2)
       return { kind: 'digest', reply: fields.flag(reply), lives: fields.list(lives, MAX_LIVES, 'lives').map(lifeOf) }
     }
     case FRAME.packet: {

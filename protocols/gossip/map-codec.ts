@@ -1,6 +1,6 @@
 /** Encodes and decodes the changes and anti-entropy frames of gossip maps. */
 
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import {
   BUCKETS,
@@ -52,7 +52,7 @@ export function encodeChanges(changes: readonly MapChange[]): Uint8Array {
 
 /** Does not retain `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeChanges(bytes: Uint8Array): MapChange[] {
-  const [names, rows] = fields.tuple(unpack(bytes), 2)
+  const [names, rows] = fields.tuple(unpackControl(bytes), 2)
   const writers = writersOf(names)
   return fields.list(rows, MAX_KEYS, 'changes').map((row) => {
     const [name, written, over] = fields.tuple(row, 3)
@@ -68,7 +68,7 @@ export function encodeSeen(seen: Seen): Uint8Array {
 
 /** `ERR_MALFORMED`. */
 export function decodeSeen(bytes: Uint8Array): Seen {
-  return seenOf(unpack(bytes))
+  return seenOf(unpackControl(bytes))
 }
 
 export function encodeMapMessage(message: MapMessage): { kind: number; body: Uint8Array } {
@@ -90,7 +90,7 @@ export function encodeMapMessage(message: MapMessage): { kind: number; body: Uin
 
 /** Does not retain `body`. Throws `ERR_MALFORMED` or `ERR_PROTOCOL`. */
 export function decodeMapMessage(kind: number, body: Uint8Array): MapMessage {
-  const value = unpack(body)
+  const value = unpackControl(body)
   switch (kind) {
     case FRAME.mapCompare: {
       const [map, sum] = fields.tuple(value, 2)

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { decodeData } from '../envelope/data.ts'
+import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { parse, parsePlain, toReceivedText } from '../envelope/json.ts'
 import { isBytes } from '../envelope/kinds.ts'
 import { decodeText, jsonAsUtf8, labelledUtf8 } from './charsets.ts'
@@ -58,12 +59,15 @@ export function toContent(data: unknown, type: string | undefined): Content {
   return { type: json, body: text, form: tagged ? 'tagged' : undefined }
 }
 
-/** `form` is the `phoenixdata` attribute. The result shares its bytes with `body`. Throws `ERR_MALFORMED`. */
-export function fromContent(type: string | undefined, body: Uint8Array, form?: unknown): unknown {
+/**
+ * `form` is the `phoenixdata` attribute. The result shares its bytes with `body`. Throws `ERR_MALFORMED`, or
+ * `ERR_MESSAGE_TOO_LARGE` above `limit`.
+ */
+export function fromContent(type: string | undefined, body: Uint8Array, form?: unknown, limit?: DecodeLimit): unknown {
   if (form === 'bytes') return decodeData(body, 'bytes')
   if (form === 'text' && isUtf8(body)) return Buffer.from(body).toString()
   if (body.length === 0 && (type === undefined || !TEXT_TYPE.test(type))) return undefined
   if (type === undefined) return decodeData(body, 'bytes')
-  if (isJson(type)) return form === 'tagged' ? parse(body) : parsePlain(jsonAsUtf8(type, body))
+  if (isJson(type)) return form === 'tagged' ? parse(body, limit) : parsePlain(jsonAsUtf8(type, body), limit)
   return (TEXT_TYPE.test(type) ? decodeText(type, body) : undefined) ?? decodeData(body, 'bytes')
 }

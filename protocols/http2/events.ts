@@ -1,4 +1,5 @@
 import { fromCloudEvent, toCloudEvent, toContext } from '../envelope/cloudevents.ts'
+import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { isoTime } from '../envelope/iso-time.ts'
 import { parsePlain } from '../envelope/json.ts'
 import type { Message } from '../envelope/message.ts'
@@ -31,20 +32,21 @@ export function modeOf(headers: Headers): Mode {
 /**
  * Parses the messages in an HTTP body and its headers. Their data shares memory with `body`. Throws
  * `ERR_INVALID_MESSAGE` or `ERR_MALFORMED` for an invalid event, `ERR_UNSUPPORTED` for a non-JSON event format,
- * `ERR_LIMIT` above 1,000 events, and `ERR_MESSAGE_TOO_LARGE` above 16,384 characters of attributes.
+ * `ERR_LIMIT` above 1,000 events, and `ERR_MESSAGE_TOO_LARGE` above 16,384 characters of attributes or
+ * above `limit`, which applies to a batch as a whole.
  *
  * @param now wall-clock ms, for events without a time
  */
-export function fromHttp(headers: Headers, body: Uint8Array, now: number): Message[] {
+export function fromHttp(headers: Headers, body: Uint8Array, now: number, limit?: DecodeLimit): Message[] {
   const mode = modeOf(headers)
-  if (mode === 'binary') return [fromBinary(headers, body, now)]
+  if (mode === 'binary') return [fromBinary(headers, body, now, limit)]
   const type = headers['content-type'] as string
   if (!/^[^;]+\+json\s*(?:;|$)/i.test(type))
     throw new MeshError(
       'ERR_UNSUPPORTED',
       `The event format ${type} is not supported. Use application/cloudevents+json.`
     )
-  const value = parsePlain(jsonAsUtf8(type, body))
+  const value = parsePlain(jsonAsUtf8(type, body), limit)
   if (mode === 'structured') return [fromJson(value, now)]
   if (!Array.isArray(value)) throw new MeshError('ERR_MALFORMED', 'a batch must be an array of events')
   if (value.length > MAX_BATCH_EVENTS) {
@@ -68,11 +70,11 @@ function fromJson(event: unknown, now: number): Message {
 }
 
 /** Parses a binary-mode event of any media type. */
-export function fromBinary(headers: Headers, body: Uint8Array, now: number): Message {
+export function fromBinary(headers: Headers, body: Uint8Array, now: number, limit?: DecodeLimit): Message {
   const type = contentTypeOf(headers)
   const plain = plainEvent(headers, type, now)
   if (plain !== undefined) {
-    plain.data = fromContent(type, body)
+    plain.data = fromContent(type, body, undefined, limit)
     return plain
   }
   const event: Record<string, unknown> = {}
@@ -86,7 +88,7 @@ export function fromBinary(headers: Headers, body: Uint8Array, now: number): Mes
   const form = event['phoenixdata']
   delete event['phoenixdata']
   const message = fromCloudEvent(event, now)
-  message.data = fromContent(type, body, form)
+  message.data = fromContent(type, body, form, limit)
   return message
 }
 

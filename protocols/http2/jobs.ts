@@ -1,5 +1,6 @@
 /** Parses the failure reports that HTTP workers send. */
 
+import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { parsePlain } from '../envelope/json.ts'
 import { MeshError } from '../errors.ts'
 
@@ -24,8 +25,8 @@ export const FAILURE_MEMBERS: Readonly<Record<string, string>> = {
 }
 
 /** An empty body is a failure without details. Throws `ERR_MALFORMED`. */
-export function parseFailure(body: Uint8Array): JobFailure {
-  const value = body.length === 0 ? {} : parsePlain(body)
+export function parseFailure(body: Uint8Array, limit?: DecodeLimit): JobFailure {
+  const value = body.length === 0 ? {} : parsePlain(body, limit)
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
   if (isObject && Object.entries(value).every(([name, member]) => typeof member === FAILURE_MEMBERS[name])) return value
   const members = Object.entries(FAILURE_MEMBERS).map(([name, type]) => `${name} (${type})`)

@@ -1,4 +1,5 @@
 import { type DataFormat, decodeData, encodeData } from '../envelope/data.ts'
+import { checkData, type DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { parsePlain, toPlainText, toText } from '../envelope/json.ts'
 import { isBytes } from '../envelope/kinds.ts'
 import { DataCode } from '../envelope/outgoing.ts'
@@ -32,11 +33,11 @@ export interface PartReader {
 const PROBLEM = 0x10
 const FORMATS: Readonly<Record<number, DataFormat>> = { 0: 'none', 1: 'bytes', 2: 'messagepack', 3: 'json' }
 
-/** Selects a reader by media type. Unknown types are read as bytes. */
-export function readerFor(type: string | undefined, maxBytes: number): PartReader {
+/** Selects a reader by media type. Unknown types are read as bytes. Both limits apply to each value. */
+export function readerFor(type: string | undefined, maxBytes: number, limit?: DecodeLimit): PartReader {
   const medium = /^[^;\s]*/.exec(type ?? '')?.[0].toLowerCase()
-  if (medium === Media.parts) return new FramedReader(maxBytes)
-  return medium === Media.lines ? new LineReader(maxBytes) : BYTES
+  if (medium === Media.parts) return new FramedReader(maxBytes, limit)
+  return medium === Media.lines ? new LineReader(maxBytes, limit) : BYTES
 }
 
 /** Each chunk is an element. */
@@ -91,10 +92,12 @@ function framed(kind: number, body: Uint8Array): Uint8Array[] {
 }
 
 class FramedReader implements PartReader {
+  readonly #limit: DecodeLimit | undefined
   readonly #frames: FrameReader
   #values: unknown[] = []
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, limit: DecodeLimit | undefined) {
+    this.#limit = limit
     this.#frames = new FrameReader(maxBytes, (kind, body) => this.#take(kind, body))
   }
 
@@ -102,6 +105,7 @@ class FramedReader implements PartReader {
     if (kind === PROBLEM) throw errorOf(502, body)
     const format = FORMATS[kind]
     if (format === undefined) throw new MeshError('ERR_PROTOCOL', `unknown stream part kind ${kind}`)
+    checkData(body, format, this.#limit)
     this.#values.push(decodeData(body, format))
   }
 
@@ -121,12 +125,14 @@ class FramedReader implements PartReader {
 const LINE_FEED = 0x0a
 
 class LineReader implements PartReader {
+  readonly #limit: DecodeLimit | undefined
   readonly #maxBytes: number
   /** Chunks of the incomplete line. */
   #pieces: Uint8Array[] = []
   #held = 0
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, limit: DecodeLimit | undefined) {
+    this.#limit = limit
     this.#maxBytes = maxBytes
   }
 
@@ -162,7 +168,7 @@ class LineReader implements PartReader {
     const line = this.#pieces.length === 1 ? this.#pieces[0]! : Buffer.concat(this.#pieces)
     this.#pieces = []
     this.#held = 0
-    if (line.some((byte) => byte > 0x20)) values.push(parsePlain(line))
+    if (line.some((byte) => byte > 0x20)) values.push(parsePlain(line, this.#limit))
   }
 }
 

@@ -1,5 +1,6 @@
 /** Plain calls: the body is only the data, and the options are in the query string. */
 
+import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { toPlainText } from '../envelope/json.ts'
 import { isBytes } from '../envelope/kinds.ts'
 import { Media } from './constants.ts'
@@ -24,9 +25,9 @@ export function plainTypeOf(headers: Headers, body: Uint8Array): string | undefi
   return JSON_START.includes(body.find((byte) => byte > 0x20) ?? 0) ? type.replace(FORM, Media.json) : type
 }
 
-/** Throws `ERR_MALFORMED`. */
-export function fromPlain(headers: Headers, body: Uint8Array): unknown {
-  return fromContent(plainTypeOf(headers, body), body, headers['ce-phoenixdata'])
+/** Throws `ERR_MALFORMED`, or `ERR_MESSAGE_TOO_LARGE` above `limit`. */
+export function fromPlain(headers: Headers, body: Uint8Array, limit?: DecodeLimit): unknown {
+  return fromContent(plainTypeOf(headers, body), body, headers['ce-phoenixdata'], limit)
 }
 
 /** Bytes are sent as they are, and any other data as JSON. Throws `ERR_UNREPRESENTABLE`. */

@@ -1,5 +1,6 @@
 /** Converts between mesh errors and HTTP problem details. */
 
+import { checkControl } from '../envelope/decoded-size/check.ts'
 import { isErrorCode, MeshError, meshErrorOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../errors.ts'
 import { HANDLER_STATUS, STATUS } from './status.ts'
 
@@ -34,6 +35,7 @@ export function errorOf(status: number, body: Uint8Array): MeshError {
 
 function problemIn(body: Uint8Array): Problem | undefined {
   try {
+    checkControl(body, 'json')
     const value = JSON.parse(Buffer.from(body).toString('utf8'))
     const { code, detail, title, retryable, thrown } = value
     if (typeof code !== 'string' || typeof detail !== 'string') return undefined

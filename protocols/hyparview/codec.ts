@@ -1,7 +1,7 @@
 /** Encodes and decodes HyParView frames, including the addresses of the peers that they name. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import {
   FRAME,
@@ -62,30 +62,30 @@ export function decodeHyParView(kind: number, body: Uint8Array, learn: Learn): H
   const all = (value: unknown): string[] => fields.list(value, MAX_PEERS, 'peers').map(named)
   switch (kind) {
     case FRAME.join:
-      named(fields.tuple(unpack(body), 1)[0])
+      named(fields.tuple(unpackControl(body), 1)[0])
       return { kind: 'join' }
     case FRAME['forward-join']: {
-      const [peer, ttl] = fields.tuple(unpack(body), 2)
+      const [peer, ttl] = fields.tuple(unpackControl(body), 2)
       return { kind: 'forward-join', peer: named(peer), ttl: fields.count(ttl, 'a ttl', MAX_WALK) }
     }
     case FRAME.neighbour: {
-      const [room, inherited] = fields.tuple(unpack(body), 2)
+      const [room, inherited] = fields.tuple(unpackControl(body), 2)
       return { kind: 'neighbour', room: fields.count(room, 'room', MAX_ROOM), inherited: fields.flag(inherited) }
     }
     case FRAME['neighbour-reply']: {
-      const [accepted, full] = fields.tuple(unpack(body), 2)
+      const [accepted, full] = fields.tuple(unpackControl(body), 2)
       return { kind: 'neighbour-reply', accepted: fields.flag(accepted), full: fields.flag(full) }
     }
     case FRAME.disconnect: {
-      const [alive, heir] = fields.tuple(unpack(body), 2)
+      const [alive, heir] = fields.tuple(unpackControl(body), 2)
       return { kind: 'disconnect', alive: fields.flag(alive), heir: heir === null ? undefined : named(heir) }
     }
     case FRAME.shuffle: {
-      const [path, ttl, peers] = fields.tuple(unpack(body), 3)
+      const [path, ttl, peers] = fields.tuple(unpackControl(body), 3)
       return { kind: 'shuffle', path: pathOf(path), ttl: fields.count(ttl, 'a ttl', MAX_WALK), peers: all(peers) }
     }
     case FRAME['shuffle-reply']: {
-      const [path, alone, peers] = fields.tuple(unpack(body), 3)
+      const [path, alone, peers] = fields.tuple(unpackControl(body), 3)
       return { kind: 'shuffle-reply', path: pathOf(path), alone: fields.flag(alone), peers: all(peers) }
     }
     default:

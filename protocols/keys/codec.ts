@@ -1,6 +1,6 @@
 /** Encodes and decodes the frames that exchange agent certificates and revocations. */
 
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import { Kind, MAX_FRAME_BYTES, MAX_REVOCATIONS, MAX_SIGNED_BYTES } from './constants.ts'
 import { fields } from './fields.ts'
@@ -30,25 +30,28 @@ export function decodeKeysMessage(kind: number, body: Uint8Array): KeysMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   switch (kind) {
     case Kind.ask: {
-      const [ask, agent, key] = fields.tuple(unpack(body), 3)
+      const [ask, agent, key] = fields.tuple(unpackControl(body), 3)
       const wanted = key === null ? undefined : fields.id(key)
       return { kind: 'ask', ask: fields.count(ask), agent: fields.agent(agent), key: wanted }
     }
     case Kind.certificate: {
-      const [ask, blob] = fields.tuple(unpack(body), 2)
+      const [ask, blob] = fields.tuple(unpackControl(body), 2)
       return { kind: 'certificate', ask: fields.count(ask), blob: blob === null ? undefined : signedBlob(blob) }
     }
     case Kind.compare: {
-      const [time, fingerprint] = fields.tuple(unpack(body), 2)
+      const [time, fingerprint] = fields.tuple(unpackControl(body), 2)
       return { kind: 'compare', time: fields.count(time), fingerprint: fields.count(fingerprint) }
     }
     case Kind.compared: {
-      const [asked, time, fingerprint] = fields.tuple(unpack(body), 3)
+      const [asked, time, fingerprint] = fields.tuple(unpackControl(body), 3)
       const same = { asked: fields.count(asked), time: fields.count(time) }
       return { kind: 'compared', ...same, fingerprint: fields.count(fingerprint) }
     }
     case Kind.revocations:
-      return { kind: 'revocations', blobs: fields.list(unpack(body), MAX_REVOCATIONS, 'revocations').map(signedBlob) }
+      return {
+        kind: 'revocations',
+        blobs: fields.list(unpackControl(body), MAX_REVOCATIONS, 'revocations').map(signedBlob)
+      }
     default:
       throw new MeshError('ERR_PROTOCOL', `keys frame of unknown kind ${kind}`)
   }

@@ -1,4 +1,4 @@
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import {
   AGREEMENT_BYTES,
   CERTIFICATE_DOMAIN,
@@ -74,10 +74,10 @@ function signed(domain: string, said: readonly unknown[], sign: Sign): Uint8Arra
 
 function opened(domain: string, blob: Uint8Array) {
   if (blob.byteLength > MAX_SIGNED_BYTES) throw fields.malformed('a shorter statement')
-  const [bytes, signature] = fields.tuple(unpack(blob), 2)
+  const [bytes, signature] = fields.tuple(unpackControl(blob), 2)
   const said = fields.bytes(bytes)
   return {
-    said: unpack(said),
+    said: unpackControl(said),
     input: inputOf(domain, said),
     signature: fields.exactly(signature, SIGNATURE_BYTES, 'a signature')
   }

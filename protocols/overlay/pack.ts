@@ -1,4 +1,5 @@
 import { Packr } from 'msgpackr'
+import { checkControl } from '../envelope/decoded-size/check.ts'
 import { MeshError } from '../errors.ts'
 import { checkBounds } from './bounds.ts'
 
@@ -18,6 +19,7 @@ export function pack(value: unknown): Uint8Array {
 /** Throws `ERR_MALFORMED`. */
 export function unpack(bytes: Uint8Array): unknown {
   checkBounds(bytes)
+  checkControl(bytes, 'messagepack')
   try {
     // msgpackr adds a property to its input, so pass it a new view.
     return packr.unpack(bytes.subarray())

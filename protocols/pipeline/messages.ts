@@ -76,7 +76,7 @@ export function parsePipelineStats(data: unknown): PipelineStats {
 }
 
 function check<Schema extends v.GenericSchema>(schema: Schema, data: unknown, what: string): v.InferOutput<Schema> {
-  const checked = v.safeParse(schema, data)
+  const checked = v.safeParse(schema, data, { abortEarly: true })
   if (checked.success) return checked.output
   const [issue] = checked.issues
   const path = v.getDotPath(issue) ?? '$'

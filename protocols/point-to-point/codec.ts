@@ -1,7 +1,7 @@
 /** Encodes and decodes point-to-point acknowledgements, producer sequences, flows and errors. */
 
 import { isUtf8 } from 'node:buffer'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
 import { MAX_ERROR_TEXT, MAX_FLOW_BYTES, MAX_NAME_BYTES, MAX_RANGES } from './constants.ts'
@@ -137,7 +137,7 @@ export function arrayToShape([name, code, message, retryable, thrown]: unknown[]
 }
 
 export function unpackArray(body: Uint8Array, length: number): unknown[] {
-  const value = unpack(body)
+  const value = unpackControl(body)
   if (!Array.isArray(value) || value.length !== length)
     throw new MeshError('ERR_MALFORMED', `frame body must be an array of ${length} fields`)
   return value

@@ -1,7 +1,7 @@
 /** Encodes and decodes message proofs, and builds the bytes that their signatures cover. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import {
   ARITY,
   HASH_BYTES,
@@ -54,7 +54,7 @@ export function encodeProof(proof: Proof, bare = false): Uint8Array {
 
 /** Pass `data` for a bare proof. Does not verify the signature. Throws `ERR_MALFORMED`. */
 export function decodeProof(blob: Uint8Array, data?: Uint8Array): Proof {
-  const given = fields.tuple(unpack(blob), 10)
+  const given = fields.tuple(unpackControl(blob), 10)
   return {
     certificate: fields.bytes(given[0], MAX_CERTIFICATE_BYTES, 'a certificate'),
     context: fields.bytes(given[1], MAX_CONTEXT_BYTES, 'a context'),

@@ -1,7 +1,7 @@
 /** Encodes and decodes the frames and membership entries of shared rate limits. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import { Kind, MAX_FRAME_BYTES, MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
 import type { Quota, RateEntry, RateMessage } from './messages.ts'
@@ -31,16 +31,16 @@ export function decodeRateMessage(kind: number, body: Uint8Array): RateMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   switch (kind) {
     case Kind.call: {
-      const [id, stamp] = fields.tuple(unpack(body), 2)
+      const [id, stamp] = fields.tuple(unpackControl(body), 2)
       return { kind: 'call', ...addressed(id, stamp) }
     }
     case Kind.pledge: {
-      const [id, stamp, sharers, fresh] = fields.tuple(unpack(body), 4)
+      const [id, stamp, sharers, fresh] = fields.tuple(unpackControl(body), 4)
       if (fields.count(sharers) === 0) throw fields.malformed('at least one sharer')
       return { kind: 'pledge', ...addressed(id, stamp), sharers: fields.count(sharers), fresh: fields.flag(fresh) }
     }
     case Kind.ask: {
-      const [id, stamp, key, needs, ahead, patient] = fields.tuple(unpack(body), 6)
+      const [id, stamp, key, needs, ahead, patient] = fields.tuple(unpackControl(body), 6)
       return {
         kind: 'ask',
         ...addressed(id, stamp),
@@ -51,7 +51,7 @@ export function decodeRateMessage(kind: number, body: Uint8Array): RateMessage {
       }
     }
     case Kind.grant: {
-      const [id, stamp, key, given, remaining] = fields.tuple(unpack(body), 5)
+      const [id, stamp, key, given, remaining] = fields.tuple(unpackControl(body), 5)
       return {
         kind: 'grant',
         ...addressed(id, stamp),

@@ -1,7 +1,7 @@
 /** Encodes and decodes the frames that distribute group keys. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import {
   ENC_BYTES,
@@ -46,7 +46,7 @@ export function decodeSealedMessage(kind: number, body: Uint8Array): SealedMessa
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   switch (kind) {
     case Kind.ask: {
-      const [ask, agent, topic, id, certificate] = fields.tuple(unpack(body), 5)
+      const [ask, agent, topic, id, certificate] = fields.tuple(unpackControl(body), 5)
       const blob = fields.bytes(certificate, MAX_CERTIFICATE_BYTES).slice()
       return {
         kind: 'ask',
@@ -57,17 +57,17 @@ export function decodeSealedMessage(kind: number, body: Uint8Array): SealedMessa
       }
     }
     case Kind.key: {
-      const [ask, enc, nonce, sealed] = fields.tuple(unpack(body), 4)
+      const [ask, enc, nonce, sealed] = fields.tuple(unpackControl(body), 4)
       const parts = { enc: exactly(enc, ENC_BYTES), nonce: exactly(nonce, NONCE_BYTES) }
       return { kind: 'key', ask: fields.count(ask), ...parts, sealed: exactly(sealed, KEY_BYTES + TAG_BYTES) }
     }
     case Kind.refusal: {
-      const [ask, code, message] = fields.tuple(unpack(body), 3)
+      const [ask, code, message] = fields.tuple(unpackControl(body), 3)
       const refusal = { code: fields.text(code, MAX_CODE_BYTES), message: fields.text(message, MAX_TEXT_BYTES) }
       return { kind: 'refusal', ask: fields.count(ask), ...refusal }
     }
     case Kind.leave: {
-      const [ask, agent, topic, reader] = fields.tuple(unpack(body), 4)
+      const [ask, agent, topic, reader] = fields.tuple(unpackControl(body), 4)
       return {
         kind: 'leave',
         ask: fields.count(ask),
@@ -76,15 +76,15 @@ export function decodeSealedMessage(kind: number, body: Uint8Array): SealedMessa
       }
     }
     case Kind.left: {
-      const [ask] = fields.tuple(unpack(body), 1)
+      const [ask] = fields.tuple(unpackControl(body), 1)
       return { kind: 'left', ask: fields.count(ask) }
     }
     case Kind.who: {
-      const [ask, key] = fields.tuple(unpack(body), 2)
+      const [ask, key] = fields.tuple(unpackControl(body), 2)
       return { kind: 'who', ask: fields.count(ask), key: fields.text(key, MAX_CODE_BYTES) }
     }
     case Kind.certificate: {
-      const [ask, blob] = fields.tuple(unpack(body), 2)
+      const [ask, blob] = fields.tuple(unpackControl(body), 2)
       const given = blob === null ? undefined : fields.bytes(blob, MAX_CERTIFICATE_BYTES).slice()
       return { kind: 'certificate', ask: fields.count(ask), blob: given }
     }

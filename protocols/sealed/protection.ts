@@ -1,7 +1,7 @@
 /** Encodes and decodes the signature and seal of a standalone message. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { MAX_LEAVES, MAX_SIGNATURE_BYTES } from '../proof/constants.ts'
 import { CONTEXT, GROUP_ID_BYTES, MAX_PROTECTION_BYTES, MAX_SEALED, NONCE_BYTES, TAG_BYTES } from './constants.ts'
 import type { BatchSignature, GroupSeal, Protection } from './messages.ts'
@@ -18,7 +18,7 @@ export function encodeProtection({ time, signature, seal }: Protection): Uint8Ar
 /** `ERR_MALFORMED`. */
 export function decodeProtection(bytes: Uint8Array): Protection {
   if (bytes.length > MAX_PROTECTION_BYTES) throw fields.malformed(`at most ${MAX_PROTECTION_BYTES} bytes`)
-  const [time, signature, seal] = fields.tuple(unpack(bytes), 3)
+  const [time, signature, seal] = fields.tuple(unpackControl(bytes), 3)
   if (signature === null && seal === null) throw fields.malformed('a signature or a seal')
   return { time: fields.count(time), signature: signatureOf(signature), seal: sealOf(seal) }
 }

@@ -1,7 +1,7 @@
 /** Encodes and decodes the secure channel handshake. */
 
 import { Fields } from '../envelope/fields.ts'
-import { pack, unpack } from '../envelope/messagepack.ts'
+import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { ALL, ENC_BYTES, MAX_HANDSHAKE, MAX_NAME_BYTES, NONCE_BYTES } from './constants.ts'
 import type { Answer, Offer, Refusal } from './messages.ts'
 
@@ -13,7 +13,7 @@ export function encodeOffer({ agent, protection, nonce, time, certificate }: Off
 
 /** Throws `ERR_MALFORMED`. */
 export function decodeOffer(body: Uint8Array): Offer {
-  const [agent, protection, nonce, time, certificate] = fields.tuple(unpack(body), 5)
+  const [agent, protection, nonce, time, certificate] = fields.tuple(unpackControl(body), 5)
   const bits = fields.count(protection, 'protection flags', ALL)
   if (bits === 0) throw fields.malformed('protection flags')
   return {
@@ -35,7 +35,7 @@ export function encodeRefusal({ code, message }: Refusal): Uint8Array {
 
 /** Throws `ERR_MALFORMED`. */
 export function decodeAnswer(body: Uint8Array): Answer | Refusal {
-  const given = unpack(body)
+  const given = unpackControl(body)
   if (Array.isArray(given) && given.length === 2) {
     return { code: fields.text(given[0], 64), message: fields.text(given[1], MAX_HANDSHAKE) }
   }

@@ -4,6 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { createClient } from '../contracts/client.ts'
 import { isTopicContract } from '../contracts/define.ts'
+import { runValidator } from '../contracts/run-validator.ts'
 import { typedSubscription } from '../contracts/typed-subscription.ts'
 import type {
   AgentClient,
@@ -301,7 +302,7 @@ export class Agent {
     data: unknown,
     options: PublishOptions & MessageOptions
   ): Promise<PublishResult> {
-    const result = topic.schema['~standard'].validate(data)
+    const result = runValidator(topic.schema, data)
     const { issues } = isThenable(result) ? await result : result
     if (issues) throw validationError(topic.name, issues)
     return this.#node.publish(this.#sends.source, topic.name, data, options)

@@ -1,6 +1,7 @@
 /** The `limits` option: types, defaults and validation. */
 
 import * as v from 'valibot'
+import { defaultDecodedBytes } from './decode-budget.ts'
 import type { Duration, Size } from './units.ts'
 
 /** Default limits on each handler's queue. Subscriptions set their own limits in `subscribe()`. */
@@ -43,6 +44,12 @@ export interface Limits {
    * Default 16 MiB.
    */
   messageBytes: number
+  /**
+   * Maximum memory that the values of one message from outside the node may take once decoded, as estimated before
+   * decoding (`ERR_MESSAGE_TOO_LARGE`). Requests in flight may together take twice as much (`ERR_OVERLOADED`). Stored
+   * and committed data is never limited. Default: an eighth of the heap, and at least 16 MiB.
+   */
+  decodedBytes: number
   /** Maximum bytes queued for one link (`ERR_QUEUE_FULL`). An empty queue always accepts one message. Default 8 MiB. */
   linkQueueBytes: number
   /**
@@ -197,6 +204,7 @@ const retention = v.strictObject(
 const members = v.strictObject(
   {
     messageBytes: bytes(16 * 2 ** 20, 1_024),
+    decodedBytes: v.optional(whole('bytes', 2 ** 20, 2 ** 40), () => defaultDecodedBytes()),
     linkQueueBytes: bytes(8 * 2 ** 20, 1_024),
     creditMessages: count('messages', 4_096),
     creditBytes: bytes(4 * 2 ** 20, 65_536),

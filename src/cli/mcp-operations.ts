@@ -22,7 +22,7 @@ export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promi
       const { expose } = parseParameters(serve, params)
       const { StdioSession } = await import('../gateways/mcp/stdio-session.ts')
       const settings = { clock: systemClock, maxBytes: node.config.limits.messageBytes }
-      await using session = new StdioSession(await sender(signal), expose, settings)
+      await using session = new StdioSession(await sender(signal), expose, settings, node.config.limits)
       signal.addEventListener('abort', () => void session[Symbol.asyncDispose](), { once: true })
       const id = nextId++
       sessions.set(id, session)

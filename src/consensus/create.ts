@@ -8,6 +8,7 @@ import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { Store } from '../storage/types.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { callRefusal } from './call-authorization.ts'
+import { sizeRefusal } from './call-size.ts'
 import type { GroupEvent } from './events.ts'
 import { ConsensusGroups } from './groups.ts'
 
@@ -39,7 +40,7 @@ export function createConsensus({ limits }: { limits: Limits }, components: Comp
     closings,
     maxFrame: maxFrameOf(limits),
     admits: (peer, group) => authority.refusalOfHost('vote', peer, group) === undefined,
-    refusal: (peer, group, call) => callRefusal(authority, peer, group, call),
+    refusal: (peer, group, call) => sizeRefusal(call, limits) ?? callRefusal(authority, peer, group, call),
     refusalOfOwn: (action, group) => authority.refusalOfOwn(action, group),
     hasAgent: ({ name, instance }) => [...registry].some((one) => one.name === name && one.instance === instance)
   })

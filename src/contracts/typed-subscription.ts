@@ -1,6 +1,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Subscription } from '../pubsub/types.ts'
+import { runValidator } from './run-validator.ts'
 import type { TopicContract } from './types.ts'
 import { replaceData, validationError } from './validate.ts'
 
@@ -17,7 +18,7 @@ export function typedSubscription(
       const next = await messages.next()
       if (next.done || validated.has(next.value)) return next
       try {
-        const result = await schema['~standard'].validate(next.value.data)
+        const result = await runValidator(schema, next.value.data)
         if (!result.issues) {
           replaceData(next.value, result.value)
           validated.add(next.value)

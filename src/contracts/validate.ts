@@ -5,6 +5,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { currentRun, isThenable, within } from '../messaging/trace-context.ts'
+import { runValidator, STOPPED } from './run-validator.ts'
 
 const MAX_ISSUES = 5
 const MAX_TEXT = 80
@@ -17,7 +18,6 @@ export function validating<Context>(
   schema: StandardSchemaV1 | undefined
 ): (message: Message, context: Context) => unknown {
   if (schema === undefined) return handler
-  const standard = schema['~standard']
   const proceed = (result: StandardSchemaV1.Result<unknown>, message: Message, context: Context): unknown => {
     if (result.issues) {
       const error = validationError(message.type, result.issues)
@@ -33,7 +33,7 @@ export function validating<Context>(
     return within({ message, outer }, () => proceed(settled, message, context))
   }
   return (message, context) => {
-    const result = standard.validate(message.data)
+    const result = runValidator(schema, message.data)
     return isThenable(result) ? later(result, message, context) : proceed(result, message, context)
   }
 }
@@ -50,10 +50,10 @@ export function replaceData(message: Message, data: unknown): void {
 
 /** The paths are in the message, because `details` does not cross the network. */
 export function validationError(subject: string, issues: readonly StandardSchemaV1.Issue[]): MeshError {
-  // Arktype's issue list is an Array subclass with its own constructor.
-  const listed = Array.from(issues)
-    .slice(0, MAX_ISSUES)
-    .map((issue) => `${pathOf(issue)} (${ruleOf(issue)})`)
+  if (issues[0] === STOPPED)
+    return new MeshError('ERR_VALIDATION', `Invalid data for "${subject}": ${STOPPED.message}.`)
+  // Arktype's issue list is an Array subclass with its own constructor, so it cannot be sliced.
+  const listed = Array.from(Iterator.from(issues).take(MAX_ISSUES), (issue) => `${pathOf(issue)} (${ruleOf(issue)})`)
   const more = issues.length > MAX_ISSUES ? ` and ${issues.length - MAX_ISSUES} more` : ''
   return new MeshError('ERR_VALIDATION', `Invalid data for "${subject}" at ${listed.join(', ')}${more}.`)
 }

@@ -4,6 +4,7 @@ import { parsePlain } from '../../protocols/envelope/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { Media } from '../../protocols/http2/constants.ts'
 import { type Problem, problemOf } from '../../protocols/http2/problem.ts'
+import { DecodeBudget, defaultDecodedBytes } from '../base/decode-budget.ts'
 import { BrowserGuard } from '../gateways/http2/browser-guard.ts'
 import type { HttpExchange } from '../gateways/http2/exchange.ts'
 import { refuse, usageProblem } from '../gateways/http2/refuse.ts'
@@ -50,7 +51,14 @@ const HEADERS = {
 }
 
 const MAX_BODY_BYTES = 2 ** 20
-const LIMITS = { connections: 64, streams: 32, timeout: 30_000, handshakeTimeout: 10_000, heldBytes: 2 ** 24 }
+const LIMITS = {
+  connections: 64,
+  streams: 32,
+  timeout: 30_000,
+  handshakeTimeout: 10_000,
+  decoding: new DecodeBudget(defaultDecodedBytes()),
+  heldBytes: 2 ** 24
+}
 const NO_TOKEN =
   'The token is missing or wrong. Open the link that phoenix dashboard printed; it changes at each start.'
 
@@ -128,7 +136,7 @@ class RequestHandler {
     if (exchange.headers['content-type'] !== Media.json) return fail(exchange, usageProblem(415, `Use ${Media.json}.`))
     const closed = new AbortController()
     exchange.onClosed = () => closed.abort()
-    await route(exchange, parsePlain(await exchange.body(MAX_BODY_BYTES)), closed.signal)
+    await route(exchange, parsePlain(await exchange.body(MAX_BODY_BYTES), exchange.limit), closed.signal)
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { CALL_WINDOW, Content } from '../../protocols/datagram/constants.ts'
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
+import type { DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
 import { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
 import { HeaderEncoder } from '../../protocols/envelope/header-encoder.ts'
 import { DataCode, type Outgoing } from '../../protocols/envelope/outgoing.ts'
@@ -22,6 +23,8 @@ import { DatagramPath, type PathComponents, type PathOwner } from './path.ts'
 export interface AssociationComponents extends PathComponents, DatagramCallsComponents, DatagramDeliveriesComponents {
   messageBuilder: MessageBuilder
   order: Pick<CausalDriver, 'arriveDatagram'>
+  /** A datagram is short, but its data may be compressed. */
+  limit: DecodeLimit
   /** Called when an at-most-once message is lost. */
   lost: () => void
   /** Sends content over the link as a fallback. Throws if the link rejects it. */
@@ -204,7 +207,10 @@ export class Association implements PathOwner, AssociationPort {
         break
       case Content.reply: {
         const cursor = this.#from(bytes, from)
-        this.calls.replied(cursor.varint(), this.#decoder.read(bytes, cursor.position))
+        this.calls.replied(
+          cursor.varint(),
+          this.#decoder.read(bytes, cursor.position).decodeWithin(this.#components.limit)
+        )
         break
       }
       case Content.fail:
@@ -238,8 +244,7 @@ export class Association implements PathOwner, AssociationPort {
     const cursor = this.#from(bytes, from)
     const [number, second] = [cursor.varint(), cursor.varint()]
     if (this.#received.has(number)) return
-    const message = this.#decoder.read(bytes, cursor.position)
-    void message.data
+    const message = this.#decoder.read(bytes, cursor.position).decodeWithin(this.#components.limit)
     this.#received.add(number)
     if (kind === Content.request) this.calls.arrived(number, second, message)
     else {
@@ -249,8 +254,7 @@ export class Association implements PathOwner, AssociationPort {
   }
 
   #message(bytes: Uint8Array, from: number, datagram: number): void {
-    const message = this.#decoder.read(bytes, from)
-    void message.data
+    const message = this.#decoder.read(bytes, from).decodeWithin(this.#components.limit)
     this.#deliver(new DatagramInbound(this.#components.arrivals, this.peer, message), datagram)
   }
 

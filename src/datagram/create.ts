@@ -1,6 +1,7 @@
 /** Builds the UDP datagram transport from the node's options and components. */
 
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
+import type { DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Datagrams, Gatekeeper } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
@@ -22,6 +23,7 @@ interface Components extends FeatureContext {
   links: LinkTable
   membership: MembershipDriver
   order: CausalDriver
+  decoding: DecodeLimit
   messageBuilder: MessageBuilder
   registry: { deliver: Deliver; serve: Serve }
   /** A message was dropped because causal order had already skipped it. */
@@ -48,6 +50,7 @@ export function createDatagrams({ transports }: Config, components: Components):
     order,
     messageBuilder,
     orphaned,
+    limit: components.decoding,
     datagrams: udp,
     listen: transports.datagram.listen,
     serve: registry.serve,

@@ -80,7 +80,9 @@ export class DatagramCalls implements CallOwner, ReplySender {
 
   replied(number: number, message: WireMessage): void {
     const call = this.#pending.get(number)
-    if (call !== undefined && this.#settle(call)) call.resolve(message.detach())
+    if (call === undefined || !this.#settle(call)) return
+    if (message.refusal === undefined) call.resolve(message.detach())
+    else call.reject(message.refusal)
   }
 
   failed(body: Uint8Array): void {

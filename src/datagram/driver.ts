@@ -4,6 +4,7 @@ import { decodeAnswer, decodeOffer, encodeAnswer, encodeOffer, readHeader } from
 import { Content, ENTRY, Kind, MAX_ADDRESSES, MAX_BYTES, PROTOCOL } from '../../protocols/datagram/constants.ts'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import { copyFrom } from '../../protocols/envelope/copy.ts'
+import type { DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, DatagramSocket, Datagrams, Gatekeeper, Host, RandomSource } from '../base/ports.ts'
 import { TimerQueue } from '../base/timer-queue.ts'
@@ -35,6 +36,7 @@ export interface DatagramComponents {
   gate?: Gatekeeper | undefined
   messageBuilder: MessageBuilder
   order: Pick<CausalDriver, 'arriveDatagram'>
+  limit: DecodeLimit
   serve: Serve
   arrivals: InboundSink
   orphaned: (reason: MeshError) => void
@@ -149,6 +151,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
         serve,
         arrivals,
         orphaned,
+        limit: this.#components.limit,
         lost,
         timerQueue: this.#timerQueue,
         waiting: this.#waiting,

@@ -1,6 +1,7 @@
 /** Factories of the services that receive and send point-to-point messages and requests. */
 
 import type { MeshError } from '../../protocols/errors.ts'
+import type { DecodeBudget } from '../base/decode-budget.ts'
 import type { Limits } from '../base/limits.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import { Sequencer, type SequencerEvent } from '../consensus/total-order/sequencer.ts'
@@ -43,6 +44,7 @@ interface Components extends FeatureContext<DeliveryEvent | SequencerEvent | Wri
 }
 
 interface ReceivingComponents extends Components {
+  decoding: DecodeBudget
   handling: { orphaned(reason: MeshError): void; abortCancelled(): void }
 }
 
@@ -61,6 +63,7 @@ interface ReceivingServices {
 export function createReceiving({ limits }: { limits: Limits }, components: ReceivingComponents): ReceivingServices {
   const { clock, rng, counters, emit, links, order, messageBuilder, registry, handling, store } = components
   const { turn } = links
+  const { decoding } = components
   const sequencer = new Sequencer({ clock, gapTimeout: limits.totalGapTimeout, emit, deliver: registry.deliver })
   const entropy = Buffer.from(rng.bytes(4)).readInt32LE()
   const receiver = new IdempotentReceiver({ store, clock, emit, turn, deliver: sequencer.deliver, entropy })
@@ -69,6 +72,7 @@ export function createReceiving({ limits }: { limits: Limits }, components: Rece
   const pointToPoint = new PointToPoint({
     clock,
     turn,
+    limit: decoding,
     deliver: registry.deliver,
     order,
     orphaned,
@@ -76,7 +80,7 @@ export function createReceiving({ limits }: { limits: Limits }, components: Rece
     cancelled: () => handling.abortCancelled(),
     recognise: (inbound) => receiver.receive(inbound)
   })
-  const requests = new RequestResponse(clock, () => rng.random(), messageBuilder, registry.serve)
+  const requests = new RequestResponse(clock, () => rng.random(), messageBuilder, registry.serve, decoding)
   links.register(pointToPoint)
   links.register(requests)
   return { sequencer, receiver, pointToPoint, requests, droppedLate: losses.late, orphaned }

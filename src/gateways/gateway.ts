@@ -4,6 +4,7 @@ import type { MeshError } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import type { ExternalSlots } from '../agent/handler-queue.ts'
 import type { AgentHandlers } from '../agent/types.ts'
+import type { DecodeBudget } from '../base/decode-budget.ts'
 import type { Clock, Gatekeeper } from '../base/ports.ts'
 import type { AgentContract } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
@@ -30,6 +31,8 @@ export interface GatewayComponents {
   readonly name: string
   readonly clock: Clock
   readonly store: Store
+  /** Bounds the decoded size of everything that a gateway reads. */
+  readonly decoding: DecodeBudget
   /** Connection admission. Undefined if the network has no external access. */
   readonly gate: Gatekeeper | undefined
   /** Registry of external hosts that local agents can send to. */

@@ -28,7 +28,7 @@ export function createGossip(config: Config, components: Components): GossipDriv
   const dropped = (): void => {
     counters.subscriptionsDropped++
   }
-  const codec = publicationCodec(config.limits.messageBytes)
+  const codec = publicationCodec(config.limits, host.peer)
   const { clockSkew: skew } = config.security
   const admits = (peer: string, name: string): boolean => authority.refusalOfHost('gossip', peer, name) === undefined
   return new GossipDriver({ broadcast, links, membership, store, host, clock, rng, emit, dropped, codec, admits, skew })

@@ -1,6 +1,5 @@
 /** The async iterator behind `gossip.listen()`. */
 
-import type { Message } from '../../protocols/envelope/message.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import { QueuedIterator } from '../base/queued-iterator.ts'
@@ -17,7 +16,7 @@ export interface ReceivedRumour {
 }
 
 export interface RumourListenerComponents {
-  codec: Pick<MessageCodec, 'decode'>
+  codec: Pick<MessageCodec, 'decode' | 'refusal'>
   coalescer: Coalescer
   emit(event: GossipEvent): void
   dropped(): void
@@ -77,19 +76,19 @@ export class RumourListener extends QueuedIterator<Rumour> {
     }
   }
 
-  /** Decodes a private copy. Returns undefined if it is malformed or claims a different topic or origin. */
+  /** Decodes a private copy. Returns undefined if it is malformed or too large, or claims a different topic or origin. */
   #read({ topic, bytes, hops, origin }: ReceivedRumour): Rumour | undefined {
-    let message: Message
+    const { codec, coalescer, emit } = this.#components
+    const refusal = codec.refusal(bytes, origin)
     try {
-      message = this.#components.codec.decode(bytes, origin)
+      if (refusal !== undefined) throw refusal
+      const message = codec.decode(bytes, origin)
       if (message.routing?.topic === topic) return { message, hops, origin }
     } catch {
       // Reported below.
     }
-    const { coalescer, emit } = this.#components
-    coalescer.note(`malformed ${origin}`, 0, (count) =>
-      emit({ kind: 'refused', peer: origin, reason: 'malformed', count })
-    )
+    const reason = refusal === undefined ? 'malformed' : 'too-large'
+    coalescer.note(`${reason} ${origin}`, 0, (count) => emit({ kind: 'refused', peer: origin, reason, count }))
     return undefined
   }
 

@@ -41,6 +41,8 @@ export interface WallTime {
 }
 
 const EMPTY = new Uint8Array(0)
+/** A local copy of a larger payload is decoded lazily. */
+const MAX_EAGER_BYTES = 16_384
 
 /** An outgoing message, kept until it is acknowledged or answered. */
 export class Draft implements Outgoing {
@@ -251,15 +253,18 @@ export class MessageBuilder {
 
   /** Like `local`, but decodes a fresh copy of the draft's payload. */
   copied(draft: Draft): WireMessage {
+    const body = new Uint8Array(draft.data)
+    // A large payload stays encoded until it is read, because a mailbox does not measure local messages.
+    if (body.length > MAX_EAGER_BYTES && draft.code > DataCode.bytes) return this.#envelope(draft, body, draft.code)
     const message = this.#envelope(draft)
-    message.carry(readData(new Uint8Array(draft.data), draft.code))
+    message.carry(readData(body, draft.code))
     return message
   }
 
-  #envelope(draft: Draft): WireMessage {
+  #envelope(draft: Draft, body: Uint8Array = EMPTY, code = 0): WireMessage {
     const time = draft.time === undefined ? draft.ms : msOf(draft.time)
     const extra = localExtra(draft)
-    return new WireMessage(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, EMPTY, -1, 0, 0)
+    return new WireMessage(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, body, -1, 0, code)
   }
 }
 

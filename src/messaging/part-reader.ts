@@ -39,7 +39,8 @@ export class PartReader implements AsyncIterableIterator<WireMessage> {
       this.#consumed(bytes)
       return
     }
-    this.#parts.push({ message: message.detach(), bytes })
+    message.detach().park()
+    this.#parts.push({ message, bytes })
     this.#bytes += bytes
   }
 

@@ -1,5 +1,6 @@
 /** The driver of `protocols/point-to-point`: reads and writes message, acknowledgement and backpressure frames. */
 
+import type { DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
 import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
@@ -37,6 +38,7 @@ const SLOW_BYTES_PER_MS = 500
 export interface PointToPointOptions {
   clock: Clock
   turn: FlushScheduler
+  limit: DecodeLimit
   deliver: Deliver
   /** Receives numbered messages, for duplicate detection. */
   recognise: Deliver
@@ -246,8 +248,8 @@ export class PointToPoint implements LinkHandler {
   }
 
   #untracked(link: StreamLink, body: Uint8Array): void {
-    const message = link.decoder.read(body)
-    void message.data // Decode now, so malformed data resets the stream.
+    // Decode now, so that malformed data resets the stream. A refused message is ordered and settled like any other.
+    const message = link.decoder.read(body).decodeWithin(this.#options.limit)
     this.#arrived(link, new RemoteInbound(link, undefined, message, -1, 1, body.length), this.#onward)
   }
 
@@ -255,8 +257,7 @@ export class PointToPoint implements LinkHandler {
     const state = this.#stateOf(link)
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
-    const message: WireMessage = link.decoder.read(body, cursor.position)
-    void message.data
+    const message = link.decoder.read(body, cursor.position).decodeWithin(this.#options.limit)
     const sequence = this.#opened(state, message)
     const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length)
     this.#arrived(link, inbound, this.#onward)
@@ -277,8 +278,7 @@ export class PointToPoint implements LinkHandler {
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
     const position = readProducerSequence(cursor)
-    const message: WireMessage = link.decoder.read(body, cursor.position)
-    void message.data
+    const message = link.decoder.read(body, cursor.position).decodeWithin(this.#options.limit)
     const sequence = this.#opened(state, message)
     const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length, position)
     this.#arrived(link, inbound, this.#onwardNumbered)

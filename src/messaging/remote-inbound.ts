@@ -145,7 +145,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   }
 
   detach(): void {
-    this.message.detach()
+    this.message.detach().park()
   }
 
   release(): void {

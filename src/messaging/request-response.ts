@@ -2,6 +2,7 @@
 
 import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError } from '../../protocols/errors.ts'
 import { COUNTED, LANES } from '../../protocols/framing/constants.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
@@ -10,6 +11,7 @@ import { decodeFail, decodeMore, encodeMore } from '../../protocols/request-resp
 import { Kind, MAX_CALLS, PROTOCOL, RequestFlag } from '../../protocols/request-response/constants.ts'
 import { IdTable } from '../base/core/id-table.ts'
 import type { Random } from '../base/core/machine.ts'
+import { type DecodeBudget, DecodeReservation } from '../base/decode-budget.ts'
 import type { Clock } from '../base/ports.ts'
 import { TimerQueue } from '../base/timer-queue.ts'
 import type { StreamLink } from '../links/link.ts'
@@ -52,10 +54,12 @@ export class RequestResponse implements LinkHandler {
   readonly #random: Random
   readonly #messageBuilder: MessageBuilder
   readonly #serve: Serve
+  readonly #budget: DecodeBudget
   readonly #timerQueue: TimerQueue<ClientCall | ServedRemoteCall>
   readonly #cursor = new Cursor()
 
-  constructor(clock: Clock, random: Random, messageBuilder: MessageBuilder, serve: Serve) {
+  constructor(clock: Clock, random: Random, messageBuilder: MessageBuilder, serve: Serve, budget: DecodeBudget) {
+    this.#budget = budget
     this.#clock = clock
     this.#random = random
     this.#messageBuilder = messageBuilder
@@ -182,9 +186,10 @@ export class RequestResponse implements LinkHandler {
     const id = cursor.varint()
     const timeout = cursor.varint()
     const flags = cursor.byte()
-    const message = link.decoder.read(body, cursor.position).detach()
+    const message = link.decoder.read(body, cursor.position)
     if (calls.server.get(id) !== undefined) throw new MeshError('ERR_PROTOCOL', `call ${id} is already open`)
     if (calls.server.size >= MAX_CALLS) throw new MeshError('ERR_LIMIT', `more than ${MAX_CALLS} calls at once`)
+    const reservation = this.#decodeRequest(message)
     const due = timeout === 0 ? Number.POSITIVE_INFINITY : this.#clock.monotonic() + timeout
     const call = new ServedRemoteCall(
       link,
@@ -196,6 +201,7 @@ export class RequestResponse implements LinkHandler {
       this.#messageBuilder,
       this.#served
     )
+    call.reservation = reservation
     if ((flags & RequestFlag.streamed) !== 0) {
       call.reader = this.#reader(link, id, () => {})
       message.carry(values(call.reader))
@@ -204,6 +210,18 @@ export class RequestResponse implements LinkHandler {
     if (timeout !== 0) this.#timerQueue.add(call)
     this.#serve(call)
     if (!call.finished && !calls.reporting) this.#scheduleReport(link, calls)
+  }
+
+  /** Returns the request's share of the budget, unless its data is too short to need one. */
+  #decodeRequest(message: WireMessage): DecodeReservation | undefined {
+    const reservation = message.needsCheck(this.#budget) ? new DecodeReservation(this.#budget) : undefined
+    try {
+      message.decodeWithin(reservation ?? this.#budget).detach()
+      return reservation
+    } catch (error) {
+      reservation?.release()
+      throw error
+    }
   }
 
   #scheduleReport(link: StreamLink, calls: Calls): void {
@@ -216,6 +234,7 @@ export class RequestResponse implements LinkHandler {
   }
 
   readonly #served = (call: ServedRemoteCall): void => {
+    call.reservation?.release()
     this.#timerQueue.remove(call)
     this.#callsOf(call.link).server.delete(call.number)
   }
@@ -227,8 +246,12 @@ export class RequestResponse implements LinkHandler {
     const call = calls.client.get(cursor.varint())
     const message = link.decoder.read(body, cursor.position)
     link.consumed(body.length)
-    if (call === undefined || !this.#settle(call)) return
-    if (call.reader !== undefined)
+    if (call === undefined) return
+    // Malformed data throws before the call is settled, so that the closing link fails it.
+    const { refusal } = message.decodeWithin(this.#budget)
+    if (!this.#settle(call)) return
+    if (refusal !== undefined) call.reject(refusal)
+    else if (call.reader !== undefined)
       call.reader.fail(new MeshError('ERR_PROTOCOL', 'Expected a stream, but the peer sent a single reply.'))
     else call.resolve(message.detach())
   }
@@ -240,8 +263,12 @@ export class RequestResponse implements LinkHandler {
     const message = link.decoder.read(body, cursor.position)
     link.consumed(body.length)
     const call = link.direction === 'outbound' ? calls.client.get(id) : calls.server.get(id)
+    if (call?.reader === undefined) return
     if (call instanceof ClientCall) message.answers(call)
-    call?.reader?.push(message, body.length)
+    const { refusal } = message.decodeWithin(this.#budget)
+    if (refusal === undefined) call.reader.push(message, body.length)
+    else if (call instanceof ClientCall) this.cancel(call, refusal)
+    else call.reader.fail(refusal)
   }
 
   #end(calls: Calls, id: number, error: MeshError | undefined): void {

@@ -11,6 +11,7 @@ import { encodeFail } from '../../protocols/request-response/codec.ts'
 import { Kind } from '../../protocols/request-response/constants.ts'
 import type { Due } from '../base/core/deadline-heap.ts'
 import type { HasId } from '../base/core/id-table.ts'
+import type { DecodeReservation } from '../base/decode-budget.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { PartReader } from './part-reader.ts'
@@ -26,6 +27,8 @@ export class ServedRemoteCall implements ServedCall, Due, HasId {
   readonly bytes: number
   /** Set for a streamed request body. */
   reader: PartReader | undefined
+  /** Set if the request's data counts against the node's budget. */
+  reservation: DecodeReservation | undefined
   at: number
   slot = -1
   finished = false

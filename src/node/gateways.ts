@@ -37,7 +37,7 @@ export async function gatewaysOf(
     const { RemoteA2aAgent } = await import('../gateways/a2a/remote-agent.ts')
     const endpoint = typeof remote === 'string' ? { url: remote } : remote
     // A response repeats the request, and encodes bytes in base64.
-    gateways.push(new RemoteA2aAgent(name, { ...endpoint, maxBytes: 4 * messageBytes }))
+    gateways.push(new RemoteA2aAgent(name, { ...endpoint, maxBytes: 4 * messageBytes, limit: limits }))
   }
   if (erlang !== undefined) {
     const { ErlangGateway } = await import('../gateways/erlang/gateway.ts')

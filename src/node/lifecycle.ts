@@ -72,6 +72,7 @@ export class Lifecycle {
       emit,
       gate: services.platform.network.gate,
       store: services.store,
+      decoding: services.decoding,
       register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
       hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),

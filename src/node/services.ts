@@ -6,6 +6,7 @@ import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { LoadShedder } from '../agent/host/load-shedder.ts'
 import type { LocalStateMonitor } from '../agent/host/local-state-monitor.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
+import { DecodeBudget } from '../base/decode-budget.ts'
 import { EventHub } from '../base/event-hub.ts'
 import type { Clock, Gatekeeper, Host } from '../base/ports.ts'
 import type { TimerQueue } from '../base/timer-queue.ts'
@@ -131,6 +132,7 @@ export class Services {
   /** Event counts by kind. */
   readonly eventCounts = new Map<string, number>()
   readonly refusals: RefusalReporter
+  readonly decoding: DecodeBudget
   readonly tracer: NodeTracer
   readonly monitoring: Monitoring
 
@@ -149,6 +151,8 @@ export class Services {
     this.work = new AgentMetrics(clock, config.observability.listen !== undefined)
     this.tracer = new NodeTracer({ clock, rng, name: this.name, peer: host.peer, exporter: platform.tracer })
 
+    this.decoding = new DecodeBudget(config.limits.decodedBytes)
+
     // Each tier extends the components of the one below, so using a service before it exists is a type error.
     const foundation = {
       host,
@@ -157,6 +161,7 @@ export class Services {
       counters,
       emit,
       coalescer: this.coalescer,
+      decoding: this.decoding,
       work: this.work,
       tracer: this.tracer,
       identity: platform.identity,

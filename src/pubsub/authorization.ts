@@ -11,7 +11,7 @@ import type { MessageCodec } from './types.ts'
  */
 export function topicAuthorizer(
   authority: Authorizer,
-  codec: Pick<MessageCodec, 'decode'>,
+  codec: Pick<MessageCodec, 'header'>,
   self: string
 ): TopicAuthorizer {
   return {
@@ -44,9 +44,9 @@ export function provenMayPublish(authority: Authorizer, message: Message, publis
   return authority.refusal('publish', from, routing?.topic ?? '', type, security?.delegation) === undefined
 }
 
-function read(codec: Pick<MessageCodec, 'decode'>, bytes: Uint8Array, publisher: string): WireMessage | undefined {
+function read(codec: Pick<MessageCodec, 'header'>, bytes: Uint8Array, publisher: string): WireMessage | undefined {
   try {
-    return codec.decode(bytes, publisher) as WireMessage
+    return codec.header(bytes, publisher) as WireMessage
   } catch {
     return undefined
   }

@@ -50,7 +50,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const { delivery: atMostOnce, consensus: groups } = components
   const { lineage } = components.messageBuilder
   const { limits } = config
-  const codec = publicationCodec(limits.messageBytes)
+  const codec = publicationCodec(limits, host.peer)
   const admission = topicAuthorizer(components.authority, codec, host.peer)
   const { letters } = components.delivery
   const decoder = new StandaloneDecoder()

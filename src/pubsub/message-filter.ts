@@ -33,6 +33,22 @@ export class MessageFilter {
   }
 
   /**
+   * Reports a publication whose data is too large to decode. It is called on arrival, so that the limit never applies
+   * to what was spilled, and not for what a consensus group has committed.
+   */
+  refuses({ publisher: peer, topic, bytes }: Publication): boolean {
+    const { codec, coalescer, emit } = this.#components
+    const error = codec.refusal(bytes, peer)
+    if (error === undefined) return false
+    this.counts.malformed++
+    const message = `A publication to "${topic}" was not delivered. ${error.message}`
+    coalescer.note(`too large ${this.#id} ${peer}`, 0, (count) =>
+      emit({ kind: 'dropped', agent: this.#names.owner, peer, code: error.code, message, count })
+    )
+    return true
+  }
+
+  /**
    * Returns false if the filter rejects the message, the decoded message if it accepts it, and undefined without a
    * filter.
    */

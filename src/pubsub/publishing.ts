@@ -4,10 +4,12 @@ import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
 import { characteristicsOf } from '../../protocols/envelope/taxonomy.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { validateTopic } from '../base/core/topic.ts'
 import { WorkingSetCache } from '../base/core/working-set-cache.ts'
+import type { Limits } from '../base/limits.ts'
 import type { Clock } from '../base/ports.ts'
 import { Draft, type MessageBuilder, PublishedMessage } from '../messaging/message-builder.ts'
 import { copyOptions, sameOptions } from '../messaging/options-cache.ts'
@@ -22,9 +24,9 @@ export const PUBLISHED_TYPE = 'phoenix.agent.event.publish'
 /** An agent that cycles through more topics than this builds an attribute set for every message. */
 const MAX_CACHED_SETS = 4096
 
-/** Creates the codec for messages in pubsub batches. `messageBytes` limits the decoded payload. */
-export function publicationCodec(messageBytes: number): MessageCodec {
-  const decoder = new StandaloneDecoder(messageBytes)
+/** Creates the codec for messages in pubsub batches. */
+export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedBytes'>, self: string): MessageCodec {
+  const decoder = new StandaloneDecoder(limits.messageBytes)
   // Consecutive messages usually share their publisher and attributes, so the last check is cached.
   let checked: { publisher: string; attributes: AttributeSet } | undefined
   const isOf = (publisher: string, attributes: AttributeSet): boolean => {
@@ -33,16 +35,24 @@ export function publicationCodec(messageBytes: number): MessageCodec {
     checked = { publisher, attributes }
     return true
   }
+  const header = (bytes: Uint8Array, publisher: string): WireMessage => {
+    const message = decoder.decode(bytes)
+    if (isOf(publisher, message.attributes)) return message
+    throw new MeshError(
+      'ERR_UNTRUSTED',
+      `Peer ${publisher} published a message with another node's source, ${message.source}.`
+    )
+  }
   return {
     encode: (message) => encodeStandalone((message as PublishedMessage).draft),
+    header,
+    refusal: (bytes, publisher) => {
+      const refusal = publisher === self ? undefined : decoder.refusal(bytes, limits)
+      // `decode` rejects another node's source before it reads the data.
+      return refusal && isOf(publisher, decoder.decode(bytes).attributes) ? refusal : undefined
+    },
     decode: (bytes, publisher) => {
-      const message = decoder.decode(bytes)
-      if (!isOf(publisher, message.attributes)) {
-        throw new MeshError(
-          'ERR_UNTRUSTED',
-          `Peer ${publisher} published a message with another node's source, ${message.source}.`
-        )
-      }
+      const message = header(bytes, publisher)
       // A protected message needs its original bytes for verification.
       if (message.said !== undefined) return message
       void message.data

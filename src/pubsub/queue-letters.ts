@@ -44,7 +44,7 @@ export class QueueLetters {
     const message = `Queue group "${queue}" gave up on a publication to "${topic}": ${cause}. Fix the members, then replay the dead letter.`
     const attempts = retries + crashes
     overflow.dropped(1)
-    emit({ kind: 'queue-poisoned', queue, topic, id: codec.decode(bytes, publisher).id, crashes: attempts, message })
+    emit({ kind: 'queue-poisoned', queue, topic, id: codec.header(bytes, publisher).id, crashes: attempts, message })
     const stored = deadLetter?.(queue, bytes, new MeshError(code, message), attempts)
     void stored?.then(() => settled?.('dead-lettered'))
   }

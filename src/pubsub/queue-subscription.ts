@@ -123,14 +123,22 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   }
 
   /** Offers a message that every member receives. Returns whether this member took it. */
-  offerShared(publisher: string, topic: string, bytes: Uint8Array): boolean {
+  offerShared(publisher: string, topic: string, bytes: Uint8Array, isCommitted = false): boolean {
     if (!matches(this.pattern, topic) || !this.#c.isChosen(topic, bytes)) return false
     this.#stats.received++
     if (this.full) {
       this.#drop(1, 'backlog-full')
       return false
     }
-    this.#worker.add({ publisher, topic, bytes: new Uint8Array(bytes), tag: 0, redelivered: false, source: undefined })
+    this.#worker.add({
+      publisher,
+      topic,
+      bytes: new Uint8Array(bytes),
+      tag: 0,
+      redelivered: false,
+      source: undefined,
+      isCommitted
+    })
     this.#serve()
     return true
   }
@@ -144,7 +152,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
 
   /** Returns false because a member keeps no position in the group's log. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
-    this.offerShared(publisher, topic, bytes)
+    this.offerShared(publisher, topic, bytes, true)
     return false
   }
 
@@ -236,10 +244,13 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   /** Decodes the task, or settles it if it is not to be handed out. */
   #read(task: Task): Message | undefined {
     const { publisher, topic, bytes } = task
-    const admitted =
-      matches(this.pattern, topic) &&
-      this.#c.admission.mayDeliver(publisher, topic, bytes) &&
-      this.#messageFilter.admit(task)
+    const isWanted = matches(this.pattern, topic) && this.#c.admission.mayDeliver(publisher, topic, bytes)
+    if (isWanted && !task.isCommitted && this.#messageFilter.refuses(task)) {
+      // Another member may have a higher limit. If none has, the publication becomes a dead letter.
+      this.#worker.failed(task, this.#c.codec.header(bytes, publisher).id, 'failed', this.#c.clock.monotonic())
+      return undefined
+    }
+    const admitted = isWanted && this.#messageFilter.admit(task)
     const message = admitted === false ? undefined : this.#messageFilter.read(task, admitted)
     if (message === undefined) this.#worker.settle(task, admitted === false ? 'declined' : 'done')
     return message

@@ -123,6 +123,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     if (this.#closed) return false
     this.#stats.received++
     const publication = { publisher, topic, bytes }
+    return !this.#messageFilter.refuses(publication) && this.#receive(publication, place, feed)
+  }
+
+  #receive(publication: Publication, place: LogOffset | undefined, feed: Settling | undefined): boolean {
+    const { publisher, topic, bytes } = publication
     if (this.#messageFilter.admit(publication) === false) return false
     if (place === undefined && this.#shedding.active) {
       this.#drop(publisher, this.#shedding.drop(publisher))
@@ -156,7 +161,9 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   /** Queues a message from a consensus group's log. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed: Settling): boolean {
-    return this.offer(publisher, topic, bytes, place, feed)
+    if (this.#closed) return false
+    this.#stats.received++
+    return this.#receive({ publisher, topic, bytes }, place, feed)
   }
 
   gapOrdered(gap: () => MeshError, place: LogOffset, feed: Settling | undefined): void {

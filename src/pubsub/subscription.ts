@@ -109,7 +109,9 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
 
   /** Queues a message from a group's log. The reader paces itself, so no backpressure is needed. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
-    this.offer(publisher, topic, bytes, false)
+    if (this.#closed) return false
+    this.#stats.received++
+    this.#receive({ publisher, topic, bytes }, false)
     return false
   }
 
@@ -125,6 +127,11 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     if (this.#closed) return
     this.#stats.received++
     const publication = { publisher, topic, bytes }
+    if (!this.#messageFilter.refuses(publication)) this.#receive(publication, pressing)
+  }
+
+  #receive(publication: Publication, pressing: boolean): void {
+    const { publisher, topic, bytes } = publication
     const message = this.#messageFilter.admit(publication)
     if (message === false) return
     const item = { publisher, topic, bytes, message }

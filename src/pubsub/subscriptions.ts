@@ -196,7 +196,7 @@ export class Subscriptions {
         if (publication.publisher !== publisher || this.#yielded.has(publication)) continue
         this.#yielded.add(publication)
         try {
-          yield [subscription.owner, this.#components.components.codec.decode(publication.bytes, publisher)]
+          yield [subscription.owner, this.#components.components.codec.header(publication.bytes, publisher)]
         } catch {
           // The subscription counts it as malformed when it is read.
         }

@@ -7,6 +7,7 @@ import type { OverflowStrategy } from '../base/core/overflow.ts'
 import type { QueueOptions } from '../base/core/queue-options.ts'
 import type { Broadcast, Clock, Disk, Host, RandomSource } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import type { DeliveryEvent } from '../delivery/events.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { PublishResult } from '../messaging/types.ts'
@@ -32,6 +33,10 @@ export interface MessageCodec {
    * source.
    */
   decode(bytes: Uint8Array, publisher: string): Message
+  /** Like `decode`, but the data is decoded only if it is read. */
+  header(bytes: Uint8Array, publisher: string): Message
+  /** Returns the error if the data of another node's publication exceeds `limits.decodedBytes`. */
+  refusal(bytes: Uint8Array, publisher: string): MeshError | undefined
 }
 
 export interface PubSubComponents {
@@ -264,6 +269,7 @@ export type PubSubEvent =
   | { kind: 'unopened'; owner: string; pattern: string; publisher: string; released: boolean }
   /** `messages` expired in the queue since the previous event. Emitted at most once a second per subscription. */
   | { kind: 'expired'; owner: string; pattern: string; messages: number }
+  | Extract<DeliveryEvent, { kind: 'dropped' }>
   | { kind: 'filter-error'; owner: string; pattern: string; errors: number; error: unknown }
   | { kind: 'undelivered'; peer: string; reason: string; frames: number }
   | { kind: 'refused'; peer: string; reason: RefusalReason; count: number }

@@ -1,5 +1,6 @@
 /** Factories of the security services. Links need the first group, and keys and sealing in turn need links. */
 
+import type { DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
 import { type Limits, maxFrameOf } from '../base/limits.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/types.ts'
@@ -110,6 +111,7 @@ interface SealingComponents
   keys: KeysDriver
   authority: Authorizer
   policy: ProtectionPolicy
+  decoding: DecodeLimit
 }
 
 export interface SealingServices {
@@ -123,6 +125,7 @@ export function createSealing(components: SealingComponents): SealingServices {
   const { identity, clock, rng, coalescer, emit, links, membership, keys, authority, policy } = components
   const readers = new TopicReaders()
   const sealing = new SealingService({
+    limit: components.decoding,
     links,
     membership,
     keys,

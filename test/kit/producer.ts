@@ -65,7 +65,7 @@ export class TestProducer implements AsyncDisposable {
     const order = { arrive: ignore, severed: ignore }
     const heard = { deliver: ignore, recognise: ignore, late: ignore, dropped: ignore, orphaned: ignore }
     const options = { clock, turn, order, ...heard }
-    this.#pointToPoint = new PointToPoint(options)
+    this.#pointToPoint = new PointToPoint({ ...options, limit: { decodedBytes: Number.POSITIVE_INFINITY } })
     this.#links.register(this.#pointToPoint)
     const formats = new DataFormats({
       formats: ['messagepack'],

@@ -11,7 +11,9 @@ import { type HostLocation, World, type WorldOptions } from '../../src/testing/w
 
 export const codec: MessageCodec = {
   encode: (message) => encode(message, 'messagepack'),
-  decode: (bytes) => decode(bytes, 'messagepack')
+  decode: (bytes) => decode(bytes, 'messagepack'),
+  header: (bytes) => decode(bytes, 'messagepack'),
+  refusal: () => undefined
 }
 
 /** A fake membership that delivers each member's changes in order, after random delays. */

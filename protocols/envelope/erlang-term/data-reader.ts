@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { cachedString } from '../string-cache.ts'
+import { trimList } from '../trim-list.ts'
 import { readTypedArray, TYPED_ARRAY_KEY } from '../typed-arrays.ts'
 import { Tag, VERSION } from './constants.ts'
 import type { TermInput } from './input.ts'
@@ -74,7 +75,7 @@ function readBig(input: TermInput, length: number): number | bigint {
 function readMany(input: TermInput, count: number, level: number): unknown[] {
   const items: unknown[] = []
   for (let i = input.count(count); i > 0; i--) items.push(readData(input, level))
-  return items
+  return trimList(items, input.limit)
 }
 
 function readList(input: TermInput, level: number): unknown {

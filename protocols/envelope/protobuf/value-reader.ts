@@ -1,4 +1,5 @@
 import { MAX_DEPTH } from '../kinds.ts'
+import { trimList } from '../trim-list.ts'
 import { readTypedArray, TYPED_ARRAY_KEY } from '../typed-arrays.ts'
 import * as tags from './tags.ts'
 import { malformed, readText } from './text.ts'
@@ -151,7 +152,7 @@ function readNumbers(end: number, readNumber: (end: number) => number): number[]
     if (source[at++] !== FIRST) throw malformed('an unexpected field in a list of numbers')
     for (const last = readEnd(end); at < last; ) items.push(readNumber(last))
   }
-  return items
+  return trimList(items, source.length)
 }
 
 function readItems(end: number, level: number): unknown[] {
@@ -161,7 +162,7 @@ function readItems(end: number, level: number): unknown[] {
     if (source[at++] !== FIRST) throw malformed('an unexpected field in a list')
     items.push(read(readEnd(end), level + 1))
   }
-  return items
+  return trimList(items, source.length)
 }
 
 function readMembers(end: number, level: number): object {

@@ -1,5 +1,6 @@
 /** The table of local agent instances. It authorizes incoming messages and requests and picks an instance for each. */
 
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
 import type { Inbox } from '../../agent/inbox.ts'
@@ -48,7 +49,7 @@ export class AgentRegistry {
   #size = 0
   #turn = 0
 
-  /** `lost` reports an at-most-once message whose agent is gone. The default `gate` admits everything. */
+  /** `lost` reports an at-most-once message that no agent gets. The default `gate` admits everything. */
   constructor(
     self: string,
     limit: number,
@@ -109,8 +110,13 @@ export class AgentRegistry {
 
   readonly deliver = (inbound: Inbound): void => {
     const refusal = this.#gate.refusal('send', inbound)
-    if (refusal === undefined) this.accept(inbound)
-    else inbound.refuse(refusal)
+    const undecoded = (inbound.message as WireMessage).refusal
+    if (refusal !== undefined) inbound.refuse(refusal)
+    else if (undecoded === undefined) this.accept(inbound)
+    else {
+      if (inbound.timeout === undefined) this.#lost(inbound, undecoded)
+      inbound.refuse(undecoded)
+    }
   }
 
   /** Delivers a message that has already passed the gate, such as a redirected one. */
@@ -148,7 +154,7 @@ export class AgentRegistry {
   readonly serve = (call: ServedCall): void => {
     const reserves = call.instance === RESERVATION_INSTANCE
     const action = reserves && call.message.routing?.pattern === 'point-to-point' ? 'send' : 'request'
-    const refusal = this.#gate.refusal(action, call)
+    const refusal = this.#gate.refusal(action, call) ?? (call.message as WireMessage).refusal
     if (refusal !== undefined) call.fail(refusal)
     else if (reserves) this.#reserve(call)
     else if (!this.#offers?.intercept(call)) this.#serve(call)

@@ -8,10 +8,12 @@ import {
   JsonRpcTransportFactory,
   RestTransportFactory
 } from '@a2a-js/sdk/client'
+import { checkData, type DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import type { Gatekeeper } from '../../base/ports.ts'
 import { gatedFetch } from '../../system/gated-fetch.ts'
+import { boundedBody } from '../bounded-body.ts'
 import { taggingIntegers } from './wire-json.ts'
 
 export interface RemoteEndpoint {
@@ -19,6 +21,8 @@ export interface RemoteEndpoint {
   readonly token?: string | undefined
   /** The size limit of one HTTP response. */
   readonly maxBytes: number
+  /** Applies to a response, or to each event of a streamed one. */
+  readonly limit: DecodeLimit
 }
 
 /** Fetches a remote agent's card, and creates a client for the version and binding that it offers. */
@@ -37,8 +41,12 @@ export async function connect(
 }
 
 /** Neither a card nor a redirect can direct the node's requests, or its token, to another origin. */
-function confinedFetch({ url, token, maxBytes }: RemoteEndpoint, send: typeof fetch): typeof fetch {
+function confinedFetch({ url, token, maxBytes, limit }: RemoteEndpoint, send: typeof fetch): typeof fetch {
   const { origin } = new URL(url)
+  const guard = (json: Uint8Array): Uint8Array => {
+    checkData(json, 'json', limit)
+    return json
+  }
   return async (input, init) => {
     const target = new URL(String(input))
     if (target.origin !== origin) {
@@ -56,7 +64,7 @@ function confinedFetch({ url, token, maxBytes }: RemoteEndpoint, send: typeof fe
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response from ${origin} exceeds ${maxBytes} bytes.`)
       }
     })
-    const body = response.body?.pipeThrough(limiter)
+    const body = response.body?.pipeThrough(limiter).pipeThrough(boundedBody(response, maxBytes, limit, guard))
     const isEventStream = response.headers.get('content-type')?.startsWith(Media.events) === true
     return new Response(response.ok ? body?.pipeThrough(taggingIntegers(isEventStream)) : body, response)
   }

@@ -12,6 +12,7 @@ import { LegacyJsonRpcTransportHandler } from '@a2a-js/sdk/compat/v0_3/server'
 import { A2A_ERROR_CODE, RequestMalformedError, toRestErrorBody } from '@a2a-js/sdk/errors'
 import { JsonRpcTransportHandler, ServerCallContext, validateVersion } from '@a2a-js/sdk/server'
 import { agentCardHandler, restHandler } from '@a2a-js/sdk/server/express'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import { parentOf } from '../../messaging/trace-context.ts'
@@ -45,9 +46,13 @@ export class A2aMount implements HttpMount {
     this.#messageBytes = messageBytes
   }
 
-  async start({ store, clock }: GatewayComponents): Promise<void> {
+  async start({ store, clock, decoding }: GatewayComponents): Promise<void> {
     // A task holds both its request and its reply.
-    const table = new TaskTable(store, clock, { ...this.#config, taskBytes: 2 * this.#messageBytes })
+    const table = new TaskTable(store, clock, {
+      ...this.#config,
+      taskBytes: 2 * this.#messageBytes,
+      decodedBytes: decoding.capacity
+    })
     const handler = new MeshRequestHandler(table)
     const userBuilder = async (request: unknown): Promise<Session> => (request as { session: Session }).session
     this.#started = { handler, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
@@ -100,7 +105,7 @@ export class A2aMount implements HttpMount {
         return Response.json(AgentCard.toJSON(card), { headers: { 'cache-control': 'no-cache' } })
       return route(agentCardHandler({ agentCardProvider: async () => card, legacyCompat, cache: { maxAge: 0 } }), '/')
     }
-    const body = await readBody(request)
+    const body = await readBody(request, caller.limit)
     if (path === '' && method === 'POST') {
       this.#serveJsonRpc(body, version, session, writer).catch((error: unknown) => writer.fail(error))
       return writer.response
@@ -159,12 +164,16 @@ function decodeName(segment: string): string {
   }
 }
 
-/** Returns the error if the body is not JSON, because each binding reports it differently. */
-async function readBody(request: Request): Promise<unknown> {
+/**
+ * Returns the error if the body is not JSON, because each binding reports it differently. A refusal by the limit is
+ * thrown, so that it gets the same response as a body with too many bytes.
+ */
+async function readBody(request: Request, limit: DecodeLimit): Promise<unknown> {
   const bytes = new Uint8Array(await request.arrayBuffer())
   try {
-    return parseBody(request.headers.get('content-type') ?? '', bytes)
+    return parseBody(request.headers.get('content-type') ?? '', bytes, limit)
   } catch (error) {
+    if (propertyOf(error, 'code') !== 'ERR_MALFORMED' && error instanceof MeshError) throw error
     return new RequestMalformedError(`The body cannot be read: ${(error as Error).message}`)
   }
 }

@@ -2,6 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import { Task, TaskState, TaskStatus } from '@a2a-js/sdk'
+import { estimateSize } from '../../../protocols/envelope/decoded-size/check.ts'
 import { describeThrown, MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store, WriteKind } from '../../storage/types.ts'
@@ -12,6 +13,8 @@ const SWEEP_MS = 60_000
 const MAX_FULL_TASKS = 8
 /** An allowance for the objects that hold one part or message. */
 const OVERHEAD_BYTES = 128
+/** Shorter content is bounded well enough by its bytes and the number of tasks. */
+const MIN_MEASURED_BYTES = 1_024
 
 export interface TaskRecord {
   /** The authenticated caller that created the task. */
@@ -20,6 +23,8 @@ export interface TaskRecord {
   skill: string
   readonly task: Task
   bytes: number
+  /** The estimated memory of its values. Absent in a task that an older node stored. */
+  decodedBytes?: number
 }
 
 export interface TaskLimits {
@@ -27,6 +32,8 @@ export interface TaskLimits {
   readonly taskTtl: number
   /** The size limit of one task's history and artifacts. */
   readonly taskBytes: number
+  /** The most memory that the values of all tasks may take. */
+  readonly decodedBytes: number
 }
 
 /** The tasks of a node, bounded in number, size and age, and backed by its store. A working task is never evicted. */
@@ -36,6 +43,7 @@ export class TaskTable {
   readonly #clock: Clock
   readonly #records = new Map<string, TaskRecord>()
   #bytes = 0
+  #decodedBytes = 0
   #timer: Timer | undefined
 
   constructor(store: Store, clock: Clock, limits: TaskLimits) {
@@ -51,6 +59,7 @@ export class TaskTable {
       const record: TaskRecord = { ...stored, task: Task.fromJSON(stored.task) }
       this.#records.set(record.task.id, record)
       this.#bytes += record.bytes
+      this.#decodedBytes += record.decodedBytes ?? 0
       if (!isWorking(record)) continue
       const error = new MeshError('ERR_STOPPED', 'The node stopped before the task finished.')
       record.task.status = this.status(record, TaskState.TASK_STATE_FAILED, error)
@@ -76,13 +85,18 @@ export class TaskTable {
   /** Accounts for new content, and adds the record if it is new. Throws `ERR_LIMIT` if there is no room. */
   reserve(record: TaskRecord, json: unknown): void {
     const { maxTasks, taskBytes } = this.limits
-    const bytes = Buffer.byteLength(JSON.stringify(json)) + OVERHEAD_BYTES
+    const text = Buffer.from(JSON.stringify(json))
+    const bytes = text.length + OVERHEAD_BYTES
     if (record.bytes + bytes > taskBytes) {
       throw new MeshError('ERR_LIMIT', `The task exceeds ${taskBytes} bytes. Raise limits.messageBytes.`)
     }
     while (!this.#records.has(record.task.id) && this.#records.size >= maxTasks) this.#evict(record, 'a2a.maxTasks')
     while (this.#bytes + bytes > MAX_FULL_TASKS * taskBytes) this.#evict(record, 'limits.messageBytes')
+    const size = text.length < MIN_MEASURED_BYTES ? 0 : estimateSize(text, 'json')
+    while (this.#decodedBytes + size > this.limits.decodedBytes) this.#evict(record, 'limits.decodedBytes')
     this.#records.set(record.task.id, record)
+    record.decodedBytes = (record.decodedBytes ?? 0) + size
+    this.#decodedBytes += size
     record.bytes += bytes
     this.#bytes += bytes
   }
@@ -110,13 +124,14 @@ export class TaskTable {
   }
 
   /** Evicts from the caller that uses the most, so that a busy caller cannot displace the tasks of a quiet one. */
-  #evict(except: TaskRecord, limit: 'a2a.maxTasks' | 'limits.messageBytes'): void {
+  #evict(except: TaskRecord, limit: 'a2a.maxTasks' | 'limits.messageBytes' | 'limits.decodedBytes'): void {
     const idle = [...this.#records.values()].filter((record) => record !== except && !isWorking(record))
     if (idle.length === 0) {
       throw new MeshError('ERR_LIMIT', `Running tasks fill the node's task table. Retry later, or raise ${limit}.`)
     }
+    const field = limit === 'limits.decodedBytes' ? 'decodedBytes' : 'bytes'
     const usage = (own: TaskRecord[]): number =>
-      limit === 'a2a.maxTasks' ? own.length : own.reduce((sum, { bytes }) => sum + bytes, 0)
+      limit === 'a2a.maxTasks' ? own.length : own.reduce((sum, record) => sum + (record[field] ?? 0), 0)
     const largest = [...Map.groupBy(idle, ({ owner }) => owner).values()].reduce((a, b) =>
       usage(b) > usage(a) ? b : a
     )
@@ -125,9 +140,10 @@ export class TaskTable {
     this.#delete(candidates.reduce((a, b) => (timestampOf(b.task) < timestampOf(a.task) ? b : a)))
   }
 
-  #delete({ task, bytes }: TaskRecord): void {
+  #delete({ task, bytes, decodedBytes = 0 }: TaskRecord): void {
     this.#records.delete(task.id)
     this.#bytes -= bytes
+    this.#decodedBytes -= decodedBytes
     this.#store.writeLater([{ key: PREFIX + task.id, value: undefined }], 'drain')
   }
 

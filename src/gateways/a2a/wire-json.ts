@@ -1,7 +1,9 @@
 /** Prepares incoming JSON for the A2A SDK, which would round large integers and coerce malformed parts. */
 
 import { RequestMalformedError } from '@a2a-js/sdk/errors'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { parsePlain, parseText } from '../../../protocols/envelope/json.ts'
+import { Kind, survey } from '../../../protocols/envelope/kinds.ts'
 import { checkDepth } from '../../../protocols/envelope/tags.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
@@ -10,9 +12,9 @@ import { isJsonObject, mapBigints, toJsonValue } from '../json-values.ts'
 /** Protocol Buffers JSON allows both alphabets, and MIME encoders add line breaks. */
 const BASE64 = /^[\w+/\r\n-]*={0,2}\s*$/
 
-/** An empty body is an empty object. Throws `ERR_MALFORMED`. */
-export function parseBody(type: string, bytes: Uint8Array): unknown {
-  return bytes.length === 0 ? {} : withTaggedIntegers(parsePlain(jsonAsUtf8(type, bytes)))
+/** An empty body is an empty object. Throws `ERR_MALFORMED`, or the limit's refusal. */
+export function parseBody(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
+  return bytes.length === 0 ? {} : withTaggedIntegers(parsePlain(jsonAsUtf8(type, bytes), limit))
 }
 
 /** Checks the parts of a request's message, in either binding and version. Throws `RequestMalformedError`. */
@@ -61,5 +63,5 @@ function rewriteJson(text: string): string {
 /** The tagged form survives the SDK and the task store, and becomes a bigint again in the message data. */
 function withTaggedIntegers(json: unknown): unknown {
   checkDepth(json)
-  return mapBigints(json, toJsonValue)
+  return survey(json) & (Kind.bigint | Kind.refused) ? mapBigints(json, toJsonValue) : json
 }

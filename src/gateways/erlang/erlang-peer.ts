@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net'
 import type { Identity } from '../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import type { DecodeBudget } from '../../base/decode-budget.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { FlushScheduler } from '../../links/flush-scheduler.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
@@ -21,6 +22,7 @@ export interface ErlangPeerOptions {
   turn: FlushScheduler
   tickTime: number
   messageBytes: number
+  decoding: DecodeBudget
   flags: bigint
   processes: PidTable
   agents: LocalAgents
@@ -111,7 +113,13 @@ export class ErlangPeer implements ForeignHost {
     const contact: Contact = {
       connection,
       outbound: correspondence,
-      inbound: new InboundSignals({ connection, correspondence, localAgents, processes })
+      inbound: new InboundSignals({
+        decoding: this.#options.decoding,
+        connection,
+        correspondence,
+        localAgents,
+        processes
+      })
     }
     this.#contact = contact
     up()

@@ -123,6 +123,7 @@ export class ErlangGateway implements Gateway {
       zone,
       clock,
       messageBytes,
+      decoding: this.#components.decoding,
       turn: this.#turn,
       tickTime: config.tickTime,
       processes: this.#processes,

@@ -15,6 +15,7 @@ import type { TermInput } from '../../../protocols/envelope/erlang-term/input.ts
 import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
 import { ImproperList, Pid, Reference } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
+import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
 import type { ErlangConnection } from './connection.ts'
 import { MonitorTable } from './monitor-table.ts'
 import type { OutboundSignals } from './outbound-signals.ts'
@@ -39,6 +40,7 @@ interface InboundSignalsComponents {
   localAgents: LocalAgents
   processes: PidTable
   correspondence: OutboundSignals
+  decoding: DecodeBudget
 }
 
 export class InboundSignals {
@@ -81,17 +83,19 @@ export class InboundSignals {
 
   /** Replies arrive only at pids and aliases. A message to a registered name always goes to the agent. */
   #sent(to: Addressee, input: TermInput): void {
-    const { processes, correspondence } = this.#components
-    const mail = readMail(input, typeof to === 'string' ? undefined : processes.self.node)
+    const { processes, correspondence, decoding } = this.#components
+    const reservation = new DecodeReservation(decoding)
+    const mail = readMail(input, typeof to === 'string' ? undefined : processes.self.node, reservation)
+    const name = to instanceof Pid ? processes.name(to) : to
+    if (mail.kind === 'call' && typeof name === 'string' && name !== KERNEL) {
+      void this.#called(name, mail.client, mail).finally(() => reservation.release())
+      return
+    }
+    reservation.release()
     if (mail.kind === 'reply') correspondence.replied(mail.reference, mail.data)
-    else this.#mail(to instanceof Pid ? processes.name(to) : to, mail)
-  }
-
-  #mail(to: string | Reference | undefined, mail: Exclude<Mail, { kind: 'reply' }>): void {
-    if (typeof to !== 'string') return
-    if (to === KERNEL) this.#kernel(mail)
-    else if (mail.kind === 'call') void this.#called(to, mail.client, mail)
-    else this.#onCast(to, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
+    else if (name === KERNEL) this.#kernel(mail)
+    else if (typeof name === 'string')
+      this.#onCast(name, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
   }
 
   /** `{is_auth, Node}` asks whether the cookies match, which the handshake has already proved. */

@@ -45,7 +45,8 @@ export class CallReader {
     const prefer = preferencesOf(headers)
     const { kind } = route
     const optionsOf = kind === 'messages' ? sendOptionsOf : kind === 'topic' ? publishOptionsOf : requestOptionsOf
-    const events = body === undefined ? [fromBinary(headers, NOTHING, now)] : fromHttp(headers, body, now)
+    const events =
+      body === undefined ? [fromBinary(headers, NOTHING, now)] : fromHttp(headers, body, now, exchange.limit)
     return events.map((event) => {
       const { source, data, trace, routing } = event
       return { source, data, trace, routing, options: optionsOf(event, prefer, now) }
@@ -59,7 +60,7 @@ export class CallReader {
     throw new MeshError('ERR_INVALID_MESSAGE', 'A request needs a type. Add ?type=… to the URL, or send a CloudEvent.')
   }
 
-  #plain({ kind, type }: CallRoute, { path, headers }: HttpExchange, body: Uint8Array): HttpCall {
+  #plain({ kind, type }: CallRoute, { path, headers, limit }: HttpExchange, body: Uint8Array): HttpCall {
     if (path !== this.#lastPath) {
       // The agent validates the values.
       this.#lastQuery = parseQuery(path, PARAMETERS[kind]) as HttpCall['options']
@@ -73,6 +74,6 @@ export class CallReader {
     if (wait !== undefined && kind !== 'topic') options.timeout ??= wait
     if (async && (kind === 'messages' || kind === 'topic')) options.durable = true
     const trace = traceparent === undefined ? undefined : receivedTrace(traceparent, tracestate)
-    return { source: PLAIN_SOURCE, data: fromPlain(headers, body), trace, routing: undefined, options }
+    return { source: PLAIN_SOURCE, data: fromPlain(headers, body, limit), trace, routing: undefined, options }
   }
 }

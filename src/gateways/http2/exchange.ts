@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { MeshError } from '../../../protocols/errors.ts'
 import { coalesceChunks } from '../../../protocols/framing/frame-reader.ts'
 import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
+import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
 import { BodyReader } from './body-reader.ts'
 import type { InboundSession } from './inbound-session.ts'
 import type { StreamOwner } from './owned-stream.ts'
@@ -12,6 +13,7 @@ export type ResponseHeaders = Readonly<Record<string, string>>
 
 /** The server facilities that an exchange uses. */
 export interface HttpExchangeHost {
+  readonly decoding: DecodeBudget
   /** Monotonic time of the next timeout sweep. Used as a cheap timestamp that never causes an early timeout. */
   readonly next: number
   /** Accounts for buffered body bytes. Returns false if the server is over its budget. */
@@ -42,6 +44,8 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   isReset = false
   readonly #host: HttpExchangeHost
   #held = 0
+  /** The limit for decoding the body. It reserves the body's share of the node's budget until the exchange closes. */
+  readonly limit: DecodeReservation
   #ended = false
   /** The whole request has arrived. */
   protected whole = false
@@ -57,6 +61,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     this.headers = headers
     this.session = session
     this.#host = host
+    this.limit = new DecodeReservation(host.decoding)
   }
 
   protected abstract get disconnected(): boolean
@@ -199,6 +204,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     this.#chunks = undefined
     this.#inflow?.closed()
     if (this.#held > 0) this.#host.release(this.#held)
+    this.limit.release()
     this.#host.ended(this)
     if (!answered) this.onGone?.()
     this.onClosed?.()

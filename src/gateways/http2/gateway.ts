@@ -85,7 +85,18 @@ export class Http2Gateway implements Gateway {
     const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
     const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, rng)
     const random = (): number => rng.random()
-    return new RemoteHostMonitor({ peer, origin, region, zone, clock, maxBytes, agents, nodeComponents, random })
+    return new RemoteHostMonitor({
+      peer,
+      origin,
+      region,
+      zone,
+      clock,
+      maxBytes,
+      limit: nodeComponents.decoding,
+      agents,
+      nodeComponents,
+      random
+    })
   }
 
   async #serve(
@@ -117,6 +128,7 @@ export class Http2Gateway implements Gateway {
         host,
         port,
         handshakeTimeout,
+        decoding: nodeComponents.decoding,
         heldBytes: MAX_BUFFERED_BODIES * messageBytes,
         anonymous: open ? 'anonymous' : undefined
       },

@@ -88,7 +88,7 @@ export class HttpHandler {
     this.#proxies = new ProxyAgents(components)
     this.#maxBytes = maxBytes
     this.#listing = new AgentListing(components)
-    this.#streaming = new StreamingRequests(components.clock, this.#proxies, maxBytes)
+    this.#streaming = new StreamingRequests(components.clock, this.#proxies, maxBytes, components.decoding)
   }
 
   readonly asked = (exchange: HttpExchange): void => {
@@ -170,8 +170,8 @@ export class HttpHandler {
     exchange.answer(200, JSON_BODY, JSON.stringify(openApiDocument(this.#authenticated, agents)))
   }
 
-  #callerOf(name: string): HttpCaller {
-    return { name, agent: (source) => this.#proxies.as(name, source) }
+  #callerOf(name: string, { limit }: HttpExchange): HttpCaller {
+    return { name, limit, agent: (source) => this.#proxies.as(name, source) }
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
@@ -181,7 +181,7 @@ export class HttpHandler {
     const name = this.#admit(exchange)
     if (name === undefined) return undefined
     if (method === 'POST') this.#count(exchange)
-    return serveMount(mount, exchange, this.#callerOf(name), this.#maxBytes)
+    return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
   }
 
   /** Returns the authenticated caller, or refuses the request. */
@@ -249,7 +249,7 @@ export class HttpHandler {
     const { headers } = exchange
     const content = await exchange.body(this.#maxBytes)
     if (isGridValidation(headers) && isPlainCall(headers)) {
-      exchange.answer(200, JSON_BODY, gridValidationResponse(content))
+      exchange.answer(200, JSON_BODY, gridValidationResponse(content, exchange.limit))
       return
     }
     const calls = this.#reader.all(route, exchange, content)

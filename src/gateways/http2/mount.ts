@@ -1,5 +1,6 @@
 /** The extension point by which other protocols share the HTTP listener. */
 
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { GatewayComponents } from '../gateway.ts'
@@ -9,6 +10,8 @@ import type { HttpExchange } from './exchange.ts'
 export interface HttpCaller {
   /** The name of the token or certificate, or `anonymous` on a loopback listener without credentials. */
   readonly name: string
+  /** The limit for decoding the body of this request. */
+  readonly limit: DecodeLimit
   /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
   agent(source: string): Agent
 }

@@ -1,5 +1,6 @@
 /** Long-polls a remote HTTP/2 node for its agents, and tracks its health and round-trip time. */
 
+import { checkControl } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { backoff } from '../../base/core/retry.ts'
@@ -108,6 +109,7 @@ export class RemoteHostMonitor {
 }
 
 function namesIn(body: Uint8Array): string[] {
+  checkControl(body, 'json')
   const { agents } = JSON.parse(Buffer.from(body).toString('utf8')) as { agents?: unknown }
   if (Array.isArray(agents) && agents.every((name) => typeof name === 'string' && name !== '')) return agents
   throw new MeshError('ERR_PROTOCOL', "The peer's response to GET /agents is not a list of agent names")

@@ -1,6 +1,8 @@
 /** Delivers messages, requests and streams to the agents of a remote node over HTTP/2. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { isTooLarge } from '../../../protocols/envelope/decoded-size/check.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { attributesOf } from '../../../protocols/envelope/validate.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
@@ -27,6 +29,7 @@ export interface RemoteHostComponents {
   clock: Clock
   /** Maximum message size. */
   maxBytes: number
+  limit: DecodeLimit
 }
 
 /** Applies to messages that have no timeout of their own. */
@@ -77,8 +80,8 @@ export class RemoteHost implements ForeignHost {
     refuseReturn(message, target)
     const { headers, body } = toHttp(addressed(message), 'binary')
     const response = await this.#ask(call, 'requests', headers, body)
-    const { maxBytes, clock } = this.#components
-    const reply = replyIn(response, await response.body(maxBytes), clock.now())
+    const { maxBytes, limit, clock } = this.#components
+    const reply = replyIn(response, await response.body(maxBytes), clock.now(), limit)
     call.reply(replyAttributes(reply), reply.data)
   }
 
@@ -91,7 +94,7 @@ export class RemoteHost implements ForeignHost {
         ? toHttp(addressed(message), 'structured')
         : { headers: { ...toHttp(withoutData(message), 'binary').headers, ...FRAMED }, body: framed(data) }
     const response = await this.#ask(call, 'streams', { ...headers, accept: Media.parts }, body)
-    const reader = readerFor(response.headers['content-type'], this.#components.maxBytes)
+    const reader = readerFor(response.headers['content-type'], this.#components.maxBytes, this.#components.limit)
     try {
       await copy(response, reader, call, `${this.peer}/agents/${encodeURIComponent(target)}`)
     } catch (error) {
@@ -189,12 +192,13 @@ function refuseReturn({ routing }: Message, target: string): void {
 }
 
 /** A response without an event comes from an intermediary such as a proxy. */
-function replyIn({ headers, status }: HttpResponse, body: Uint8Array, now: number): Message {
+function replyIn({ headers, status }: HttpResponse, body: Uint8Array, now: number, limit: DecodeLimit): Message {
   let cause: unknown
   try {
-    const [reply] = fromHttp(headers as Record<string, string>, body, now)
+    const [reply] = fromHttp(headers as Record<string, string>, body, now, limit)
     if (reply !== undefined) return reply
   } catch (error) {
+    if (isTooLarge(error)) throw error
     cause = error
   }
   throw new MeshError('ERR_HTTP', `the peer answered with status ${status} and no event`, {

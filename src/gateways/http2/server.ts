@@ -13,6 +13,7 @@ import { createServer as createTlsServer } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_HEADER_BYTES, PROTOCOLS } from '../../../protocols/http2/constants.ts'
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
+import type { DecodeBudget } from '../../base/decode-budget.ts'
 import { PeriodicCheck } from '../../base/periodic-check.ts'
 import type { Clock, Gatekeeper } from '../../base/ports.ts'
 import type { TlsCertificates } from '../../system/tls/certificates.ts'
@@ -41,6 +42,7 @@ export interface HttpServerOptions extends AuthenticatorOptions {
   handshakeTimeout: number
   /** Budget for buffered request bodies across all clients. */
   heldBytes: number
+  decoding: DecodeBudget
 }
 
 export interface HttpServerEvents {
@@ -222,6 +224,10 @@ export class HttpServer implements HttpExchangeHost {
     exchange.session.open++
     this.#exchanges.add(exchange)
     this.#events.asked(exchange)
+  }
+
+  get decoding(): DecodeBudget {
+    return this.#options.decoding
   }
 
   hold(bytes: number): boolean {

@@ -1,3 +1,4 @@
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { isWhole } from '../../../protocols/http2/content.ts'
 import { EVENT_STREAM_HEADERS, HEARTBEAT, HEARTBEAT_MS } from '../../../protocols/http2/event-stream.ts'
@@ -29,9 +30,11 @@ export class StreamingRequests {
   readonly #reader: CallReader
   readonly #proxies: ProxyAgents
   readonly #maxBytes: number
+  readonly #limit: DecodeLimit
 
-  /** `maxBytes` limits one stream element. */
-  constructor(clock: Clock, proxies: ProxyAgents, maxBytes: number) {
+  /** Both limits apply to one stream element. */
+  constructor(clock: Clock, proxies: ProxyAgents, maxBytes: number, limit: DecodeLimit) {
+    this.#limit = limit
     this.#clock = clock
     this.#reader = new CallReader(clock)
     this.#proxies = proxies
@@ -52,7 +55,7 @@ export class StreamingRequests {
   }
 
   #valuesOf(exchange: HttpExchange, type: string | undefined): AsyncIterable<unknown> {
-    const reader = readerFor(type, this.#maxBytes)
+    const reader = readerFor(type, this.#maxBytes, this.#limit)
     // Raw bytes need no parsing.
     return reader === BYTES
       ? Object.assign(exchange.chunks(), { [UNSHARED]: true })

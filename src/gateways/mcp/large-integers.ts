@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { CallToolResult } from '@modelcontextprotocol/server'
+import { checkData, type DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { parseText } from '../../../protocols/envelope/json.ts'
 import { Kind, survey } from '../../../protocols/envelope/kinds.ts'
 import { checkDepth } from '../../../protocols/envelope/tags.ts'
@@ -22,10 +23,11 @@ export function withDigits<T>(json: T): T {
  * The SDK has already rounded a result's structured content. Servers repeat that content as JSON text, as MCP
  * recommends, so it is parsed again from there. Without such text, the result gets a notice.
  */
-export function withExactIntegers(result: CallToolResult): CallToolResult {
+export function withExactIntegers(result: CallToolResult, limit: DecodeLimit): CallToolResult {
   const { content, structuredContent } = result
   if (!mayBeRounded(structuredContent)) return result
-  const texts = content.flatMap((block) => (block.type === 'text' ? parsed(block.text) : []))
+  const blocks = content.flatMap((block) => (block.type === 'text' ? [block.text] : []))
+  const texts = areWithin(blocks, limit) ? blocks.flatMap(parsed) : []
   // Python servers wrap a scalar or a list in `result`, and write one text block for each item of the list.
   const exact = [...texts, { result: texts[0] }, { result: texts }].find((candidate) =>
     isDeepStrictEqual(mapBigints(candidate, Number), structuredContent)
@@ -37,6 +39,16 @@ export function withExactIntegers(result: CallToolResult): CallToolResult {
 function mayBeRounded(json: unknown): boolean {
   if (typeof json === 'number') return Math.abs(json) > Number.MAX_SAFE_INTEGER && Math.abs(json) < MAX_PRINTED_INTEGER
   return typeof json === 'object' && json !== null && Object.values(json).some(mayBeRounded)
+}
+
+/** The blocks share one limit. Each is scanned by itself, because it need not be JSON. */
+function areWithin(blocks: readonly string[], limit: DecodeLimit): boolean {
+  try {
+    let size = 0
+    return blocks.every((text) => (size += checkData(Buffer.from(text), 'json', limit)) <= limit.decodedBytes)
+  } catch {
+    return false
+  }
 }
 
 function parsed(text: string): [json: unknown] | [] {

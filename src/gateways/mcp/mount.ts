@@ -7,9 +7,11 @@ import {
   type Server,
   WebStandardStreamableHTTPServerTransport
 } from '@modelcontextprotocol/server'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { parsePlain } from '../../../protocols/envelope/json.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
+import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { Catalog } from './catalog.ts'
@@ -44,7 +46,7 @@ export class McpMount implements HttpMount {
       endpoint = new CallerEndpoint(new Catalog(() => caller.agent(PATH), this.#expose), this.#settings)
       this.#endpoints.set(caller.name, endpoint)
     }
-    return endpoint.handle(request)
+    return endpoint.handle(request, caller.limit)
   }
 
   async stop(): Promise<void> {
@@ -74,8 +76,8 @@ class CallerEndpoint {
     catalog.onChange((list) => this.#handler.notify[`${list}Changed`]())
   }
 
-  handle(request: Request): Promise<Response> {
-    if (request.method === 'POST') return this.#post(request)
+  handle(request: Request, limit: DecodeLimit): Promise<Response> {
+    if (request.method === 'POST') return this.#post(request, limit)
     if (request.method === 'GET' && request.headers.has(SESSION_HEADER)) return this.#openNotifications(request)
     return this.#handler.fetch(request)
   }
@@ -85,14 +87,14 @@ class CallerEndpoint {
     await Promise.all([this.#handler, ...this.#notifiers, ...this.#inFlight.values()].map((each) => each.close()))
   }
 
-  async #post(request: Request): Promise<Response> {
+  async #post(request: Request, limit: DecodeLimit): Promise<Response> {
     let parsedBody: unknown
     try {
       // The SDK's own parser would round large integers and apply a different size limit.
       const bytes = new Uint8Array(await request.arrayBuffer())
-      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes))
+      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes), limit)
     } catch (error) {
-      return Response.json(parseErrorOf(error), { status: 400 })
+      return Response.json(parseErrorOf(error), { status: problemOf(error).status })
     }
     const method = propertyOf(parsedBody, 'method')
     const session = request.headers.get(SESSION_HEADER)

@@ -1,7 +1,8 @@
 import { PassThrough } from 'node:stream'
 import { parseJSONRPCMessage, type Transport } from '@modelcontextprotocol/server'
 import { type StdioServerHandle, serveStdio } from '@modelcontextprotocol/server/stdio'
-import { parseText } from '../../../protocols/envelope/json.ts'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { parsePlain } from '../../../protocols/envelope/json.ts'
 import type { Agent } from '../../agent/agent.ts'
 import { Catalog } from './catalog.ts'
 import { createNotifyingServer, parseErrorOf } from './mesh-server.ts'
@@ -11,6 +12,7 @@ import type { ToolCallSettings } from './tool-call.ts'
 export class StdioSession implements AsyncDisposable {
   readonly #output = new PassThrough({ objectMode: true })
   readonly #catalog: Catalog
+  readonly #limit: DecodeLimit
   readonly #server: StdioServerHandle
   readonly #transport: Transport = {
     start: async () => {},
@@ -21,7 +23,8 @@ export class StdioSession implements AsyncDisposable {
     }
   }
 
-  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings) {
+  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings, limit: DecodeLimit) {
+    this.#limit = limit
     this.#catalog = new Catalog(() => caller, expose)
     this.#server = serveStdio(() => createNotifyingServer(this.#catalog, settings), { transport: this.#transport })
   }
@@ -33,7 +36,7 @@ export class StdioSession implements AsyncDisposable {
 
   async receive(line: string): Promise<void> {
     try {
-      this.#transport.onmessage?.(parseJSONRPCMessage(parseText(line)))
+      this.#transport.onmessage?.(parseJSONRPCMessage(parsePlain(Buffer.from(line), this.#limit)))
     } catch (error) {
       await this.#send(parseErrorOf(error))
     }

@@ -93,6 +93,7 @@ export class Supervisor {
     const upstream: Upstream = new Upstream({
       server,
       maxBytes,
+      limit: this.#components.decoding,
       fetch: gatedFetch(this.#components.gate),
       onListChanged: (list) => {
         this.#revisions.set(list, (this.#revisions.get(list) ?? 0) + 1)

@@ -14,10 +14,13 @@ import {
   type Transport
 } from '@modelcontextprotocol/client'
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { Kind, refuse, survey } from '../../../protocols/envelope/kinds.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import type { JsonGuard } from '../bounded-body.ts'
 import { isJsonObject } from '../json-values.ts'
+import { guardedFetch, guardLines, refusalIn, responseGuard } from './bounded-input.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
 import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListName } from './conventions.ts'
 import { withDigits, withExactIntegers } from './large-integers.ts'
@@ -36,6 +39,7 @@ const NOT_JSON = Kind.date | Kind.bytes | Kind.typedArray | Kind.map | Kind.set 
 export interface UpstreamOptions {
   readonly server: McpCommandServer | McpUrlServer
   readonly maxBytes: number
+  readonly limit: DecodeLimit
   /** For a server behind a URL. */
   readonly fetch: typeof fetch
   onListChanged(list: ListName): void
@@ -47,6 +51,7 @@ export interface UpstreamOptions {
 export class Upstream {
   readonly #options: UpstreamOptions
   readonly #lost = Promise.withResolvers<never>()
+  readonly #guard: JsonGuard
   #client: Client
   #transport: Transport | undefined
   #open = true
@@ -55,6 +60,7 @@ export class Upstream {
 
   constructor(options: UpstreamOptions) {
     this.#options = options
+    this.#guard = responseGuard(options.limit, (line) => options.onOutput(line))
     this.#client = this.#createClient()
     this.lost.catch(() => {})
   }
@@ -102,7 +108,9 @@ export class Upstream {
   callTool(message: Message, signal: AbortSignal, onprogress?: (progress: Progress) => void): Promise<unknown> {
     const params = { name: message.type, arguments: paramsOf(message), _meta: { ...message.trace } }
     const options = { signal, timeout: NO_TIMEOUT_MS, ...(onprogress && { onprogress }) }
-    return this.#track(this.#client.callTool(params, options), signal).then(withExactIntegers)
+    return this.#track(this.#client.callTool(params, options), signal).then((result) =>
+      withExactIntegers(result, this.#options.limit)
+    )
   }
 
   forward(method: ForwardedMethod, message: Message, signal: AbortSignal): Promise<unknown> {
@@ -145,7 +153,9 @@ export class Upstream {
   }
 
   #connect(server: McpCommandServer | McpUrlServer, mode: 'auto' | 'legacy'): Promise<void> {
-    this.#transport = 'url' in server ? httpTransport(server, this.#options.fetch) : this.#stdioTransport(server)
+    const { fetch, maxBytes, limit } = this.#options
+    const send = guardedFetch(fetch, READ_BUFFER_MESSAGES * maxBytes, limit, this.#guard)
+    this.#transport = 'url' in server ? httpTransport(server, send) : this.#stdioTransport(server)
     this.#client.setVersionNegotiation({ mode })
     return this.#client.connect(this.#transport, { timeout: START_TIMEOUT_MS })
   }
@@ -153,6 +163,7 @@ export class Upstream {
   #stdioTransport({ command, args = [], env = {}, cwd = '.' }: McpCommandServer): Transport {
     const maxBufferSize = READ_BUFFER_MESSAGES * this.#options.maxBytes
     const transport = new StdioClientTransport({ command, args: [...args], env, cwd, stderr: 'pipe', maxBufferSize })
+    guardLines(transport, maxBufferSize, this.#guard)
     const stderr = transport.stderr as Readable
     stderr.setEncoding('utf8').on('data', (text: string) => {
       for (const line of text.split(/\r?\n/)) if (line !== '') this.#options.onOutput(line.slice(0, MAX_LOG_LINE))
@@ -175,7 +186,7 @@ export class Upstream {
       return await call
     } catch (error) {
       if (!signal.aborted && !(error instanceof ProtocolError)) await this.probe()
-      throw error
+      throw refusalIn(error) ?? error
     } finally {
       this.#inFlight--
     }

@@ -54,6 +54,8 @@ export interface Task extends AssignedMessage {
   readonly publisher: string
   /** Undefined for a message that was sent to all members, which chose this one by hash. */
   readonly source: Source | undefined
+  /** Set if the task comes from the log of a consensus group. */
+  readonly isCommitted?: boolean
   /** Set if the task replays a dead letter. */
   readonly settled?: Settled | undefined
 }

@@ -1,8 +1,9 @@
 /** Verifies and decrypts messages that a `Sealer` has protected. */
 
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import type { SecurityContext } from '../../../protocols/envelope/message.ts'
 import type { Outgoing } from '../../../protocols/envelope/outgoing.ts'
-import { readData } from '../../../protocols/envelope/read-data.ts'
+import { readData, readDataWithin } from '../../../protocols/envelope/read-data.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { encodeProof, signingInput } from '../../../protocols/proof/codec.ts'
 import { leafOfMessage, statementOf } from '../../../protocols/proof/leaf.ts'
@@ -18,6 +19,8 @@ import type { GroupSecrets } from './group-secrets.ts'
 import { PromiseCache } from './promise-cache.ts'
 
 export interface OpenerComponents {
+  readonly self: string
+  readonly limit: DecodeLimit
   readonly keys: Pick<Keys, 'admit' | 'byId' | 'isGood'>
   readonly secrets: Pick<GroupSecrets, 'take' | 'own'>
   readonly ask: (peer: string, question: SealedRequest) => Promise<SealedResponse>
@@ -131,7 +134,11 @@ export class Opener {
     const plain = unseal(said, seal, time, key)
     if (plain === undefined)
       throw untrusted(`A sealed message from ${agent} of ${peer} failed authentication`, { peer, agent })
-    if (seal.tag === undefined) message.carry(readData(plain, seal.code))
+    if (seal.tag !== undefined) return
+    const { self, limit } = this.#components
+    // A sequence number marks a message that a consensus group has committed.
+    const isExempt = peer === self || message.extra?.sequence !== undefined
+    message.carry(isExempt ? readData(plain, seal.code) : readDataWithin(plain, seal.code, limit))
   }
 }
 

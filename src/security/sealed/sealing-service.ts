@@ -1,5 +1,6 @@
 /** Assembles end-to-end protection for publications and rumours: sealer, opener and group key exchange. */
 
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
@@ -16,6 +17,7 @@ export interface SealingServiceComponents {
   readonly links: Links
   readonly membership: Membership
   readonly keys: Keys
+  readonly limit: DecodeLimit
   /** A 32-byte host secret that is stable across restarts. */
   readonly root: Uint8Array
   /** Group key lifetime in ms. Default one hour. A key also rotates when a reader leaves. */
@@ -49,7 +51,7 @@ export class SealingService {
     this.#exchange = new SealedExchange({ clock, links, answer: (peer, question) => this.#answer(peer, question) })
     this.secrets = new GroupSecrets({ ...components, self, rotateAfter, ask })
     this.sealer = new Sealer({ self, clock, keys, secrets: this.secrets })
-    this.opener = new Opener({ keys, secrets: this.secrets, ask })
+    this.opener = new Opener({ self, limit: components.limit, keys, secrets: this.secrets, ask })
     this.#unsubscribe = membership.subscribe((event) => {
       if (event.kind === 'member-down') this.secrets.gone(event.member.record.peer)
       else if (event.kind === 'member-up') this.#exchange.reachable(event.member.record.peer)

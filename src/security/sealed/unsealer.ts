@@ -92,4 +92,8 @@ export class Unsealer {
   }
 }
 
-const REASONS: Readonly<Record<string, RefusalReason>> = { ERR_UNTRUSTED: 'forged', ERR_MALFORMED: 'malformed' }
+const REASONS: Readonly<Record<string, RefusalReason>> = {
+  ERR_UNTRUSTED: 'forged',
+  ERR_MALFORMED: 'malformed',
+  ERR_MESSAGE_TOO_LARGE: 'too-large'
+}

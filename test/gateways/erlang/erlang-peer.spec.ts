@@ -8,6 +8,7 @@ import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
+import { DecodeBudget } from '../../../src/base/decode-budget.ts'
 import { ErlangPeer } from '../../../src/gateways/erlang/erlang-peer.ts'
 import { PidTable } from '../../../src/gateways/erlang/processes.ts'
 import { FlushScheduler } from '../../../src/links/flush-scheduler.ts'
@@ -32,6 +33,7 @@ function met(ask: (said: TypedPayload) => unknown = () => 'ok') {
     turn: new FlushScheduler(clock),
     flags: LOCAL_FLAGS,
     tickTime: 60_000,
+    decoding: new DecodeBudget(2 ** 24),
     messageBytes: 2 ** 20,
     dial: async () => {},
     measured: () => {},

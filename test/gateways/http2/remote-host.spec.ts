@@ -12,6 +12,7 @@ function failure(type: string, text: string): Promise<MeshError> {
     peer,
     clock,
     origin: 'https://east.example',
+    limit: { decodedBytes: 2 ** 24 },
     maxBytes: 100,
     region: undefined,
     zone: undefined

@@ -4,6 +4,7 @@ import { Readable } from 'node:stream'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { readerFor } from '../../../protocols/http2/parts.ts'
+import { DecodeBudget } from '../../../src/base/decode-budget.ts'
 import type { HttpExchangeHost } from '../../../src/gateways/http2/exchange.ts'
 import { Http2Exchange } from '../../../src/gateways/http2/http2-exchange.ts'
 import { until } from '../../kit/until.ts'
@@ -32,7 +33,13 @@ async function leavesLittle(fill: () => void): Promise<void> {
 describe('a body sent byte by byte', () => {
   it('uses no extra memory when buffered whole', async () => {
     const stream = new Readable({ read() {} })
-    const host: HttpExchangeHost = { next: 0, hold: () => true, release: () => {}, ended: () => {} }
+    const host: HttpExchangeHost = {
+      next: 0,
+      decoding: new DecodeBudget(2 ** 24),
+      hold: () => true,
+      release: () => {},
+      ended: () => {}
+    }
     const exchange = new Http2Exchange(stream as unknown as ServerHttp2Stream, {}, undefined!, host)
     const body = exchange.body(2 ** 20)
     await leavesLittle(() => {

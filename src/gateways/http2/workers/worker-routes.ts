@@ -81,9 +81,9 @@ export class WorkerRoutes {
     action: JobAction,
     body: Uint8Array
   ): Promise<string | undefined> {
-    if (action === 'reply') return void job.reply(fromPlain(exchange.headers, body))
-    if (action === 'fail') return void job.fail(parseFailure(body))
-    if (action === 'parts') await job.part(fromPlain(exchange.headers, body))
+    if (action === 'reply') return void job.reply(fromPlain(exchange.headers, body, exchange.limit))
+    if (action === 'fail') return void job.fail(parseFailure(body, exchange.limit))
+    if (action === 'parts') await job.part(fromPlain(exchange.headers, body, exchange.limit))
     else await this.#extend(exchange, job)
     return exchange.over ? undefined : job.takeInterruption()
   }

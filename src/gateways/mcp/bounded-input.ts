@@ -1,0 +1,117 @@
+/** Applies `limits.decodedBytes` to the messages of a hosted MCP server, before the SDK parses them. */
+
+import { deserializeMessage, type JSONRPCMessage, ProtocolError } from '@modelcontextprotocol/client'
+import type { StdioClientTransport } from '@modelcontextprotocol/client/stdio'
+import { checkData, type DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { MeshError, meshErrorOf, propertyOf } from '../../../protocols/errors.ts'
+import { boundedBody, type JsonGuard } from '../bounded-body.ts'
+
+const INTERNAL_ERROR = -32_603
+/** The member of an error's data that holds the code of this node's refusal. */
+const REFUSED = 'phoenix-mesh/refused'
+/** The members around a result are short. */
+const ENVELOPE_BYTES = 512
+const ID = /"id"\s*:\s*(-?\d+|"[^"\\]*")/
+const LF = 0x0a
+
+/**
+ * Replaces a response that exceeds the limit with an error response, so that only its call fails. Any other such
+ * message is reported and becomes a notification that the SDK ignores.
+ */
+export function responseGuard(limit: DecodeLimit, report: (line: string) => void): JsonGuard {
+  return (json) => {
+    try {
+      checkData(json, 'json', limit)
+      return json
+    } catch (cause) {
+      const { code, message } = cause as MeshError
+      const id = idOfResponse(Buffer.from(json.buffer, json.byteOffset, json.length))
+      if (id === undefined) {
+        report(`A message from the server was dropped. ${message}`)
+        return Buffer.from(JSON.stringify({ jsonrpc: '2.0', method: `notifications/${REFUSED}` }))
+      }
+      const error = JSON.stringify({ code: INTERNAL_ERROR, message, data: { [REFUSED]: code } })
+      return Buffer.from(`{"jsonrpc":"2.0","id":${id},"error":${error}}`)
+    }
+  }
+}
+
+/** The id is before or after the only nested member. Returns its JSON text. */
+function idOfResponse(json: Buffer): string | undefined {
+  const head = /^\s*\{[^{[]*/.exec(json.toString('utf8', 0, ENVELOPE_BYTES))?.[0] ?? ''
+  const tail = /[^}\]]*\}\s*$/.exec(json.toString('utf8', Math.max(0, json.length - ENVELOPE_BYTES)))?.[0] ?? ''
+  return (head + tail).includes('"method"') ? undefined : ID.exec(head + tail)?.[1]
+}
+
+/** Returns the mesh error behind an error response of `responseGuard`. */
+export function refusalIn(error: unknown): MeshError | undefined {
+  const code = error instanceof ProtocolError ? propertyOf(error.data, REFUSED) : undefined
+  if (code !== 'ERR_MESSAGE_TOO_LARGE' && code !== 'ERR_MALFORMED') return undefined
+  return meshErrorOf(code, (error as Error).message)
+}
+
+export function guardedFetch(send: typeof fetch, maxBytes: number, limit: DecodeLimit, guard: JsonGuard): typeof fetch {
+  return async (input, init) => {
+    const response = await send(input, init)
+    if (response.body === null) return response
+    const guarded = new Response(response.body.pipeThrough(boundedBody(response, maxBytes, limit, guard)), response)
+    return Object.defineProperties(guarded, {
+      url: { value: response.url },
+      redirected: { value: response.redirected }
+    })
+  }
+}
+
+/** The SDK has no hook between reading a line and parsing it, so its line buffer is replaced. */
+export function guardLines(transport: StdioClientTransport, maxBytes: number, guard: JsonGuard): void {
+  Object.assign(transport, { _readBuffer: new LineBuffer(maxBytes, guard) })
+}
+
+class LineBuffer {
+  readonly #maxBytes: number
+  readonly #guard: JsonGuard
+  #lines: Uint8Array[] = []
+  /** Chunks of the incomplete line. */
+  #pieces: Uint8Array[] = []
+  #held = 0
+
+  constructor(maxBytes: number, guard: JsonGuard) {
+    this.#maxBytes = maxBytes
+    this.#guard = guard
+  }
+
+  /** Throws if a line is too long, which disconnects the child. */
+  append(chunk: Uint8Array): void {
+    for (let from = 0; from < chunk.length; ) {
+      const end = chunk.indexOf(LF, from) + 1 || chunk.length
+      this.#pieces.push(chunk.subarray(from, end))
+      this.#held += end - from
+      from = end
+      if (this.#held > this.#maxBytes) {
+        this.clear()
+        throw new MeshError('ERR_MESSAGE_TOO_LARGE', `A line from the server exceeds ${this.#maxBytes} bytes.`)
+      }
+      if (chunk[end - 1] !== LF) return
+      this.#lines.push(Buffer.concat(this.#pieces.splice(0)))
+      this.#held = 0
+    }
+  }
+
+  /** Skips lines that are not JSON, because many servers also log to their standard output. */
+  readMessage(): JSONRPCMessage | null {
+    for (let line = this.#lines.shift(); line !== undefined; line = this.#lines.shift()) {
+      try {
+        return deserializeMessage(new TextDecoder().decode(this.#guard(line)))
+      } catch (error) {
+        if (!(error instanceof SyntaxError)) throw error
+      }
+    }
+    return null
+  }
+
+  clear(): void {
+    this.#lines = []
+    this.#pieces = []
+    this.#held = 0
+  }
+}
