@@ -9,7 +9,7 @@ import { MAX_DEPTH } from '../../protocols/envelope/kinds.ts'
 
 /** Containers with at most this many values, at any depth, are read directly. */
 const SMALL_VALUES = 64
-const READS_PER_CHECK = 256
+const STEPS_PER_CHECK = 256
 
 type Container = Record<PropertyKey, unknown>
 
@@ -37,39 +37,46 @@ export function countValues(value: unknown, onLarge?: (container: object) => voi
 
 /** Watches one validation. `finish` must be called when it ends. */
 export class HeapWatch {
-  /** The data to give to the validator. */
-  readonly input: unknown
   /** Whether the validator was stopped. Its result or error then means nothing. */
   isExceeded = false
   readonly #allowance: number
   readonly #proxies = new Map<unknown, object>()
   readonly #targets = new Map<unknown, object>()
   readonly #handler: ProxyHandler<object> = { get: (target, key) => this.#read(target as Container, key) }
-  #reads = 0
+  #steps = 0
   /** The lowest heap use seen in this synchronous run. Other work may grow the heap between runs. */
   #baseline: number | undefined
 
   /** `allowance` is how far the heap may grow, in bytes. */
-  constructor(data: unknown, allowance: number) {
+  constructor(allowance: number) {
     this.#allowance = allowance
+  }
+
+  /** Returns a view of the data that calls `step` as it is read. Reading it is about ten times slower. */
+  view(data: unknown): unknown {
     countValues(data, (container) => {
       if (this.#proxies.has(container)) return
       const proxy = new Proxy(container, this.#handler)
       this.#proxies.set(container, proxy)
       this.#targets.set(proxy, container)
     })
-    this.input = this.#proxies.get(data) ?? data
+    return this.#proxies.get(data) ?? data
+  }
+
+  /** Throws once the heap has grown too far. */
+  readonly step = (): void => {
+    if (this.#steps++ % STEPS_PER_CHECK === 0) this.#check()
+    if (this.isExceeded) throw new RangeError('The validation takes too much memory.')
   }
 
   /** Returns the validator's output without proxies. One that is out of reach, as in a closure, no longer has a trap. */
   finish(output?: unknown): unknown {
     delete this.#handler.get
-    return this.#unwrapped(output, new Set(), 0)
+    return this.#proxies.size === 0 ? output : this.#unwrapped(output, new Set(), 0)
   }
 
   #read(target: Container, key: PropertyKey): unknown {
-    if (this.#reads++ % READS_PER_CHECK === 0) this.#check()
-    if (this.isExceeded) throw new RangeError('The validation takes too much memory.')
+    this.step()
     const value = target[key]
     const proxy = typeof value === 'object' ? this.#proxies.get(value) : undefined
     // A proxy must report a frozen property as it is.

@@ -1,9 +1,11 @@
 /** Runs a Standard Schema validator in bounded memory, however many issues the data has. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { propertyOf } from '../../protocols/errors.ts'
 import { defaultDecodedBytes } from '../base/decode-budget.ts'
 import { isThenable } from '../messaging/trace-context.ts'
 import { countValues, HeapWatch } from './heap-watch.ts'
+import { isStepped, isZod, type Run, runZod } from './zod-runner.ts'
 
 type Result = StandardSchemaV1.Result<unknown>
 
@@ -22,7 +24,12 @@ export const STOPPED: StandardSchemaV1.Issue = {
 /** Large data is validated only up to its first issue if the validator can stop there. */
 export function runValidator(schema: StandardSchemaV1, data: unknown): Result | Promise<Result> {
   if (!(countValues(data) > MAX_UNWATCHED_VALUES)) return schema['~standard'].validate(data)
-  const watch = new HeapWatch(data, ALLOWANCE)
+  if (isValibot(schema)) return resultOf(schema['~run']({ value: data }, { abortEarly: true }))
+  return runWatched(schema, data, !(isZod(schema) && isStepped(schema)))
+}
+
+function runWatched(schema: StandardSchemaV1, data: unknown, needsView: boolean): Result | Promise<Result> {
+  const watch = new HeapWatch(ALLOWANCE)
   const settled = (result: Result): Result => {
     const value = watch.finish(result.issues ? undefined : result.value)
     if (watch.isExceeded) return { issues: [STOPPED] }
@@ -31,40 +38,25 @@ export function runValidator(schema: StandardSchemaV1, data: unknown): Result | 
   const failed = (error: unknown): Result | Promise<Result> => {
     watch.finish()
     if (watch.isExceeded) return { issues: [STOPPED] }
-    // `structuredClone` cannot copy a proxy.
-    if (error instanceof DOMException && error.name === 'DataCloneError') return validateToFirstIssue(schema, data)
+    // A transform may call `structuredClone`, which cannot copy a proxy.
+    if (needsView && propertyOf(error, 'name') === 'DataCloneError') return runWatched(schema, data, false)
     throw error
   }
   try {
-    const result = validateToFirstIssue(schema, watch.input)
+    const input = needsView ? watch.view(data) : data
+    const result = isZod(schema) ? resultOf(runZod(schema, input, watch.step)) : schema['~standard'].validate(input)
     return isThenable(result) ? Promise.resolve(result).then(settled, failed) : settled(result)
   } catch (error) {
     return failed(error)
   }
 }
 
-/** The entry points behind the Standard Schema of zod 4 and valibot, which take options. */
-interface Runners {
-  _zod?: { run(payload: { value: unknown; issues: [] }, context: object): Run | Promise<Run> }
-  '~run'?(dataset: { value: unknown }, config: object): Run | Promise<Run>
+interface ValibotSchema {
+  '~run'(dataset: { value: unknown }, config: object): Run | Promise<Run>
 }
 
-interface Run {
-  value: unknown
-  issues?: StandardSchemaV1.Issue[]
-}
-
-function validateToFirstIssue(schema: StandardSchemaV1 & Runners, value: unknown): Result | Promise<Result> {
-  const standard = schema['~standard']
-  if (standard.vendor === 'valibot' && schema['~run']) return resultOf(schema['~run']({ value }, { abortEarly: true }))
-  const zod = schema._zod
-  if (standard.vendor !== 'zod' || zod === undefined) return standard.validate(value)
-  // Zod does not say whether a schema is asynchronous. Its synchronous mode is faster, and throws if it is.
-  try {
-    return resultOf(zod.run({ value, issues: [] }, { async: false, abortEarly: true }))
-  } catch {
-    return resultOf(zod.run({ value, issues: [] }, { async: true, abortEarly: true }))
-  }
+function isValibot(schema: StandardSchemaV1): schema is StandardSchemaV1 & ValibotSchema {
+  return schema['~standard'].vendor === 'valibot' && '~run' in schema
 }
 
 function resultOf(run: Run | Promise<Run>): Result | Promise<Result> {

@@ -15,7 +15,7 @@ export interface GossipComponents {
   membership: Membership
   clock: Clock
   rng: RandomSource
-  codec: Pick<MessageCodec, 'decode'>
+  codec: Pick<MessageCodec, 'decode' | 'refusal'>
   store(): Store
   emit(event: GossipEvent): void
   /** Whether a peer may gossip on the named topic or map. By default all may. */

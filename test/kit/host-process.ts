@@ -25,7 +25,7 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
   peerId = ''
   addresses: string[] = []
 
-  constructor(script: URL, options: NodeOptions, faults?: DiskFaults, namespace?: string) {
+  constructor(script: URL, options: NodeOptions, faults?: DiskFaults, namespace?: string, heapMiB?: number) {
     const given = [
       bundled(script).href,
       JSON.stringify(options),
@@ -34,6 +34,7 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
     this.#child = fork(bundled(HOST), given, {
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+      ...(heapMiB !== undefined && { execArgv: [...process.execArgv, `--max-old-space-size=${heapMiB}`] }),
       // `ip` execs the command, so killing the child kills the node.
       ...(namespace !== undefined && {
         execPath: 'ip',

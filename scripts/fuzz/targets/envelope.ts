@@ -6,7 +6,10 @@ import { decode, encode } from '../../../protocols/envelope/codec.ts'
 import { compress, inflate } from '../../../protocols/envelope/compression.ts'
 import { createMessage } from '../../../protocols/envelope/create.ts'
 import { type DataFormat, decodeData, encodeData } from '../../../protocols/envelope/data.ts'
+import { checkData } from '../../../protocols/envelope/decoded-size/check.ts'
+import { Cost, MAX_COST_PER_BYTE } from '../../../protocols/envelope/decoded-size/meter.ts'
 import { decodeTerm, encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
+import { Tag } from '../../../protocols/envelope/erlang-term/constants.ts'
 import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
 import { parseId } from '../../../protocols/envelope/id.ts'
 import { parseText } from '../../../protocols/envelope/json.ts'
@@ -87,6 +90,38 @@ function inputsOf(format: DataFormat): Uint8Array[] {
   })
 }
 
+/** Scans input of any length. */
+function estimate(input: Uint8Array, format: Format): number {
+  const length = format === 'erlang-term' ? input.length - 1 : input.length
+  return checkData(input, format, { decodedBytes: Math.max(0, length * MAX_COST_PER_BYTE - 1) })
+}
+
+/** A scan must accept whatever the decoder accepts, and count at least a slot for each item that it builds. */
+function measured(input: Uint8Array, format: Format): number {
+  let value: unknown
+  try {
+    value = decodeData(input, format)
+  } catch (error) {
+    estimate(input, format)
+    throw error
+  }
+  try {
+    const size = estimate(input, format)
+    if (size >= Cost.slot * itemsIn(value)) return size
+  } catch (cause) {
+    // Only a compressed term can take more than its length allows.
+    if (format === 'erlang-term' && input[1] === Tag.compressed) throw cause
+    throw new Error('the scan rejected data that the decoder accepts', { cause })
+  }
+  throw new Error('the scan missed values')
+}
+
+function itemsIn(value: unknown): number {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return 1
+  const parts = value instanceof Map || value instanceof Set ? [...value.values()] : Object.values(value)
+  return parts.reduce((sum: number, part) => sum + itemsIn(part), 1)
+}
+
 const FORMATS: readonly Format[] = ['messagepack', 'json', 'protobuf', 'erlang-term']
 const COMPRESSIONS: readonly Compression[] = ['gzip', 'brotli', 'zstd']
 const refusals = ['ERR_MALFORMED', 'ERR_MESSAGE_TOO_LARGE'] as const
@@ -127,6 +162,14 @@ export const envelope: readonly Target[] = [
       read: (input) => decodeData(input, format),
       write: (value) => encodeData(value, format),
       inputs: inputsOf(format)
+    })
+  ),
+  ...FORMATS.map((format) =>
+    target({
+      name: `decoded size of ${format}`,
+      read: (input) => measured(input, format),
+      inputs: inputsOf(format),
+      codes: refusals
     })
   ),
   target({

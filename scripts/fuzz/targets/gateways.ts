@@ -21,9 +21,18 @@ import { fromPlain } from '../../../protocols/http2/plain.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery } from '../../../protocols/http2/query.ts'
 import { routeOf } from '../../../protocols/http2/resources.ts'
+import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
+
+const refuseAll = responseGuard({ decodedBytes: 0 }, () => {})
+
+/** The replacement must be valid JSON, whatever it takes from the input. */
+function replacementOf(input: Uint8Array): unknown {
+  const replacement = refuseAll(input)
+  return replacement === input ? undefined : JSON.parse(text(replacement))
+}
 
 /** Parses header lines, an empty line and a body. */
 function readRequest(input: Uint8Array): { headers: Headers; body: Uint8Array } {
@@ -84,6 +93,11 @@ function handshake(challenged: boolean, values: readonly HandshakeMessage[]): Ta
 }
 
 export const gateways: readonly Target[] = [
+  target({
+    name: 'MCP response above the limit',
+    read: replacementOf,
+    inputs: ['{"id":7,"result":{}}', '{"result":{"id":1},"id":"a"}', '{"method":"x"}'].map((json) => Buffer.from(json))
+  }),
   target({
     name: 'HTTP events',
     read(input) {

@@ -11,7 +11,7 @@ const INTERNAL_ERROR = -32_603
 const REFUSED = 'phoenix-mesh/refused'
 /** The members around a result are short. */
 const ENVELOPE_BYTES = 512
-const ID = /"id"\s*:\s*(-?\d+|"[^"\\]*")/
+const ID = /"id"\s*:\s*(-?(?:0|[1-9]\d*)|"[\w .:/-]*")/
 const LF = 0x0a
 
 /**

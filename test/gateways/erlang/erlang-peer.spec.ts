@@ -91,6 +91,19 @@ describe('ErlangPeer', () => {
     assert.deepEqual(answers, [['error', ['E'.repeat(255), 'half a \ufffd']]])
   })
 
+  it('fails only the message whose data exceeds the decoded size limit', async () => {
+    const { far, answers, onCast, ends } = met(({ data }) => (data instanceof Error ? Promise.reject(data) : data))
+    const wide: Term = new Array(400_000).fill([])
+    send(far, encodeTerm(wide).subarray(1))
+    send(far, call(wide))
+    await until('the refusal', () => answers.length === 1)
+    send(far, call(1))
+    await until('the next answer', () => answers.length === 2)
+    assert.match(JSON.stringify(answers), /^\[\["error",\["ERR_MESSAGE_TOO_LARGE",".*limits\.decodedBytes.*"\]\],1\]$/)
+    assert.equal((onCast[0]!.data as MeshError).code, 'ERR_MESSAGE_TOO_LARGE')
+    assert.deepEqual(ends, [])
+  })
+
   it('does not send to invalid process names', () => {
     const { neighbour, ends } = met()
     const codes: unknown[] = []
