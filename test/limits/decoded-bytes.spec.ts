@@ -1,10 +1,10 @@
-import { needs } from '../kit/programs.ts'
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { meshOf } from '../kit/mesh.ts'
+import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
 const TOO_LARGE = { code: 'ERR_MESSAGE_TOO_LARGE', message: /limits\.decodedBytes/ }
@@ -67,7 +67,9 @@ describe('limits.decodedBytes', function () {
     {
       await using node = await createNode({ dataDir: folder.path })
       const agent = await node.agent('keeper', { receive: { bad: (_, ctx) => ctx.term('no') } })
-      agent.receive('save', ({ data }, ctx) => ctx.commit([{ type: 'put', key: 'key', value: data }]), { delivery: 'exactly-once' })
+      agent.receive('save', ({ data }, ctx) => ctx.commit([{ type: 'put', key: 'key', value: data }]), {
+        delivery: 'exactly-once'
+      })
       await agent.send('keeper', WIDE, { type: 'save', delivery: 'exactly-once' })
       await agent.publish('history', WIDE, durable)
       await agent.send('later', WIDE, durable)
@@ -86,20 +88,22 @@ describe('limits.decodedBytes', function () {
   })
 
   for (const commit of [undefined, LATEST_RELEASE]) {
-    it(`is understood by a sender of the ${commit === undefined ? 'first' : 'latest'} release`, async () => {
-      needs('git')
-      const release: { createNode: typeof createNode } = await import(join(releaseRoot(commit), 'src/index.ts'))
-      await using folder = await temporaryFolder()
-      await using node = await createNode(LOW)
-      await serve(node, 'low')
-      await using old = await release.createNode({ bootstrap: node.multiaddrs, dataDir: folder.path })
-      await old.ready({ peers: 1, ...PATIENT })
-      const sender = await old.agent('sender')
-      await assert.rejects(sender.request('low', WIDE, PATIENT), TOO_LARGE)
-      await sender.send('low', WIDE, { delivery: 'at-least-once', durable: true })
-      await until('the dead letter', async () => (await Array.fromAsync(old.deadLetters.list())).length > 0)
-      assert.match((await Array.fromAsync(old.deadLetters.list()))[0]!.reason, TOO_LARGE.message)
-      assert.equal((await sender.request('low', [1], PATIENT)).data, 1)
-    })
+    needs('git', 'tar').it(
+      `is understood by a sender of the ${commit === undefined ? 'first' : 'latest'} release`,
+      async () => {
+        const release: { createNode: typeof createNode } = await import(join(releaseRoot(commit), 'src/index.ts'))
+        await using folder = await temporaryFolder()
+        await using node = await createNode(LOW)
+        await serve(node, 'low')
+        await using old = await release.createNode({ bootstrap: node.multiaddrs, dataDir: folder.path })
+        await old.ready({ peers: 1, ...PATIENT })
+        const sender = await old.agent('sender')
+        await assert.rejects(sender.request('low', WIDE, PATIENT), TOO_LARGE)
+        await sender.send('low', WIDE, { delivery: 'at-least-once', durable: true })
+        await until('the dead letter', async () => (await Array.fromAsync(old.deadLetters.list())).length > 0)
+        assert.match((await Array.fromAsync(old.deadLetters.list()))[0]!.reason, TOO_LARGE.message)
+        assert.equal((await sender.request('low', [1], PATIENT)).data, 1)
+      }
+    )
   }
 })

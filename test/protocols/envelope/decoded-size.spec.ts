@@ -21,7 +21,9 @@ const TOO_LARGE = { code: 'ERR_MESSAGE_TOO_LARGE', message: /1048576 bytes .*lim
 
 /** Uses the highest limit that still causes a scan, so it also throws if skipping the scan would be wrong. */
 const estimate = (bytes: Uint8Array, format: Format): number =>
-  checkData(bytes, format, { decodedBytes: (bytes.length - (format === 'erlang-term' ? 1 : 0)) * MAX_COST_PER_BYTE - 1 })
+  checkData(bytes, format, {
+    decodedBytes: (bytes.length - (format === 'erlang-term' ? 1 : 0)) * MAX_COST_PER_BYTE - 1
+  })
 
 /** What the decoded value costs, apart from its keys. */
 function leastCost(value: unknown): number {
