@@ -75,13 +75,14 @@ export async function serve(node: Node): Promise<string> {
   return node.endpoints[0]!
 }
 
-/** Returns the size of the reply's data, or of its first part. */
+/** Returns the type of the reply's data, or of its first part. */
 export async function ask(node: Node, target: string, type: string, isStream = false): Promise<unknown> {
   await using agent = await node.agent('asker')
   const options = { type, priority: 'critical', timeout: 60_000 } as const
-  if (!isStream) return sizeOf((await agent.request(target, {}, options)).data)
-  for await (const { data } of agent.stream(target, {}, options)) return sizeOf(data)
-  return undefined
+  const replies = isStream
+    ? await Array.fromAsync(agent.stream(target, {}, options))
+    : [await agent.request(target, {}, options)]
+  return typeof replies[0]?.data
 }
 
 export function takeReceived(): unknown[] {
