@@ -73,7 +73,7 @@ describe('SentWindow', () => {
 
 /** A stub message, which the reader passes on unread. */
 const part = (data: unknown): WireMessage => {
-  const message = { data, detach: () => message }
+  const message = { data, detach: () => message, park: () => {} }
   return message as unknown as WireMessage
 }
 

@@ -113,7 +113,15 @@ describe('broadcast channels', () => {
       ['genuine']
     )
     const { refused, duplicates } = victim.pubsub.stats()
-    assert.deepEqual(refused, { forged: 2, stale: 1, malformed: 2, unverified: 0, sealed: 0, 'too-many-patterns': 0 })
+    assert.deepEqual(refused, {
+      forged: 2,
+      stale: 1,
+      malformed: 2,
+      unverified: 0,
+      sealed: 0,
+      'too-many-patterns': 0,
+      'too-large': 0
+    })
     assert.equal(duplicates, 1)
     assert.ok(
       victim.events.some(

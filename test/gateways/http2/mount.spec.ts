@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { DecodeBudget } from '../../../src/base/decode-budget.ts'
 import type { GatewayComponents } from '../../../src/gateways/gateway.ts'
 import { Http2Gateway } from '../../../src/gateways/http2/gateway.ts'
 import type { HttpMount } from '../../../src/gateways/http2/mount.ts'
@@ -20,7 +21,8 @@ describe('a handler mounted on the HTTP listener', () => {
     }).transports
     const mounts = [{ paths: ['/one', '/many/'], handle }]
     gateway = new Http2Gateway({ config: http2!, messageBytes: 100, handshakeTimeout: 5_000, rng: undefined!, mounts })
-    await gateway.start({ clock: systemClock, emit() {}, refused() {} } as unknown as GatewayComponents)
+    const decoding = new DecodeBudget(2 ** 20)
+    await gateway.start({ clock: systemClock, decoding, emit() {}, refused() {} } as unknown as GatewayComponents)
     return gateway.endpoint!
   }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { defaultDecodedBytes } from '../../../src/base/decode-budget.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
 import { node as schema } from '../../../src/node/config/schema.ts'
 import { readRepositoryFile, rows } from '../../kit/markdown.ts'
@@ -44,6 +45,7 @@ function described(key: string): string {
     .split('.')
     .reduce<unknown>((at, step) => (at as Record<string, unknown> | undefined)?.[step], DEFAULTS)
   if (value === undefined) return 'none'
+  if (key === 'limits.decodedBytes' && value === defaultDecodedBytes()) return 'an eighth of the heap'
   if (typeof value !== 'number') return `\`${JSON.stringify(value).replaceAll('"', "'").replaceAll(',', ', ')}\``
   const unit = unitOf(key)
   if (unit === 'bytes') return `${value / 2 ** 20} MiB`
