@@ -14,7 +14,8 @@ import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
 import { parseId } from '../../../protocols/envelope/id.ts'
 import { parseText } from '../../../protocols/envelope/json.ts'
 import type { Compression, Format, Message } from '../../../protocols/envelope/message.ts'
-import { DataCode, type Outgoing } from '../../../protocols/envelope/outgoing.ts'
+import { CompressionCode, DataCode, type Outgoing } from '../../../protocols/envelope/outgoing.ts'
+import { readDataWithin } from '../../../protocols/envelope/read-data.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { parseTraceparent, parseTracestate } from '../../../protocols/envelope/trace.ts'
 import { parseDuration, parseNumber, parseSize } from '../../../src/base/units.ts'
@@ -172,6 +173,12 @@ export const envelope: readonly Target[] = [
       codes: refusals
     })
   ),
+  target({
+    name: 'decoded size of compressed data',
+    read: (input) => readDataWithin(input, DataCode.messagepack | CompressionCode.zstd, { decodedBytes: 65_536 }),
+    inputs: [compress(encodeData(data, 'messagepack'), 'zstd')!],
+    codes: refusals
+  }),
   target({
     name: 'Erlang term',
     read: (input) => decodeTerm(input, 1 << 20),
