@@ -129,7 +129,7 @@ export function operationsOf(node: Node): Operations {
     },
     deadLetter: async (params) => {
       const { id } = parseParameters(shape.letter, params)
-      for await (const letter of node.deadLetters.list()) if (letter.id === id) return toPrintedLetter(letter)
+      for await (const letter of node.deadLetters.list({ id })) return toPrintedLetter(letter)
       throw new MeshError('ERR_NO_SUCH_LETTER', `there is no dead letter ${id}`, { details: { id } })
     },
     replayDeadLetter: (params) => node.deadLetters.replay(parseParameters(shape.letter, params).id),

@@ -258,7 +258,7 @@ export class MeshNode implements Node {
     return {
       list: (options) => {
         this.#assertRunning()
-        if (options !== undefined) checkWaitKeys(options, 'agent')
+        if (options !== undefined) checkWaitKeys(options, 'agent', 'id')
         return letters.list(options)
       },
       replay: async (id) => {

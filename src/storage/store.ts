@@ -12,7 +12,7 @@ import { type Cost, Reserve } from './reserve.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
 import type { StorageReport, Store, WriteKind } from './types.ts'
-import { ValueCache } from './value-cache.ts'
+import { CACHED_VALUE_BYTES, ValueCache } from './value-cache.ts'
 import { WriteBuffer } from './write-buffer.ts'
 
 /** Smaller than the log's default, because compaction tolerates two segments of garbage. */
@@ -192,6 +192,20 @@ class LogStore implements Store {
     const pending = this.#writeBuffer.get(key)
     if (pending !== undefined) return pending.value
     return this.#cache.get(key) ?? this.#read(key)
+  }
+
+  async prefetch(keys: readonly string[]): Promise<void> {
+    if (this.#closed) return
+    const wanted = keys.flatMap((key) => {
+      const place = this.#directory.find(key)
+      const isWanted = place !== undefined && place.size <= CACHED_VALUE_BYTES && this.#cache.get(key) === undefined
+      return isWanted ? [{ key, place, version: this.#directory.version(key) }] : []
+    })
+    const values = await readValues(wanted.map(({ place }) => place)).catch(() => [])
+    for (const [i, value] of values.entries()) {
+      const { key, version } = wanted[i]!
+      if (this.#directory.version(key) === version) this.#cache.add(key, value)
+    }
   }
 
   version(key: string): number {

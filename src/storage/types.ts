@@ -26,6 +26,8 @@ export interface Store {
    * `ERR_CORRUPT` if its checksum fails.
    */
   get(key: string): Promise<Uint8Array | undefined>
+  /** Caches the small values of these keys with combined disk reads. Never rejects: `get` reports any failure. */
+  prefetch?(keys: readonly string[]): Promise<void>
   /**
    * A number that changes with every write of the key, including uncommitted ones. 0 if the key is absent. Not
    * comparable across restarts.

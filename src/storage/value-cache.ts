@@ -3,9 +3,14 @@
 import { unpooled } from '../base/unpooled.ts'
 
 /** Larger values are not cached. */
-const VALUE_BYTES = 4_096
+export const CACHED_VALUE_BYTES = 4_096
 /** Total size of the cached values, excluding keys. */
 const MAX_BYTES = 8_388_608
+/**
+ * A full cache is trimmed to this size. Finding the oldest key of a `Map` skips every entry deleted since its last
+ * rehash, so evicting one value for each new one would cost time in proportion to the size of the cache.
+ */
+const TRIMMED_BYTES = MAX_BYTES - MAX_BYTES / 32
 
 export class ValueCache {
   /** Least recently used first. */
@@ -22,11 +27,12 @@ export class ValueCache {
 
   add(key: string, value: Uint8Array): void {
     this.#remove(key)
-    if (value.length > VALUE_BYTES) return
+    if (value.length > CACHED_VALUE_BYTES) return
     this.#values.set(key, unpooled(value))
     this.#bytes += value.length
+    if (this.#bytes <= MAX_BYTES) return
     for (const oldest of this.#values.keys()) {
-      if (this.#bytes <= MAX_BYTES) break
+      if (this.#bytes <= TRIMMED_BYTES) break
       this.#remove(oldest)
     }
   }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { ValueCache } from '../../src/storage/value-cache.ts'
 
 const MiB = 1_048_576
@@ -14,6 +15,17 @@ describe('ValueCache', () => {
     assert.equal(recent.get('1'), undefined)
     recent.add('large', new Uint8Array(4_097))
     assert.equal(recent.get('large'), undefined)
+  })
+
+  it('looks for its oldest value rarely during a long scan', () => {
+    const recent = new ValueCache()
+    const value = new Uint8Array(1_024)
+    const searches = mock.method(Map.prototype, 'keys')
+    for (let i = 0; i < 20_000; i++) recent.add(`${i}`, value)
+    const count = searches.mock.callCount()
+    searches.mock.restore()
+    assert.ok(count < 100, `${count} searches`)
+    assert.deepEqual([recent.get('0'), recent.get('19999')?.length], [undefined, 1_024])
   })
 
   it('updates only cached keys', () => {

@@ -39,6 +39,11 @@ export class DeadLetterStore {
   readonly #byName = new Map<string, StoredDeadLetter>()
   /** Letters between `take` and `release`, by id digest. */
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
+  /**
+   * Kept between evictions, because a new iterator would skip every entry deleted since the map's last rehash. Dropped
+   * when the store leaves its limit, because an idle iterator retains the map's old tables.
+   */
+  #oldest: MapIterator<StoredDeadLetter> | undefined
   #last = 0
 
   constructor(store: () => Store, numbers: ProducerSequences, limit: number) {
@@ -115,9 +120,18 @@ export class DeadLetterStore {
     return [...this.#byId.values()].filter((letter) => agent === undefined || letter.agent === agent)
   }
 
+  find(id: string): StoredDeadLetter | undefined {
+    return this.#byId.get(id)
+  }
+
   /** Finds a letter by the digest of its caller-supplied id. */
   named(name: string): StoredDeadLetter | undefined {
     return this.#byName.get(name)
+  }
+
+  /** Makes the following `read` calls for these letters cheap. */
+  async prefetch(letters: readonly StoredDeadLetter[]): Promise<void> {
+    await this.#store().prefetch?.(letters.flatMap(keysOf))
   }
 
   /** Returns undefined if the letter was deleted meanwhile. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
@@ -152,6 +166,7 @@ export class DeadLetterStore {
     if (entry === undefined)
       throw new MeshError('ERR_NO_SUCH_LETTER', `There is no dead letter "${id}".`, { details: { id } })
     this.#takeOut(entry)
+    this.#oldest = undefined
     if (entry.name !== undefined) this.#taken.set(entry.name, Promise.withResolvers())
     return entry
   }
@@ -170,6 +185,7 @@ export class DeadLetterStore {
 
   /** Restores evicted letters as the oldest. */
   #putBackFirst(letters: readonly StoredDeadLetter[]): void {
+    if (letters.length === 0) return
     const younger = [...this.#byId.values()]
     this.#byId.clear()
     for (const letter of [...letters, ...younger]) this.putBack(letter)
@@ -202,8 +218,9 @@ export class DeadLetterStore {
   /** Evicts the oldest letters until one more fits. */
   #evict(): StoredDeadLetter[] {
     const gone: StoredDeadLetter[] = []
-    for (const letter of this.#byId.values()) {
-      if (this.#byId.size < this.#limit) break
+    while (this.#byId.size >= Math.max(1, this.#limit)) {
+      this.#oldest ??= this.#byId.values()
+      const letter = this.#oldest.next().value!
       this.#takeOut(letter)
       gone.push(letter)
     }
@@ -219,6 +236,10 @@ export class DeadLetterStore {
 }
 
 /** The changes that delete a dead letter and its message. */
-export function deletionOf({ record, body }: StoredDeadLetter): Change[] {
-  return (body === undefined ? [record] : [record, body]).map((key) => ({ key, value: undefined }))
+export function deletionOf(letter: StoredDeadLetter): Change[] {
+  return keysOf(letter).map((key) => ({ key, value: undefined }))
+}
+
+function keysOf({ record, body }: StoredDeadLetter): string[] {
+  return body === undefined ? [record] : [record, body]
 }

@@ -24,6 +24,9 @@ import { attemptKey, restoreSequence } from './outbox-store.ts'
 import type { StoredCopy } from './stored-copy.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
+/** How many letters a listing reads ahead. Their small records fit in the store's cache. */
+const PREFETCH_LETTERS = 512
+
 /** A message that was accepted for sending but failed permanently. */
 export interface DeadLetter {
   /** The id to pass to `replay()` or `drop()`: the message id, with a suffix such as `#2` if that is taken. */
@@ -59,8 +62,8 @@ export interface DeadLetter {
  * }
  */
 export interface DeadLetters {
-  /** Yields the dead letters, oldest first, optionally for one target agent. Throws `ERR_STORAGE`. */
-  list(options?: { agent?: string | undefined }): AsyncIterable<DeadLetter>
+  /** Yields the dead letters, oldest first, optionally for one target agent or with one id. Throws `ERR_STORAGE`. */
+  list(options?: { agent?: string | undefined; id?: string | undefined }): AsyncIterable<DeadLetter>
   /**
    * Sends a dead letter again, with a fresh retry budget and without its old `ttl`. It keeps any sequence number, so
    * the receiver can still detect a duplicate. The send is durable if the node has a `dataDir`.
@@ -226,8 +229,11 @@ export class DeadLetterQueue implements DeadLetters {
     this.#components.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
   }
 
-  list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
-    return this.#read(this.#components.letterStore.list(agent))
+  list({ agent, id }: Parameters<DeadLetters['list']>[0] = {}): AsyncGenerator<DeadLetter> {
+    const { letterStore } = this.#components
+    if (id === undefined) return this.#read(letterStore.list(agent))
+    const found = letterStore.find(id)
+    return this.#read(found !== undefined && (agent === undefined || found.agent === agent) ? [found] : [])
   }
 
   /** Reads up to `limit` dead letters, newest first. `total` counts all that match. */
@@ -245,7 +251,8 @@ export class DeadLetterQueue implements DeadLetters {
 
   async *#read(entries: readonly StoredDeadLetter[]): AsyncGenerator<DeadLetter> {
     const { letterStore } = this.#components
-    for (const entry of entries) {
+    for (const [i, entry] of entries.entries()) {
+      if (i % PREFETCH_LETTERS === 0) await letterStore.prefetch(entries.slice(i, i + PREFETCH_LETTERS))
       const letter = await letterStore.read(entry)
       if (letter === undefined) continue
       const { head, message } = letter
