@@ -28,10 +28,11 @@ export class Lifecycle {
     this.#readiness = new ReadinessTracker(services)
   }
 
-  async start(node: Node): Promise<void> {
+  /** `node` answers the control socket. Without it, none is opened. */
+  async start(node?: Node): Promise<void> {
     const services = this.#services
     await services.persistence.open()
-    await this.#openControl(node)
+    if (node !== undefined) await this.#openControl(node)
     await services.keys.open()
     await services.delivery.load()
     await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
