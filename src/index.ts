@@ -178,7 +178,7 @@ export type { Action, Rule } from './security/authorization/core/types.ts'
 export type { DelegateHolder, DelegateOptions } from './security/authorization/delegate.ts'
 export type { RuleOptions } from './security/authorization/rules.ts'
 export type { ProvenMessage } from './security/keys/proof.ts'
-export type { BackupResult, DataOptions, DataProgress } from './storage/types.ts'
+export type { BackupResult, DataOptions, DataProgress, WriteFailedEvent } from './storage/types.ts'
 export type { Counters } from './telemetry/core/counters.ts'
 export type { Logger, LogLevel } from './telemetry/log.ts'
 export type { Metric, Sample } from './telemetry/metric.ts'
@@ -226,7 +226,6 @@ export type {
   SequenceResetEvent,
   WaitReason
 } from './delivery/events.ts'
-export type { WriteFailedEvent } from './delivery/receiver/idempotent-receiver.ts'
 export type {
   /** @deprecated Use `DeadLetter`. */
   DeadLetter as Letter

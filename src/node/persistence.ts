@@ -66,7 +66,8 @@ export class NodeStorage {
     const opened = await openFolder({ folder, peer: network.host.peer, rng, clock, markRestored, report: this.#emit })
     this.#folder = opened
     this.#store = opened.store
-    this.#spills = new SpillFolders(opened.disk.folder('spill'), this.#spillBytes, this.#emit, clock, opened.reserve)
+    const spilling = { clock, maxBytes: this.#spillBytes, report: this.#emit, reserve: opened.reserve }
+    this.#spills = new SpillFolders(opened.disk.folder('spill'), spilling)
   }
 
   async backup(path: string, { signal, onProgress, ...others }: DataOptions): Promise<BackupResult> {

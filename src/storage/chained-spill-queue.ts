@@ -1,6 +1,7 @@
 /** A spill queue that also drains the queues left by earlier owners of the same name. */
 
 import type { Spilled, SpillHost, SpillQueue } from './spill-queue.ts'
+import { isRetryableWrite } from './write-retry.ts'
 
 /** The queue operations that mailboxes and subscriptions use. */
 export type Spill<T> = Pick<SpillQueue<T>, 'length' | 'active' | 'push' | 'take' | 'abandon' | 'discard' | 'close'>
@@ -33,7 +34,7 @@ export class ChainedSpillQueue<T> implements Spill<T> {
         else this.#host.opened(left)
       },
       broken: (error) => {
-        end()
+        if (!isRetryableWrite(error)) end()
         this.#host.broken(error)
       }
     })
@@ -58,7 +59,7 @@ export class ChainedSpillQueue<T> implements Spill<T> {
     for (const [queue, end] of this.#left) {
       if (queue.length === 0) continue
       const taken = await queue.take(count, bytes)
-      if (queue.length === 0) end()
+      if (queue.drained) end()
       if (taken.length > 0) return taken
     }
     return this.#own.take(count, bytes)

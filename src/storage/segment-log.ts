@@ -230,9 +230,12 @@ export class SegmentLog {
     await this.#segments.close()
   }
 
-  /** Marks a clean shutdown with an empty segment, which proves that all earlier records were synced. */
+  /**
+   * Marks a clean shutdown with an empty segment, which proves that all earlier records were synced. It also overrides
+   * the records of a failed write.
+   */
   async #markEnd(): Promise<void> {
-    if (this.#durable && this.#current?.isEmpty === false) await this.#begin(this.#written + 1).catch(ignore)
+    if (this.#durable && this.#current?.isEmpty !== true) await this.#begin(this.#written + 1).catch(ignore)
   }
 
   /** True if a caller waits for the open group or it is large enough to write. */

@@ -1,11 +1,9 @@
 /** Assigns a folder to each spill queue, and reassigns abandoned folders. */
 
 import { createHash } from 'node:crypto'
-import type { Clock, Disk, Timer } from '../base/ports.ts'
+import type { Disk, Timer } from '../base/ports.ts'
 import { ChainedSpillQueue } from './chained-spill-queue.ts'
-import type { Reserve } from './reserve.ts'
-import { type SpillHost, SpillQueue } from './spill-queue.ts'
-import type { StorageReport } from './types.ts'
+import { type SpillComponents, type SpillHost, SpillQueue } from './spill-queue.ts'
 
 type Closable = Pick<ChainedSpillQueue<unknown>, 'close' | 'discard'>
 type OpenQueue = Closable & Pick<ChainedSpillQueue<unknown>, 'inherit'>
@@ -19,10 +17,7 @@ const REASSIGN_DELAY_MS = 10_000
  */
 export class SpillFolders {
   readonly #disk: Disk
-  readonly #maxBytes: number
-  readonly #report: StorageReport
-  readonly #clock: Clock
-  readonly #reserve: Reserve | undefined
+  readonly #components: SpillComponents
   /** By folder. */
   readonly #open = new Map<string, Closable>()
   /** Folders that their previous owner is still closing. */
@@ -32,13 +27,9 @@ export class SpillFolders {
   /** Pending scans for abandoned folders, by name. */
   readonly #timers = new Map<string, Timer>()
 
-  /** `maxBytes` is the limit on queued bytes per folder. */
-  constructor(disk: Disk, maxBytes: number, report: StorageReport, clock: Clock, reserve?: Reserve) {
-    this.#reserve = reserve
+  constructor(disk: Disk, components: SpillComponents) {
     this.#disk = disk
-    this.#maxBytes = maxBytes
-    this.#report = report
-    this.#clock = clock
+    this.#components = components
   }
 
   /** `owner` holds the parts of the queue's name. */
@@ -57,14 +48,7 @@ export class SpillFolders {
   }
 
   #queue<T>(folder: string, host: SpillHost<T>): SpillQueue<T> {
-    return new SpillQueue<T>(
-      this.#disk.folder(folder),
-      this.#maxBytes,
-      this.#report,
-      host,
-      this.#closing.get(folder),
-      this.#reserve
-    )
+    return new SpillQueue<T>(this.#disk.folder(folder), this.#components, host, this.#closing.get(folder))
   }
 
   /** Closes a queue and frees its folders for the next owner. `discard` drops the remaining items. */
@@ -97,9 +81,11 @@ export class SpillFolders {
     this.#timers.get(name)?.cancel()
     const check = (): void => {
       this.#timers.delete(name)
-      this.#reassign(name).catch(() => {})
+      this.#reassign(name).catch(() => {
+        if (this.#openQueues.has(name)) this.#scheduleReassign(name)
+      })
     }
-    this.#timers.set(name, this.#clock.after(REASSIGN_DELAY_MS, check))
+    this.#timers.set(name, this.#components.clock.after(REASSIGN_DELAY_MS, check))
   }
 
   /**

@@ -1,11 +1,13 @@
 /** A FIFO queue on disk for messages that overflow a mailbox or subscription. */
 
 import type { MeshError } from '../../protocols/errors.ts'
-import type { Disk } from '../base/ports.ts'
+import type { Clock, Disk, Timer } from '../base/ports.ts'
+import { storageError } from './errors.ts'
 import { openLog } from './open-log.ts'
 import { isDiskFull, type Reserve } from './reserve.ts'
 import type { SegmentLog } from './segment-log.ts'
-import type { StorageReport } from './types.ts'
+import type { StorageEvent, WriteFailedEvent } from './types.ts'
+import { isRetryableWrite, WRITE_RETRY_MS } from './write-retry.ts'
 
 /** The first byte of each record. */
 const Mark = {
@@ -22,6 +24,18 @@ const TAKEN_BYTES = 9
 const SEGMENT_BYTES = 8 * 2 ** 20
 /** Each guarded item keeps an object in memory, about 16 MB in total at this limit. */
 const MAX_GUARDED = 65_536
+/** How long a batch waits for a failing disk. After that the owner continues without the queue until it reopens. */
+const TAKE_RETRY_MS = 30_000
+/** Opening reads the whole queue, so the delay between attempts doubles up to this. */
+const MAX_REOPEN_MS = 8_000
+
+export interface SpillComponents {
+  readonly clock: Clock
+  /** The limit on queued bytes per queue. */
+  readonly maxBytes: number
+  readonly report: (event: StorageEvent | WriteFailedEvent) => void
+  readonly reserve?: Reserve | undefined
+}
 
 export interface SpillHost<T> {
   /** The item is on disk, so its bytes can be released. */
@@ -32,7 +46,7 @@ export interface SpillHost<T> {
   lost(records: readonly Uint8Array[], error: MeshError): void
   /** The folder is open and contains `left` items from an earlier owner. */
   opened(left: number): void
-  /** The folder is no longer usable. All guarded items were reported to `failed`. */
+  /** The folder is unusable. All guarded items were reported to `failed`. If `isRetryableWrite`, `opened` follows. */
   broken(error: MeshError): void
 }
 
@@ -45,21 +59,29 @@ export interface Spilled<T> {
 /**
  * An item leaves memory once it is synced. Unguarded items survive a restart. A checkpoint is synced before each batch
  * is returned, so no item is delivered twice and a crash loses at most one batch.
+ *
+ * A disk fault delays a batch. If it lasts, or the folder cannot be opened, the queue counts as empty and refuses
+ * pushes until it has reopened the folder. Only damage stops it for good.
  */
 export class SpillQueue<T> {
   readonly #host: SpillHost<T>
-  readonly #maxBytes: number
+  readonly #disk: Disk
+  readonly #components: SpillComponents
   readonly #guards = new Map<number, T>()
   #log: SegmentLog | undefined
   #opening: Promise<void> | undefined
-  #broken: MeshError | undefined
+  #broken = false
+  /** The disk fault was reported, and nothing has succeeded since. */
+  #failing = false
+  #reopening: Promise<void> | undefined
+  /** The current delay before a retry, which `close` ends early. */
+  #delay: { timer: Timer; end: () => void } | undefined
   #closed = false
   #ended: Promise<void> | undefined
   /** Items pushed before the folder was open. */
   #early: { bytes: Uint8Array; item: T; guarded: boolean }[] = []
-  #pending: { index: number; item: T; bytes: number }[] = []
+  #pending: { index: number; item: T; bytes: number; guarded: boolean }[] = []
   #flushing = false
-  readonly #reserve: Reserve | undefined
   /** Pushes are refused, so that they cannot fail the write that hands items out on a full disk. */
   #paused = false
   #reader: AsyncGenerator<readonly [number, Uint8Array]> | undefined
@@ -69,23 +91,21 @@ export class SpillQueue<T> {
   #length = 0
   #bytes = 0
 
-  /** `maxBytes` limits the queued bytes. `free` resolves when the previous owner has released the folder. */
-  constructor(
-    disk: Disk,
-    maxBytes: number,
-    report: StorageReport,
-    host: SpillHost<T>,
-    free?: Promise<void>,
-    reserve?: Reserve
-  ) {
-    this.#reserve = reserve
+  /** `free` resolves when the previous owner has released the folder. */
+  constructor(disk: Disk, components: SpillComponents, host: SpillHost<T>, free?: Promise<void>) {
+    this.#disk = disk
+    this.#components = components
     this.#host = host
-    this.#maxBytes = maxBytes
-    this.#opening = this.#open(disk, report, free)
+    this.#opening = this.#start(free)
   }
 
   get length(): number {
     return this.#length
+  }
+
+  /** True if no item is left, on disk either. */
+  get drained(): boolean {
+    return !this.active && !this.#broken
   }
 
   /** True if the queue has items, or may have some because it is still opening. */
@@ -95,7 +115,7 @@ export class SpillQueue<T> {
 
   /** Queues a copy of the bytes. Returns false if the queue is full or unusable. */
   push(bytes: Uint8Array, item: T, guarded: boolean): boolean {
-    if (this.#closed || this.#broken !== undefined || this.#bytes + bytes.length > this.#maxBytes) return false
+    if (this.#closed || this.#broken || this.#bytes + bytes.length > this.#components.maxBytes) return false
     if (this.#paused || (guarded && this.#guards.size >= MAX_GUARDED)) return false
     this.#length++
     this.#bytes += bytes.length
@@ -118,23 +138,58 @@ export class SpillQueue<T> {
     const taken: Spilled<T>[] = []
     const { first } = log
     try {
-      await this.#retryAlone(() => this.#read(log, taken, count, bytes))
+      await this.#persist(() => this.#read(log, taken, count, bytes))
       if (taken.length === 0) return taken
       // The queue was closed during the read. Unguarded items stay on disk for the next owner.
       if (this.#closed) return taken.filter(({ item }) => item !== undefined)
-      await this.#retryAlone(() => this.#markTaken(log))
-      await log.dropBefore(this.#next)
-      // The reserve gets back what it lent, as far as that is free now.
-      if (this.#length === 0 || log.first > first) await this.#reserve?.refill()
-      return taken
+      await this.#persist(() => this.#markTaken(log))
     } catch (error) {
-      this.#fail(taken, error as MeshError)
+      if (!this.#closed) this.#fail(taken, error as MeshError)
       return taken.filter(({ item }) => item !== undefined)
+    }
+    // The next batch makes up for a failure.
+    await log.dropBefore(this.#next).catch(() => {})
+    // The reserve gets back what it lent, as far as that is free now.
+    if (this.#length === 0 || log.first > first) await this.#components.reserve?.refill()
+    return taken
+  }
+
+  /** Repeats a step while the disk fails, for up to `TAKE_RETRY_MS`. Rejects with a `MeshError`. */
+  async #persist(step: () => Promise<void>): Promise<void> {
+    const { clock } = this.#components
+    const deadline = clock.monotonic() + TAKE_RETRY_MS
+    for (;;) {
+      try {
+        await this.#retryAlone(step)
+        this.#failing = false
+        return
+      } catch (cause) {
+        const error = storageError('a spill queue cannot be read', cause)
+        await this.#closeReader()
+        if (!isRetryableWrite(error) || clock.monotonic() >= deadline) throw error
+        this.#reportFault(error)
+        if (!(await this.#wait(WRITE_RETRY_MS))) throw error
+      }
     }
   }
 
+  /** Resolves with false as soon as the queue is closed. */
+  async #wait(ms: number): Promise<boolean> {
+    if (this.#closed) return false
+    await new Promise<void>((end) => {
+      this.#delay = { timer: this.#components.clock.after(ms, end), end }
+    })
+    this.#delay = undefined
+    return !this.#closed
+  }
+
+  #reportFault({ code, message }: MeshError): void {
+    if (!this.#failing) this.#components.report({ kind: 'storage-write-failed', code, message })
+    this.#failing = true
+  }
+
   async #markTaken(log: SegmentLog): Promise<void> {
-    const release = this.#length === 0 && this.#reserve?.low === true
+    const release = this.#length === 0 && this.#components.reserve?.low === true
     if (release) {
       // Only marks are left. The disk gets the last segment's space back once no reader holds it open.
       log.rollOver()
@@ -191,16 +246,44 @@ export class SpillQueue<T> {
   }
 
   /**
-   * Stops the queue after a disk failure. Unguarded items stay on disk for the next start, and those already read are
-   * reported as lost.
+   * Stops the queue. Unguarded items stay on disk. After a disk fault they are read again when the folder reopens.
+   * After damage, those already read are reported as lost.
    */
   #fail(taken: readonly Spilled<T>[], error: MeshError): void {
-    this.#broken = error
+    const log = this.#log
+    this.#log = undefined
+    this.#broken = true
     this.#length = this.#bytes = 0
     const own = taken.filter(({ item }) => item === undefined).map(({ bytes }) => bytes)
-    if (own.length > 0) this.#host.lost(own, error)
-    for (const item of this.abandon()) this.#host.failed(item, error)
+    if (isRetryableWrite(error)) this.#reportFault(error)
+    else if (own.length > 0) this.#host.lost(own, error)
+    const early = this.#early.splice(0).map(({ item }) => item)
+    for (const item of [...early, ...this.abandon()]) this.#host.failed(item, error)
+    this.#reopening = this.#reopen(log, error)
     this.#host.broken(error)
+  }
+
+  async #reopen(former: SegmentLog | undefined, error: MeshError): Promise<void> {
+    if (former !== undefined && isRetryableWrite(error)) await this.#overrideRefused(former)
+    await former?.close()
+    let failure: MeshError | undefined = error
+    for (let ms = WRITE_RETRY_MS; failure && isRetryableWrite(failure); ms = Math.min(2 * ms, MAX_REOPEN_MS)) {
+      if (!(await this.#wait(ms))) return
+      failure = await this.#open()
+      if (failure && !isRetryableWrite(failure)) this.#host.broken(failure)
+    }
+  }
+
+  /** Refused records, such as a checkpoint, would be read back by the next open unless a later write succeeds. */
+  async #overrideRefused(log: SegmentLog): Promise<void> {
+    while (await this.#wait(WRITE_RETRY_MS)) {
+      log.append(takenUpTo(0))
+      try {
+        return await log.sync()
+      } catch {
+        // The fault has been reported.
+      }
+    }
   }
 
   /** Removes and returns the guarded items, so that the closing owner can settle them. */
@@ -229,22 +312,33 @@ export class SpillQueue<T> {
 
   async #close(): Promise<void> {
     this.#closed = true
+    this.#delay?.timer.cancel()
+    this.#delay?.end()
     await this.#opening
     // An unfinished reader would keep its segment open.
     await this.#taking
+    await this.#reopening
     await this.#closeReader()
     await this.#log?.close()
   }
 
-  async #open(disk: Disk, report: StorageReport, free: Promise<void> | undefined): Promise<void> {
+  async #start(free: Promise<void> | undefined): Promise<void> {
+    await free
+    const failure = await this.#open()
+    this.#opening = undefined
+    if (failure !== undefined) this.#fail([], failure)
+  }
+
+  /** Resolves with the error if it fails. */
+  async #open(): Promise<MeshError | undefined> {
+    const { report, reserve } = this.#components
     try {
-      await free
       const left: { index: number; bytes: number }[] = []
       let handedOut = 0
-      const log = await openLog(disk, {
+      const log = await openLog(this.#disk, {
         segmentBytes: SEGMENT_BYTES,
         report,
-        reserve: this.#reserve,
+        reserve,
         visit: ({ index, payload }) => {
           if (payload[0] === Mark.own) left.push({ index, bytes: payload.length - 1 })
           if (payload[0] !== Mark.taken) return
@@ -258,15 +352,12 @@ export class SpillQueue<T> {
       this.#bytes += left.reduce((sum, { bytes }) => sum + bytes, 0)
       this.#log = log
       this.#opening = undefined
+      this.#broken = this.#failing = false
       for (const { bytes, item, guarded } of this.#early.splice(0)) this.#append(log, bytes, item, guarded)
       this.#host.opened(left.length)
+      return undefined
     } catch (error) {
-      this.#broken = error as MeshError
-      this.#opening = undefined
-      const early = this.#early.splice(0)
-      this.#length = this.#bytes = 0
-      for (const { item } of early) this.#host.failed(item, this.#broken)
-      this.#host.broken(this.#broken)
+      return error as MeshError
     }
   }
 
@@ -277,7 +368,7 @@ export class SpillQueue<T> {
     const index = log.append(record)
     log.charge('intake', record.length)
     if (guarded) this.#guards.set(index, item)
-    this.#pending.push({ index, item, bytes: bytes.length })
+    this.#pending.push({ index, item, bytes: bytes.length, guarded })
     if (!this.#flushing) void this.#flush(log)
   }
 
@@ -291,10 +382,13 @@ export class SpillQueue<T> {
         for (const { item } of pending) this.#host.stored(item)
       } catch (error) {
         // The failure also discarded the items appended during the write.
-        for (const { index, item, bytes } of [...pending, ...this.#pending.splice(0)]) {
-          this.#guards.delete(index)
-          this.#length--
-          this.#bytes -= bytes
+        for (const { index, item, bytes, guarded } of [...pending, ...this.#pending.splice(0)]) {
+          const known = this.#guards.delete(index)
+          // `#fail` has emptied the queue, and reported the guarded items.
+          if (this.#log === log) {
+            this.#length--
+            this.#bytes -= bytes
+          } else if (guarded && !known) continue
           this.#host.failed(item, error as MeshError)
         }
       }

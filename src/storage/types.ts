@@ -64,6 +64,13 @@ export interface StorageEvent {
   message?: string
 }
 
+/** The disk has begun to refuse the records of handled messages, or the writes of a spill queue. */
+export interface WriteFailedEvent {
+  kind: 'storage-write-failed'
+  code: string
+  message: string
+}
+
 /** A starting node found that its data folder is a copy, which may lack the latest writes. */
 export interface RestoredEvent {
   kind: 'storage-restored'

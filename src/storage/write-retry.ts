@@ -8,5 +8,5 @@ export const WRITE_RETRY_MS = 250
 /** Whether the same write may succeed later. */
 export function isRetryableWrite(error: unknown): boolean {
   const { code, details } = error as MeshError
-  return code === 'ERR_STORAGE' && details?.reason !== 'closed'
+  return code === 'ERR_STORAGE' && details?.reason !== 'closed' && details?.reason !== 'format'
 }

@@ -159,7 +159,8 @@ describe('a full disk', () => {
     let stored = 0
     let taken = 0
     const host = { stored: () => stored++, failed() {}, opened() {}, lost: () => assert.fail(), broken: assert.ifError }
-    const queue = new SpillQueue<number>(disk.folder('spill'), 2 * CAPACITY, () => {}, host, undefined, reserve)
+    const components = { clock: time.clock(), maxBytes: 2 * CAPACITY, report() {}, reserve }
+    const queue = new SpillQueue<number>(disk.folder('spill'), components, host)
     while (!reserve.low) {
       queue.push(new Uint8Array(10_000), 0, false)
       await time.advance(10)

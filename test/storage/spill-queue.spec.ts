@@ -15,6 +15,8 @@ interface Item {
 class Life {
   readonly stored = new Set<number>()
   readonly failed = new Set<number>()
+  readonly guarded = new Set<number>()
+  readonly events: string[] = []
   readonly queue: SpillQueue<Item>
   left = 0
 
@@ -28,13 +30,20 @@ class Life {
       },
       broken: () => {}
     }
-    this.queue = new SpillQueue<Item>(seen(disk.attach(time.clock())), 2 ** 30, () => {}, host)
+    const clock = time.clock()
+    const report = ({ kind }: { kind: string }): void => void this.events.push(kind)
+    this.queue = new SpillQueue<Item>(seen(disk.attach(clock)), { clock, maxBytes: 2 ** 30, report }, host)
   }
 
   push(id: number, guarded: boolean): void {
+    assert.ok(this.offer(id, guarded))
+  }
+
+  offer(id: number, guarded: boolean): boolean {
+    if (guarded) this.guarded.add(id)
     const bytes = Buffer.alloc(8)
     bytes.writeUInt32LE(id)
-    assert.ok(this.queue.push(bytes, { id, guarded }, guarded))
+    return this.queue.push(bytes, { id, guarded }, guarded)
   }
 }
 
@@ -127,6 +136,74 @@ describe('SpillQueue', () => {
       taken.map(({ bytes }) => idOf(bytes)),
       [0, 3]
     )
+  })
+
+  it('hands out each stored item once, in order, through faults of any length and a restart', async () => {
+    for (let seed = 0; seed < 40; seed++) {
+      const random = seeded(seed)
+      const time = new VirtualTime()
+      const disk = new SimulatedDisk(random)
+      let unreadable = false
+      const refuse = (code: string) => Promise.reject(Object.assign(new Error(code), { code }))
+      const flaky = (disk: Disk): Disk => {
+        const opened = async (name: string) => {
+          if (unreadable) return refuse('EMFILE')
+          const file = await disk.open(name)
+          const { read } = file
+          file.read = (at, length) => (unreadable ? refuse('EIO') : read(at, length))
+          return file
+        }
+        return new Proxy(disk, { get: (_, key) => (key === 'open' ? opened : Reflect.get(disk, key)?.bind?.(disk)) })
+      }
+      const life = new Life(disk, time, flaky)
+      const out: number[] = []
+      let reading = true
+      const read = async (): Promise<void> => {
+        while (reading) {
+          for (const { bytes } of await life.queue.take(3, 2 ** 20)) out.push(idOf(bytes))
+          await new Promise<void>((resolve) => void time.clock().after(100, resolve))
+        }
+      }
+      const reader = read()
+      let next = 0
+      for (let step = 0; step < 30; step++) {
+        const share = (): number => (step < 29 && random() < 0.25 ? Math.min(1, 2 * random()) : 0)
+        Object.assign(disk.conditions, { writeFailure: share(), syncFailure: share() })
+        unreadable = share() > 0.5
+        for (let i = 0; i < 10; i++) life.offer(next++, random() < 0.2)
+        await time.advance(random() < 0.1 ? 35_000 : 200 * random())
+      }
+      await time.advance(10_000)
+      assert.ok(life.offer(next, false), `seed ${seed}`)
+      reading = false
+      await time.run(reader, 10_000)
+      await time.run(life.queue.close(), 10_000)
+      const rest = await time.run(new Life(disk, time).queue.take(1_000, 2 ** 20), 10_000)
+      out.push(...rest.map(({ bytes }) => idOf(bytes)))
+      const expected = [...life.stored].filter((id) => !life.failed.has(id) && !life.guarded.has(id))
+      assert.deepEqual(
+        out.filter((id) => !life.guarded.has(id)),
+        expected,
+        `seed ${seed}`
+      )
+    }
+  })
+
+  it('closes at once while it waits for the disk, and keeps the batch for the next owner', async () => {
+    const time = new VirtualTime()
+    const disk = new SimulatedDisk(seeded(1))
+    const life = new Life(disk, time)
+    for (let id = 0; id < 10; id++) life.push(id, false)
+    await time.advance(50)
+    disk.conditions.readOnly = true
+    const taking = life.queue.take(4, 2 ** 20)
+    await time.advance(1_010)
+    await time.run(life.queue.close(), 100)
+    assert.deepEqual([await taking, life.failed.size, life.events], [[], 0, ['storage-write-failed']])
+    disk.conditions.readOnly = false
+    const next = new Life(disk, time)
+    await time.advance(50)
+    assert.equal(next.left, 10)
   })
 
   it('closes all files, even after a partial read', async () => {

@@ -5,7 +5,7 @@ import type { Change } from '../../base/core/change.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Flushable, FlushScheduler } from '../../links/flush-scheduler.ts'
 import type { Deliver, Inbound } from '../../messaging/inbound.ts'
-import type { Store } from '../../storage/types.ts'
+import type { Store, WriteFailedEvent } from '../../storage/types.ts'
 import { isRetryableWrite, WRITE_RETRY_MS } from '../../storage/write-retry.ts'
 import type { NumberedInbound } from './numbered-inbound.ts'
 import { Producer, type ProducerHost } from './producer.ts'
@@ -15,13 +15,6 @@ const MAX_PRODUCERS = 1_024
 
 /** Large enough not to fit into the last few free bytes of a full disk. */
 const DISK_CHECK: readonly Change[] = [{ key: 'meta/write-check', value: new Uint8Array(512) }]
-
-/** The disk has begun to refuse the records of handled messages. */
-export interface WriteFailedEvent {
-  kind: 'storage-write-failed'
-  code: string
-  message: string
-}
 
 export interface IdempotentReceiverComponents {
   clock: Pick<Clock, 'after'>
