@@ -19,12 +19,18 @@ export class MapStore {
   /** The seen ranges last written for each writer. */
   #seen = new Map<string, readonly number[]>()
   #isLoading = false
+  #failed = false
 
   constructor(store: Store, id: string, map: ObservedRemoveMap) {
     this.#store = store
     // Escape slashes so that one map's prefix cannot contain another's.
     this.#prefix = `gossip/${encodeURIComponent(id)}/`
     this.#map = map
+  }
+
+  /** True from a failed write until the next `save`. */
+  get failed(): boolean {
+    return this.#failed
   }
 
   touch(key: string): void {
@@ -51,22 +57,24 @@ export class MapStore {
    * remote changes. After `ERR_STORAGE` the next call retries them.
    */
   async save(now: boolean): Promise<void> {
+    this.#failed = false
     if (this.#dirty.size > 0) {
-      const changes = Array.from(this.#dirty, (key) => ({ key: `${this.#prefix}key/${key}`, value: this.#record(key) }))
-      this.#store.writeLater([...changes, ...this.#takeSeen()])
-      for (const key of this.#dirty) this.#written.add(key)
+      const keys = [...this.#dirty]
+      const changes = keys.map((key) => ({ key: `${this.#prefix}key/${key}`, value: this.#record(key) }))
+      // The failing write may be another component's, in which case no `sync` of this map rejects.
+      this.#store.writeLater([...changes, ...this.#takeSeen()], undefined, () => this.#lost(keys))
+      for (const key of keys) this.#written.add(key)
       this.#dirty.clear()
     }
     if (!now && this.#written.size < MAX_UNSYNCED_KEYS) return
-    const written = [...this.#written]
     this.#written.clear()
-    try {
-      await this.#store.sync()
-    } catch (error) {
-      for (const key of written) this.#dirty.add(key)
-      for (const writer of this.#seen.keys()) this.#seen.set(writer, [])
-      throw error
-    }
+    await this.#store.sync()
+  }
+
+  #lost(keys: readonly string[]): void {
+    this.#failed = true
+    for (const key of keys) this.#dirty.add(key)
+    for (const writer of this.#seen.keys()) this.#seen.set(writer, [])
   }
 
   /** Returns only the changed ranges, since most writers of an old map are inactive. */

@@ -212,7 +212,10 @@ export class Maps {
     this.#round = clock.after(interval, () => {
       this.#round = undefined
       if (this.#open.size === 0) return
-      for (const map of this.#open.values()) this.#send(map.handle({ kind: 'round', peers: this.#partners(map) }))
+      for (const map of this.#open.values()) {
+        map.retrySave()
+        this.#send(map.handle({ kind: 'round', peers: this.#partners(map) }))
+      }
       this.#compare()
     })
   }

@@ -152,6 +152,11 @@ export class SharedMap {
     await this.#store?.save(now)
   }
 
+  /** Writes the changes that the disk has refused, if there are any. */
+  retrySave(): void {
+    if (this.#store?.failed) this.#store.save(true).catch(() => {})
+  }
+
   close(): void {
     if (this.#closed) return
     this.#closed = true

@@ -148,7 +148,14 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
   async remove({ copy, numbering }: TrackedSend): Promise<void> {
     const { numbers, store, outboxStore } = this.#components
     numbers.release(numbering)
-    if (copy.key !== '') await store().write(outboxStore.removal(copy.key, copy.body))
+    if (copy.key === '') return
+    try {
+      await store().write(outboxStore.removal(copy.key, copy.body))
+    } catch (error) {
+      // The send has ended, so the next start must not find its record.
+      this.#removals.add(copy, undefined)
+      throw error
+    }
   }
 
   async deadLetter(

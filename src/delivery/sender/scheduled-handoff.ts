@@ -9,6 +9,7 @@ import { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { Resolver } from '../../routing/resolver.ts'
+import { RetryingWriter } from '../../storage/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
 import { codeOf } from '../core/failure-policy.ts'
 import type { SchedulerEvent } from '../events.ts'
@@ -63,12 +64,18 @@ const BACKPRESSURE_TIMEOUT_MS = 60_000
 export class ScheduledHandoff {
   readonly #components: HandoffComponents
   readonly #owner: HandoffOwner
+  readonly #removals: RetryingWriter
   /** The last at-most-once send to each agent. They are posted one by one, so that a burst obeys backpressure. */
   readonly #lastPost = new Map<string, Promise<void>>()
 
   constructor(components: HandoffComponents, owner: HandoffOwner) {
     this.#components = components
     this.#owner = owner
+    this.#removals = new RetryingWriter(components.store, components.clock)
+  }
+
+  stop(): void {
+    this.#removals.stop()
   }
 
   submit(send: ScheduledSend, draft: Draft): void {
@@ -123,12 +130,9 @@ export class ScheduledHandoff {
   /** Removes the record unless it was adopted, which it is not for copies and duplicates. */
   async #finish({ record, outcome, adopted }: ScheduledSend, result: Promise<Receipt>): Promise<void> {
     outcome.resolve(result)
-    const store = this.#components.store()
-    try {
-      if (!adopted && store.version(record) !== 0) await store.write([{ key: record, value: undefined }])
-    } catch {
-      // The next start repeats the handoff, and the message is recognised by its id.
-    }
+    if (adopted || this.#components.store().version(record) === 0) return
+    // If the node stops before a retry succeeds, the next start repeats the handoff and recognises the message's id.
+    await this.#removals.write([{ key: record, value: undefined }]).catch(() => {})
   }
 
   #checkTtl({ template, due, toAll }: ScheduledSend, draft: Draft): void {

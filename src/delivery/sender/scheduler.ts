@@ -150,6 +150,7 @@ export class Scheduler implements HandoffOwner {
   stop(): void {
     this.#state = 'stopped'
     this.#wakeup.stop()
+    this.#handoff.stop()
     const error = stoppedError()
     const lost = new Map<string, number>()
     for (const send of [...this.#pending.values()].flat()) {

@@ -12,6 +12,7 @@ import {
 } from '../../consensus/total-order/sequence-reader.ts'
 import { topicOf } from '../../consensus/total-order/sequences.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
+import { WRITE_RETRY_MS } from '../../storage/write-retry.ts'
 import { gapError, gapEvent } from '../gaps.ts'
 import type { LogOffset } from '../types.ts'
 import type { OrderedCursors } from './cursors.ts'
@@ -38,7 +39,7 @@ export class OrderedFeed implements Settling {
   readonly #progress = new Map<string, CompletionCursor>()
   /** The last publication read from each group. */
   readonly #marks = new Map<string, SequenceMark | undefined>()
-  /** Batches durable cursor writes. A failed write is retried on the next acknowledgement and on close. */
+  /** Batches durable cursor writes. */
   readonly #cursorWriter: WriteBehind | undefined
   #closed = false
 
@@ -47,7 +48,7 @@ export class OrderedFeed implements Settling {
     const { clock, cursors, linger } = components
     const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
     const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
-    this.#cursorWriter = write && new WriteBehind({ clock, linger, write })
+    this.#cursorWriter = write && new WriteBehind({ clock, linger, retry: WRITE_RETRY_MS, write })
     components.subscription.onCapacity = () => {
       for (const reader of this.#readers.values()) reader?.pump()
     }

@@ -114,6 +114,7 @@ export class KeysDriver implements Keys {
     this.#unsubscribe()
     this.#timer?.cancel()
     this.#own.stop()
+    this.#revocations.stop()
     this.#exchange.stop()
   }
 
@@ -216,7 +217,8 @@ export class KeysDriver implements Keys {
     const at = Math.floor(clock.now())
     const until = certificate === undefined ? at + HOST_REVOCATION_MS : certificate.until + options.clockSkew
     const revocation = { issuer: this.#self, peer, key: certificate?.id, at, until }
-    this.#spread([await this.#revocations.issue(revocation)])
+    const { blob, stored } = this.#revocations.issue(revocation)
+    await stored.finally(() => this.#spread([blob]))
     return revocation
   }
 

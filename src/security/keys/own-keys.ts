@@ -41,7 +41,7 @@ export class OwnKeys {
 
   constructor(components: OwnKeysComponents) {
     this.#components = components
-    this.#vault = new KeyVault(components.host, components.rng, components.store)
+    this.#vault = new KeyVault(components.host, components.rng, components.store, components.clock)
   }
 
   /** Loads the keys stored by earlier runs. */
@@ -57,7 +57,7 @@ export class OwnKeys {
     this.#scheduleMaintenance()
   }
 
-  /** Resolves when all pending writes have settled. A key whose write failed exists only in memory. */
+  /** Resolves when all pending writes have settled. A key whose write failed exists only in memory until a retry. */
   async stored(): Promise<void> {
     await this.#stored
   }
@@ -124,6 +124,7 @@ export class OwnKeys {
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
+    this.#vault.stop()
   }
 
   #make(agent: string, now: number, use = now): KeyPair {

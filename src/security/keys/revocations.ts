@@ -6,6 +6,7 @@ import { readRevocation, signRevocation } from '../../../protocols/keys/signed.t
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
+import { RetryingWriter } from '../../storage/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
 import { RevocationList, type SignedRevocation } from './core/revocations.ts'
 import { type HostKey, isSignedBy } from './host-key.ts'
@@ -34,10 +35,12 @@ export class RevocationStore {
   readonly #components: RevocationStoreComponents
   readonly #list = new RevocationList()
   readonly #quota: PeerQuota
+  readonly #writer: RetryingWriter
 
   constructor(components: RevocationStoreComponents) {
     this.#components = components
     this.#quota = new PeerQuota(PEER_RATE, components.clock.monotonic())
+    this.#writer = new RetryingWriter(components.store, components.clock)
   }
 
   get size(): number {
@@ -69,11 +72,10 @@ export class RevocationStore {
     this.expire()
   }
 
-  /** Signs and stores a revocation, and resolves with its encoding. */
-  async issue(revocation: Revocation): Promise<Uint8Array> {
+  /** Signs and applies a revocation. It stays in force if `stored` rejects, and the write is retried. */
+  issue(revocation: Revocation): { blob: Uint8Array; stored: Promise<void> } {
     const blob = signRevocation(revocation, this.#components.host.sign)
-    await this.#add({ ...revocation, blob, isNonMember: false })
-    return blob
+    return { blob, stored: this.#add({ ...revocation, blob, isNonMember: false }) ?? this.#writer.flush() }
   }
 
   /**
@@ -98,7 +100,12 @@ export class RevocationStore {
   }
 
   expire(): void {
-    this.#write(this.#list.expire(this.#components.clock.now()).map((over) => ({ key: keyOf(over), value: undefined })))
+    const expired = this.#list.expire(this.#components.clock.now())
+    this.#writer.write(expired.map((over) => ({ key: keyOf(over), value: undefined }))).catch(() => {})
+  }
+
+  stop(): void {
+    this.#writer.stop()
   }
 
   /** Resolves once it is stored. Returns undefined if the list rejects it. */
@@ -107,11 +114,7 @@ export class RevocationStore {
     const drop = (dropped: SignedRevocation): void => void changes.unshift({ key: keyOf(dropped), value: undefined })
     if (!this.#list.add(revocation, drop)) return undefined
     this.#components.applied(revocation)
-    return this.#components.store().write(changes)
-  }
-
-  #write(changes: Change[]): void {
-    if (changes.length > 0) this.#components.store().writeLater(changes)
+    return this.#writer.write(changes)
   }
 }
 

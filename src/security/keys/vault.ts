@@ -4,7 +4,8 @@ import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { RandomSource } from '../../base/ports.ts'
+import type { Clock, RandomSource } from '../../base/ports.ts'
+import { RetryingWriter } from '../../storage/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Validity } from './core/key-ring.ts'
 import type { HostKey } from './host-key.ts'
@@ -25,24 +26,30 @@ const TAG_BYTES = 16
 export class KeyVault {
   readonly #rng: RandomSource
   readonly #store: () => Store
+  readonly #writer: RetryingWriter
   readonly #key: Uint8Array
 
-  constructor(host: HostKey, rng: RandomSource, store: () => Store) {
+  constructor(host: HostKey, rng: RandomSource, store: () => Store, clock: Clock) {
+    this.#writer = new RetryingWriter(store, clock)
     this.#rng = rng
     this.#store = store
     this.#key = host.secret('phoenix agents keys at rest 1')
   }
 
-  /** Resolves once the key is on disk. Rejects with `ERR_STORAGE`. */
+  /** Resolves once the key is on disk. After `ERR_STORAGE` the write is retried in the background. */
   keep(id: string, { agent, algorithm, secret, from, use, renewal, until }: StoredKey): Promise<void> {
     const plain = pack([agent, algorithm, secret, from, use, renewal, until])
-    return this.#store().write([{ key: PREFIX + id, value: this.#seal(id, plain) }])
+    return this.#writer.write([{ key: PREFIX + id, value: this.#seal(id, plain) }])
   }
 
   /** The ciphertext remains on disk until the store compacts. */
   forget(ids: readonly string[]): void {
     const changes = ids.map((id): Change => ({ key: PREFIX + id, value: undefined }))
-    if (changes.length > 0) this.#store().writeLater(changes)
+    this.#writer.write(changes).catch(() => {})
+  }
+
+  stop(): void {
+    this.#writer.stop()
   }
 
   /** Skips keys that cannot be decrypted, such as those of another identity. */
