@@ -1,6 +1,7 @@
 /** Maps message data to and from JSON for the MCP and A2A bridges, with the tagged forms of the envelope. */
 
 import { toJson } from '../../protocols/envelope/json.ts'
+import { MAX_DEPTH } from '../../protocols/envelope/kinds.ts'
 import { lower } from '../../protocols/envelope/tags.ts'
 
 /**
@@ -16,6 +17,14 @@ export function toJsonValue(data: unknown): unknown {
 /** Decodes tagged forms. It may modify `json`. Throws `ERR_MALFORMED` for an invalid form or excessive nesting. */
 export function fromJsonValue(json: unknown): unknown {
   return lower(json)
+}
+
+/** Whether any key starts with `$`. Excessive nesting also counts, so that `fromJsonValue` rejects it. */
+export function mayHaveTags(json: unknown, depth = 0): boolean {
+  if (typeof json !== 'object' || json === null) return false
+  if (depth > MAX_DEPTH) return true
+  if (Array.isArray(json)) return json.some((item) => mayHaveTags(item, depth + 1))
+  return Object.entries(json).some(([key, value]) => key.startsWith('$') || mayHaveTags(value, depth + 1))
 }
 
 /** Returns a copy of parsed JSON in which each bigint is replaced. The caller must have bounded the depth. */

@@ -246,6 +246,16 @@ export class MessageBuilder {
     return message
   }
 
+  /**
+   * Like `local` for a message that no sender waits for. Data from outside the mesh is kept encoded until it is read,
+   * because the gateway's share of the decode budget ends before the message leaves the mailbox.
+   */
+  posted(draft: Draft, data: unknown): WireMessage {
+    const isForeign = draft.attributes.routing?.hops !== undefined
+    if (!isForeign || typeof data !== 'object' || data === null || isBytes(data)) return this.local(draft, data)
+    return this.#envelope(draft, new Uint8Array(encodeData(data, 'messagepack')), DataCode.messagepack)
+  }
+
   /** Copies a value for a local receiver. */
   copy(value: unknown): unknown {
     return cloneData(value)

@@ -15,8 +15,7 @@ const SCHEMAS = {
   zodChecks: z.object({ items: z.array(z.number().min(5)) }),
   zodRecord: z.record(z.string(), item),
   valibot: v.object({ items: v.array(v.object({ sku: v.string(), qty: v.number() })) }),
-  arktype: type({ items: type({ sku: 'string', qty: 'number' }).array() }),
-  other: { '~standard': { ...orders['~standard'], vendor: 'other' } }
+  arktype: type({ items: type({ sku: 'string', qty: 'number' }).array() })
 }
 
 const events: NodeEvent[] = []

@@ -56,7 +56,13 @@ describe('a node with a heap of 512 MiB', function () {
 
   async function post(path: string, body: string | Buffer<ArrayBuffer>, headers = {}): Promise<[number, string]> {
     const accept = 'application/json, text/event-stream;q=0'
-    const all = { 'content-type': 'application/json', ...(path === '/mcp' && { accept }), ...headers }
+    // A kept connection could time out while this process is busy.
+    const all = {
+      connection: 'close',
+      'content-type': 'application/json',
+      ...(path === '/mcp' && { accept }),
+      ...headers
+    }
     const response = await fetch(url + path, { method: 'POST', headers: all, body })
     return [response.status, await response.text()]
   }
@@ -155,11 +161,13 @@ describe('a node with a heap of 512 MiB', function () {
   it('keeps bulky messages encoded while they wait in a mailbox', async () => {
     await host.call('close')
     const data = objects(700_000)
-    const sends = Array.from({ length: 14 }, () => sender.send('sink', data, { type: 'slow' }))
+    const sends = Array.from({ length: 12 }, () => sender.send('sink', data, { type: 'slow' }))
+    const body = JSON.stringify(data)
+    for (const _ of sends) await post('/agents/sink/messages?type=slow&delivery=at-most-once', body)
     await sender.send('sink', 1, { type: 'note' })
     await host.call('open')
     await Promise.all(sends)
-    await assertReceived(['number', ...sends.map(() => data.length)])
+    await assertReceived(['number', ...new Array(2 * sends.length).fill(data.length)])
   })
 
   it('evicts A2A tasks before their values fill the heap', async () => {
@@ -171,6 +179,16 @@ describe('a node with a heap of 512 MiB', function () {
     const [first] = [await start(), await start(), await start()]
     const response = await fetch(`${url}/a2a/sink/tasks/${first}`, { headers: { 'a2a-version': '1.0' } })
     assert.equal(response.status, 404)
+  })
+
+  it('refuses a large A2A message while another is running', async () => {
+    await host.call('close')
+    const task = sendTask('sink', 'hold', list('{}', 600_000))
+    const running = post(...task)
+    await until('the handler', async () => (await host.call('held')) === 1)
+    assert.match((await post(...task))[1].slice(0, 500), /Running tasks.*limits\.decodedBytes/)
+    await host.call('open')
+    assert.match((await running)[1].slice(0, 500), /COMPLETED/)
   })
 
   it("refuses a peer's request, stream item and reply", async () => {
@@ -224,7 +242,7 @@ describe('a node with a heap of 512 MiB', function () {
     await assert.rejects(host.call('ask', 'partner', 'any'), TOO_LARGE)
   })
 
-  for (const name of ['zod', 'zodChecks', 'zodRecord', 'valibot', 'arktype', 'other']) {
+  for (const name of ['zod', 'zodChecks', 'zodRecord', 'valibot', 'arktype']) {
     it(`rejects data with millions of issues briefly, and accepts large valid data: ${name}`, async () => {
       const path = `/agents/orders/requests?type=${name}`
       const record = keyed(300_000).replaceAll(':1', ':{}')

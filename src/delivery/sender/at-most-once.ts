@@ -127,7 +127,7 @@ export class AtMostOnce {
     overrides: SendOverrides | undefined
   ): Promise<Receipt> {
     const { messageBuilder, bus, self, pointToPoint, sent, lost } = this.#components
-    const message = messageBuilder.local(draft, data)
+    const message = messageBuilder.posted(draft, data)
     const writable = this.#local.enter()
     const inbound = new LocalInbound(message, peer, 1, undefined, pointToPoint.paused, undefined, this.#local, self)
     // Local agents report their own losses.

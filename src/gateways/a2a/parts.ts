@@ -1,7 +1,7 @@
 /** Maps A2A parts to and from message data. */
 
 import { Part } from '@a2a-js/sdk'
-import { fromJsonValue, toJsonValue } from '../json-values.ts'
+import { fromJsonValue, mayHaveTags, toJsonValue } from '../json-values.ts'
 
 /** Null and undefined give no part, because the SDK reads a null data part as one without content. */
 export function toParts(data: unknown): Part[] {
@@ -22,7 +22,8 @@ export function fromPart({ content, filename, mediaType }: Part): unknown {
     case 'text':
       return content.value
     case 'data':
-      return fromJsonValue(structuredClone(content.value))
+      // Decoding tagged forms modifies the value, which the task keeps. Sending it makes a copy in any case.
+      return mayHaveTags(content.value) ? fromJsonValue(structuredClone(content.value)) : content.value
     case 'url':
       return { url: content.value, filename, mediaType }
     case 'raw': {

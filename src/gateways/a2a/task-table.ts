@@ -93,12 +93,21 @@ export class TaskTable {
     while (!this.#records.has(record.task.id) && this.#records.size >= maxTasks) this.#evict(record, 'a2a.maxTasks')
     while (this.#bytes + bytes > MAX_FULL_TASKS * taskBytes) this.#evict(record, 'limits.messageBytes')
     const size = text.length < MIN_MEASURED_BYTES ? 0 : estimateSize(text, 'json')
+    if (size > 0 && !isWorking(record)) this.#checkRoomToRun(size)
     while (this.#decodedBytes + size > this.limits.decodedBytes) this.#evict(record, 'limits.decodedBytes')
     this.#records.set(record.task.id, record)
     record.decodedBytes = (record.decodedBytes ?? 0) + size
     this.#decodedBytes += size
     record.bytes += bytes
     this.#bytes += bytes
+  }
+
+  /** A running task holds several copies of its request, so running tasks may fill only half of the table. */
+  #checkRoomToRun(size: number): void {
+    let running = 0
+    for (const record of this.#records.values()) if (isWorking(record)) running += record.decodedBytes ?? 0
+    if (running === 0 || running + size <= this.limits.decodedBytes / 2) return
+    throw new MeshError('ERR_LIMIT', 'Running tasks hold too much data. Retry later, or raise limits.decodedBytes.')
   }
 
   async save(record: TaskRecord, kind?: WriteKind): Promise<void> {
