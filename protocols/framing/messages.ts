@@ -53,7 +53,7 @@ export function decodeHello(body: Uint8Array): Hello {
   return hello as Hello
 }
 
-export function isStoreId(value: unknown): value is string {
+function isStoreId(value: unknown): value is string {
   return typeof value === 'string' && /^[\da-f]{32}$/.test(value)
 }
 

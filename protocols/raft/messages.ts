@@ -75,6 +75,8 @@ export interface KnownStore {
   readonly peer: string
   /** The store's random id. */
   readonly store: string
+  /** The id of the member's first store. */
+  readonly first: string
   /** How often the member has replaced its store. */
   readonly serial: number
 }
@@ -83,6 +85,8 @@ export interface KnownStore {
 export interface StoreList {
   readonly reply: boolean
   readonly version: number
+  /** The sender has entries, and its only voters are itself and the receiver. */
+  readonly pair: boolean
   readonly stores: readonly KnownStore[]
 }
 

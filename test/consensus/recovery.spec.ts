@@ -64,6 +64,42 @@ describe('restored voters', () => {
     })
   }
 
+  it('continue again when a majority is restored from before the last epoch', async () => {
+    await using site = await started(3)
+    const backups = [await site.backup(0), await site.backup(1)]
+    for (const value of ['first', 'second']) {
+      await write(site, value)
+      for (const [i, backup] of backups.entries()) await site.restore(i, backup)
+      await site.restart(0, 1)
+      assert.equal(await site.groups[0]!.read('key', WAIT), value)
+    }
+  })
+
+  it('continue when a majority has copies with other store ids', async () => {
+    await using site = await started(3)
+    site.crash(0, 1)
+    for (const i of [0, 1]) {
+      site.disk(i).delete([...site.disk(i).files().keys()].find((path) => path.endsWith('manifest'))!)
+      await site.mesh.repair(i)
+    }
+    await site.restart(0, 1)
+    assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
+  })
+
+  it('continue with a voter that has not heard of its promotion', async () => {
+    await using site = await started(3)
+    await site.groups[0]!.changeVoters(site.peers([0, 1]), { learners: site.peers([2]), ...WAIT })
+    await write(site, 'new')
+    const asLearner = await site.backup(2)
+    await site.groups[0]!.changeVoters(site.peers(), WAIT)
+    await site.mesh.advance(1_000)
+    await site.copyBack(2, asLearner)
+    site.crash(0, 1)
+    for (const i of [0, 1]) await site.restore(i, site.mesh.snapshot(i))
+    await site.restart(0, 1, 2)
+    assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
+  })
+
   it('start no epoch while the intact voters can still elect a leader', async () => {
     await using site = await started(5)
     for (const i of [0, 1]) await site.restore(i, await site.backup(i))
@@ -261,6 +297,47 @@ describe('voters with an empty disk', () => {
     await erase(site, 0)
     await rejoined(site, 0, 'old')
     await write(site, 'new')
+  })
+
+  it('do not take a group that two voters founded for a pair', async () => {
+    await using site = await started(2, 2)
+    await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
+    await site.mesh.advance(1_000)
+    site.crash(0)
+    await write(site, 'new')
+    site.crash(2)
+    await erase(site, 1)
+    await site.restart(0)
+    await assert.rejects(site.groups[0]!.read('key', WAIT), { code: 'ERR_NO_QUORUM' })
+    await site.restart(2)
+    await rejoined(site, 1, 'new')
+  })
+
+  it('never mix the entries of a second founding with those of the group', async () => {
+    await using site = await started(3, 2)
+    await site.groups[0]!.changeVoters(site.peers([0, 1, 2, 3, 4]), WAIT)
+    await site.mesh.advance(1_000)
+    site.crash(2, 3, 4)
+    await erase(site, 0, 1)
+    await site.groups[0]!.propose('key', 'second founding', WAIT)
+    await site.restart(2, 3, 4)
+    await site.mesh.advance(20_000)
+    for (const i of [0, 1]) assert.ok(phases(site, i).includes('conflict'))
+    await site.restart(0)
+    for (const group of site.groups) assert.equal(await group.read('key', WAIT), 'old')
+    await erase(site, 0)
+    await rejoined(site, 0, 'old')
+  })
+
+  it('become clients if they had been removed', async () => {
+    await using site = await started(3, 2)
+    await site.groups[2]!.changeVoters(site.peers([2, 3, 4]), WAIT)
+    await write(site, 'new')
+    await site.restart(2, 3, 4)
+    await erase(site, 0, 1)
+    await site.mesh.advance(20_000)
+    assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
+    assert.equal(site.groups[0]!.status().role, 'client')
   })
 
   it('do not found a second group that had a single founder and has grown', async () => {

@@ -55,8 +55,8 @@ const replicas: readonly (readonly GroupMessage[])[] = [
 ]
 
 const stores = [
-  { peer: 'a', store: '0f'.repeat(16), serial: 0 },
-  { peer: 'b', store: 'a1'.repeat(16), serial: 300 }
+  { peer: 'a', store: '0f'.repeat(16), first: '0f'.repeat(16), serial: 0 },
+  { peer: 'b', store: 'a1'.repeat(16), first: '27'.repeat(16), serial: 300 }
 ]
 
 function encodeReplicas(messages: readonly GroupMessage[]): raft.Frame {
@@ -122,13 +122,13 @@ export const groups: readonly Target[] = [
     name: 'raft store list',
     read: decodeStoreList,
     write: encodeStoreList,
-    values: [{ group: 'registers', reply: true, version: 3, stores }]
+    values: [{ group: 'registers', reply: true, version: 3, pair: true, stores }]
   }),
   target({
     name: 'raft store record',
     read: decodeStores,
     write: encodeStores,
-    values: [stores],
+    values: [{ entries: stores, origin: '0f'.repeat(16) }],
     codes: ['ERR_CORRUPT']
   }),
   target({

@@ -101,8 +101,8 @@ export const recovery: readonly Mutant[] = [
     guarantee,
     scenario: 'consensus-voter-disks',
     file: 'src/consensus/replica/load.ts',
-    find: 'known === undefined ? [] : decodeStores(known)',
-    replace: '[]'
+    find: 'const known = await store.get(keys.stores)',
+    replace: 'const known = undefined'
   },
   {
     name: 'a new store is never accepted',

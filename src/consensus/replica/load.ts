@@ -1,10 +1,10 @@
 /** Loads and verifies a replica's state from the store. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { KnownStore } from '../../../protocols/raft/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Disk } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
+import type { KnownStoresState } from '../core/raft/known-stores.ts'
 import type { Configuration, Entry, HardState, Snapshot } from '../core/raft/types.ts'
 import { Generation } from './generation.ts'
 import { Keys, RaftStore } from './raft-store.ts'
@@ -30,7 +30,7 @@ export interface LoadedReplica {
   readonly recovery: RecoveryRecord
   readonly storeId: string
   /** The stores of the group's members, as far as they are known. */
-  readonly stores: readonly KnownStore[]
+  readonly stores: KnownStoresState
 }
 
 /**
@@ -67,7 +67,7 @@ export async function loadReplica(
   const { hardState, entries, kept } = log
   const raftStore = new RaftStore(store, keys, { base, kept, hardState, fresh, begin: () => generation.advance() })
   const known = await store.get(keys.stores)
-  const stores = known === undefined ? [] : decodeStores(known)
+  const stores = known === undefined ? { entries: [], origin: undefined } : decodeStores(known)
   const snapshot = { ...base.snapshot, data }
   return { store: raftStore, hardState, snapshot, entries, recovery, storeId: store.id, stores }
 }

@@ -1,8 +1,8 @@
 /** Stores a replica's log and snapshot in the node's key-value store. */
 
-import type { KnownStore } from '../../../protocols/raft/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
+import type { KnownStoresState } from '../core/raft/known-stores.ts'
 import type { Write as RaftWrite } from '../core/raft/ready.ts'
 import type { HardState, Snapshot } from '../core/raft/types.ts'
 import {
@@ -147,7 +147,7 @@ export class RaftStore {
     this.#store.writeLater([{ key: this.#keys.witness, value: encodeWitness(this.#synced) }])
   }
 
-  saveRecovery(record: RecoveryRecord, stores: readonly KnownStore[]): Promise<void> {
+  saveRecovery(record: RecoveryRecord, stores: KnownStoresState): Promise<void> {
     return this.#write([
       { key: this.#keys.recovery, value: encodeRecovery(record) },
       { key: this.#keys.stores, value: encodeStores(stores) }

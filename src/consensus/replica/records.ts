@@ -10,8 +10,8 @@ import {
   writeConfiguration,
   writeEntries
 } from '../../../protocols/raft/entries.ts'
-import type { KnownStore } from '../../../protocols/raft/messages.ts'
-import { readStores, writeStores } from '../../../protocols/raft/stores.ts'
+import { readStoreId, readStores, writeStoreId, writeStores } from '../../../protocols/raft/stores.ts'
+import type { KnownStoresState } from '../core/raft/known-stores.ts'
 import { MAX_FORMER_MEMBERS, type RecoveryState } from '../core/raft/recovery-guard.ts'
 import type { Entry, HardState, SnapshotMeta } from '../core/raft/types.ts'
 
@@ -128,15 +128,19 @@ export function decodeRecovery(bytes: Uint8Array): RecoveryRecord {
   }))
 }
 
-export function encodeStores(stores: readonly KnownStore[]): Uint8Array {
-  const writer = new ByteWriter().number(VERSION)
-  writeStores(writer, stores)
+export function encodeStores({ entries, origin }: KnownStoresState): Uint8Array {
+  const writer = new ByteWriter().number(VERSION).number(Number(origin !== undefined))
+  if (origin !== undefined) writeStoreId(writer, origin)
+  writeStores(writer, entries)
   return new Uint8Array(writer.view())
 }
 
 /** Throws `ERR_CORRUPT`. */
-export function decodeStores(bytes: Uint8Array): KnownStore[] {
-  return decode(bytes, readStores)
+export function decodeStores(bytes: Uint8Array): KnownStoresState {
+  return decode(bytes, (reader) => ({
+    origin: reader.number(1) === 1 ? readStoreId(reader) : undefined,
+    entries: readStores(reader)
+  }))
 }
 
 function decode<T>(bytes: Uint8Array, read: (reader: Reader) => T): T {

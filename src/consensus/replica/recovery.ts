@@ -19,12 +19,15 @@ export const RECOVERY_MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
     "This node's data may be an older copy or may have been lost, so it does not vote until it has caught up. " +
     'Start all other voters. If the group still has no leader, ' +
     'run "phoenix consensus recover" on the node with the newest data.',
-  fenced: 'The group was recovered on another node. This node is a client until changeVoters() adds it again.',
+  fenced:
+    "The group continues from another node's log. " +
+    'This node is a client until it gets that log. If it was removed, add it again with changeVoters().',
   rejoined: 'This node takes part in the group again.',
   recovered: "The group continues from this node's data. Any writes that this node did not have are lost.",
   conflict:
     'Another node has seen a different history of this group. ' +
-    'Stop all members and run "phoenix consensus recover" on the node whose data you want to keep.'
+    'If this node started with an empty disk, stop it and delete everything but identity.key from its data folder. ' +
+    'Otherwise stop all members and run "phoenix consensus recover" on the node whose data you want to keep.'
 }
 
 /** Driver of `RecoveryGuard`: stores its state, keeps Raft from campaigning, starts epochs and reports events. */

@@ -20,6 +20,7 @@ import {
   MAX_SNAPSHOT_BYTES
 } from '../../../protocols/raft/constants.ts'
 import type { Configuration, Entry, EntryContent, GroupMessage } from '../../../protocols/raft/messages.ts'
+import { decodeStoreList, encodeStoreList } from '../../../protocols/raft/stores.ts'
 
 const group = fc.string({ minLength: 1, maxLength: 60, unit: 'grapheme' }).filter((id) => Buffer.byteLength(id) < 256)
 const index = fc.nat({ max: MAX_NUMBER - 1_000 }).map((n) => n + 1)
@@ -129,7 +130,7 @@ describe('protocols/raft', () => {
         return { kind, body }
       })
     const noise = fc.record({
-      kind: fc.constantFrom(...Object.values(Kind)),
+      kind: fc.constantFrom(...Object.values(Kind).filter((kind) => kind !== Kind.stores)),
       body: fc.uint8Array({ maxLength: 80 })
     })
     fc.assert(
@@ -266,6 +267,14 @@ describe('protocols/raft', () => {
   }
 
   it('rejects an unknown kind', () => {
-    assert.throws(() => decodeMessages(0x19, head().finish()), { code: 'ERR_PROTOCOL' })
+    assert.throws(() => decodeMessages(0x1a, head().finish()), { code: 'ERR_PROTOCOL' })
+  })
+
+  it('round-trips a store list, and refuses a short id or a repeated peer', () => {
+    const entry = { peer: 'a', store: '0f'.repeat(16), first: 'a1'.repeat(16), serial: 2 }
+    const list = { group: 'g', reply: true, version: 7, pair: false, stores: [entry] }
+    assert.deepEqual(decodeStoreList(encodeStoreList(list)), list)
+    for (const stores of [[{ ...entry, store: '0f' }], [entry, entry]])
+      assert.throws(() => decodeStoreList(encodeStoreList({ ...list, stores })), { code: 'ERR_MALFORMED' })
   })
 })

@@ -31,6 +31,11 @@ export class EpochElection {
     return this.#neededSince !== undefined
   }
 
+  /** Whether a restored voter is looking for the newest log. */
+  get hasNotices(): boolean {
+    return this.#heard.values().some(({ vote }) => vote.force)
+  }
+
   /** The other voters, and the peers that campaign in a configuration that this log may lack. */
   get others(): string[] {
     const { id, configuration } = this.#raft

@@ -10,7 +10,7 @@ import type { Message, MessageOf } from './types.ts'
 /** A group is assumed to commit fewer entries than this per millisecond, averaged over an epoch. */
 const INDEXES_PER_MS = 1_000
 /** The smallest epoch, and the step that is used when the clock is unusable. */
-const EPOCH_STEP = 2 ** 32
+export const EPOCH_STEP = 2 ** 32
 /** Leaves room for entries when a clock is set far into the future. */
 const MAX_CLOCK_EPOCH = MAX_NUMBER - 2 ** 48
 

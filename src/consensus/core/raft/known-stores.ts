@@ -3,21 +3,27 @@
 import { MAX_KNOWN_STORES } from '../../../../protocols/raft/constants.ts'
 import type { KnownStore, StoreList } from '../../../../protocols/raft/messages.ts'
 import type { Sink } from '../../../base/core/machine.ts'
-import { isMember, members } from './configuration.ts'
+import { isMember, isPair, members } from './configuration.ts'
 import type { RaftView } from './raft.ts'
+
+/** The durable state of `KnownStores`. */
+export interface KnownStoresState {
+  readonly entries: readonly KnownStore[]
+  /** The store of the leader that wrote the log's first entries. Undefined if an older version took part in that. */
+  readonly origin: string | undefined
+}
 
 export type KnownStoresEffect =
   /** Must not be sent before all earlier saves are on disk. */
   | { readonly kind: 'send-stores'; readonly to: string; readonly list: StoreList }
-  /** `all` has changed. */
+  /** `state` has changed. */
   | { readonly kind: 'save' }
 
 export interface KnownStoresOptions {
   readonly raft: RaftView
   /** The id of this node's store. */
   readonly store: string
-  /** The entries that were last saved. */
-  readonly stores: readonly KnownStore[]
+  readonly stores: KnownStoresState
   readonly sink: Sink<KnownStoresEffect>
   isAlive(peer: string): boolean
 }
@@ -47,6 +53,11 @@ export class KnownStores {
   /** In order of insertion. Always has an entry for this node. */
   readonly #entries: Map<string, KnownStore>
   readonly #exchanges = new Map<string, Exchange>()
+  /** The `pair` flag in each member's latest list. */
+  readonly #pairs = new Map<string, boolean>()
+  #origin: string | undefined
+  /** The peer for which this node's lists have the `pair` flag. */
+  #partner: string | undefined
   #version = 1
   #ticks = 0
   #askedStrangerAt = -1
@@ -55,11 +66,13 @@ export class KnownStores {
     const { raft, store, stores } = options
     this.#options = options
     this.#raft = raft
-    this.#entries = new Map([{ peer: raft.id, store, serial: 0 }, ...stores].map((entry) => [entry.peer, entry]))
+    const own = { peer: raft.id, store, first: store, serial: 0 }
+    this.#entries = new Map([own, ...stores.entries].map((entry) => [entry.peer, entry]))
+    this.#origin = raft.log.last === 0 ? store : stores.origin
   }
 
-  get all(): KnownStore[] {
-    return [...this.#entries.values()]
+  get state(): KnownStoresState {
+    return { entries: [...this.#entries.values()], origin: this.#origin }
   }
 
   /** Whether the group knows this node by another store. */
@@ -74,11 +87,30 @@ export class KnownStores {
   /** Whether the peer uses its known store. If it does not, it is sent the list at the next tick. */
   check(peer: string, store: string): boolean {
     const known = this.#entries.get(peer)
-    if (known === undefined) this.#add([{ peer, store, serial: 0 }])
+    if (known === undefined) this.#add([{ peer, store, first: store, serial: 0 }])
     if (known === undefined || known.store === store) return true
     const exchange = this.#exchangeWith(peer)
     exchange.confirmed = exchange.backoff = 0
     return false
+  }
+
+  /** Call it before an empty log takes entries from the leader with this store. */
+  setOrigin(store: string | undefined): void {
+    if (store === this.#origin) return
+    this.#origin = store
+    this.#options.sink.push({ kind: 'save' })
+  }
+
+  /** Whether the log was begun by a store that the list's sender never knew, and so belongs to another history. */
+  isForeignTo({ stores }: StoreList): boolean {
+    const origin = this.#origin
+    if (origin === undefined || this.#raft.log.last === 0) return false
+    return !stores.some(({ store, first }) => store === origin || first === origin)
+  }
+
+  /** Whether the peer says that it and this node are the only voters. Undefined if it has sent no list. */
+  confirmsPair(peer: string): boolean | undefined {
+    return this.#pairs.get(peer)
   }
 
   /** Returns the list's entry for this node if it shows that the node has lost data. */
@@ -95,12 +127,19 @@ export class KnownStores {
   }
 
   /** Merges a member's entries about other nodes, and answers a request. */
-  receive(from: string, { reply, version, stores }: StoreList): void {
+  receive(from: string, { reply, version, pair, stores }: StoreList): void {
     const isNewer = ({ peer, serial }: KnownStore): boolean =>
       peer !== this.#raft.id && serial > (this.#entries.get(peer)?.serial ?? -1)
     this.#add(stores.filter(isNewer))
-    if (!reply) this.#send(from, true, version, this.#ofMembers(from))
+    if (this.#entries.has(from)) this.#pairs.set(from, pair)
+    if (!reply) this.#send(from, true, version, this.state.entries)
     else if (this.#exchanges.has(from)) this.#exchangeWith(from).confirmed = version
+  }
+
+  /** Tells a former member which store it had. With an empty disk it would otherwise found the group again. */
+  answerStranger(from: string, { reply, version }: StoreList): void {
+    const entry = this.#entries.get(from)
+    if (!reply && entry !== undefined) this.#send(from, true, version, [entry])
   }
 
   /** Asks a peer outside the configuration what it knows. The request reveals only this node's entry. */
@@ -116,8 +155,12 @@ export class KnownStores {
   }
 
   tick(): void {
-    const { id, configuration } = this.#raft
+    const { id, log, configuration } = this.#raft
     this.#ticks++
+    const inPair = log.last > 0 && isPair(configuration) && configuration.voters.includes(id)
+    const partner = inPair ? configuration.voters.find((peer) => peer !== id) : undefined
+    if (partner !== this.#partner) this.#sendAgain()
+    this.#partner = partner
     if (isMember(configuration, id)) {
       for (const peer of members(configuration)) if (peer !== id) this.#exchangeWith(peer)
     }
@@ -131,7 +174,7 @@ export class KnownStores {
   #request(peer: string, exchange: Exchange): void {
     exchange.sentAt = this.#ticks
     exchange.backoff = Math.min(MAX_BACKOFF_TICKS, Math.max(1, 2 * exchange.backoff))
-    this.#send(peer, false, this.#version, this.#ofMembers(peer))
+    this.#send(peer, false, this.#version, this.state.entries)
   }
 
   #exchangeWith(peer: string): Exchange {
@@ -146,19 +189,20 @@ export class KnownStores {
     // Entries of removed members are kept while there is room, because they may be added again.
     for (const peer of this.#entries.keys()) {
       if (this.#entries.size <= MAX_KNOWN_STORES) break
-      if (peer !== this.#raft.id && !isMember(this.#raft.configuration, peer)) this.#entries.delete(peer)
+      if (peer === this.#raft.id || isMember(this.#raft.configuration, peer)) continue
+      this.#entries.delete(peer)
+      this.#pairs.delete(peer)
     }
-    this.#version++
-    for (const exchange of this.#exchanges.values()) exchange.backoff = Math.min(exchange.backoff, 1)
+    this.#sendAgain()
     this.#options.sink.push({ kind: 'save' })
   }
 
-  #ofMembers(receiver: string): KnownStore[] {
-    const { id, configuration } = this.#raft
-    return this.all.filter(({ peer }) => peer === id || peer === receiver || isMember(configuration, peer))
+  #sendAgain(): void {
+    this.#version++
+    for (const exchange of this.#exchanges.values()) exchange.backoff = Math.min(exchange.backoff, 1)
   }
 
   #send(to: string, reply: boolean, version: number, stores: readonly KnownStore[]): void {
-    this.#options.sink.push({ kind: 'send-stores', to, list: { reply, version, stores } })
+    this.#options.sink.push({ kind: 'send-stores', to, list: { reply, version, pair: to === this.#partner, stores } })
   }
 }

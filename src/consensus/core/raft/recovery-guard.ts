@@ -1,11 +1,11 @@
 /** Keeps Raft safe after a replica's data is restored or lost, or a group is rebuilt from a minority. */
 
-import type { KnownStore, StoreList } from '../../../../protocols/raft/messages.ts'
+import type { StoreList } from '../../../../protocols/raft/messages.ts'
 import type { Sink } from '../../../base/core/machine.ts'
 import { isMember, isPair, isVoter, members } from './configuration.ts'
-import { fencedEpoch, opensEpoch, predatesEpoch } from './epoch.ts'
+import { EPOCH_STEP, fencedEpoch, opensEpoch, predatesEpoch } from './epoch.ts'
 import { EpochElection, isRestoreNotice } from './epoch-election.ts'
-import { KnownStores, type KnownStoresEffect, type KnownStoresOptions } from './known-stores.ts'
+import { KnownStores, type KnownStoresEffect, type KnownStoresOptions, type KnownStoresState } from './known-stores.ts'
 import type { RaftView } from './raft.ts'
 import type { Message, MessageContent, MessageOf } from './types.ts'
 
@@ -91,8 +91,8 @@ export class RecoveryGuard {
     return this.#state
   }
 
-  get stores(): KnownStore[] {
-    return this.#stores.all
+  get stores(): KnownStoresState {
+    return this.#stores.state
   }
 
   get fenced(): boolean {
@@ -112,6 +112,7 @@ export class RecoveryGuard {
     }
     // A member with a new store needs an election before that store can be accepted.
     if (known && store !== undefined && !this.#stores.check(from, store) && kind !== 'timeout-now') return false
+    if (known && kind === 'vote' && message.pre) this.#epochElection.heard(message)
     if (predatesEpoch(message, this.#state.epoch)) {
       this.#onEarlierEpoch(message)
       return false
@@ -121,11 +122,12 @@ export class RecoveryGuard {
       this.#stores.askStranger(from)
       return false
     }
-    if (kind === 'vote' && message.pre) this.#epochElection.heard(message)
     if (isFromLeader(message)) this.#quietSince = this.#ticks
     if (kind === 'append' || kind === 'snapshot') this.#receivedEntries = true
     if (!this.#state.restored && this.#provesRollback(message)) this.#setRestored(true)
-    return this.#state.restored ? this.#admitWhileRestored(message) : !isRestoreNotice(message)
+    const admitted = this.#state.restored ? this.#admitWhileRestored(message) : !isRestoreNotice(message)
+    if (admitted && isFromLeader(message) && this.#raft.log.last === 0) this.#stores.setOrigin(store)
+    return admitted
   }
 
   /**
@@ -136,21 +138,26 @@ export class RecoveryGuard {
     const previous = this.#stores.contradiction(list)
     if (previous !== undefined && (known || this.#raft.log.last === 0)) {
       this.#stores.accept(previous)
-      this.#update({ restored: true })
+      if (this.#stores.isForeignTo(list)) this.#leaveForeignHistory(from)
+      else this.#update({ restored: true })
     } else if (previous !== undefined) this.#options.sink.push({ kind: 'conflict', peer: from })
     if (known) this.#stores.receive(from, list)
+    else this.#stores.answerStranger(from, list)
   }
 
   tick(): void {
-    const { id, role, log, applied, configuration } = this.#raft
+    const { role, log, applied } = this.#raft
     if (this.#state.restored && (log.term(applied) ?? 0) >= this.#trustedTerm) this.#setRestored(false)
     if (!this.#receivedEntries) this.#checkStalled()
     if (role === 'leader') this.#quietSince = this.#ticks
+    // An earlier store of this node with the group's entries is as good as a backup.
+    if (log.last > 0 && !this.fenced) this.#stores.supersede()
     this.#stores.tick()
     this.#epochElection.tick(this.#state.restored)
-    if (++this.#ticks % ANNOUNCE_TICKS !== 0 || this.fenced) return
-    if (!this.#state.restored) this.#fenceFormerMembers()
-    if (isVoter(configuration, id) && this.#trustedTerm === Infinity) this.#seekEpoch()
+    if (++this.#ticks % ANNOUNCE_TICKS !== 0) return
+    if (!this.#state.restored && !this.fenced) this.#fenceFormerMembers()
+    // A lost store may have had the newest log, so only an operator may decide to go on without it.
+    if (this.#trustedTerm === Infinity && !this.#stores.replaced) this.#seekEpoch()
   }
 
   /** This replica has started an epoch, and the snapshot is on disk. */
@@ -189,6 +196,16 @@ export class RecoveryGuard {
   #enterEpoch(epoch: number, announcer: string): void {
     const former = withFormerMembers(this.#state, members(this.#raft.configuration))
     this.#update({ epoch, announcer, former })
+  }
+
+  /**
+   * Nodes with empty disks have founded the group a second time. Both histories start with term 1, so Raft would take
+   * their entries for equal. A fence lets only the snapshot of an epoch replace this log.
+   */
+  #leaveForeignHistory(peer: string): void {
+    const epoch = Math.max(EPOCH_STEP, this.#raft.log.last + 1, this.#state.epoch)
+    this.#update({ restored: true, epoch, announcer: peer, former: [] })
+    this.#options.sink.push({ kind: 'conflict', peer })
   }
 
   // ---- restores ----------------------------------------------------------------------------------------------------
@@ -253,7 +270,8 @@ export class RecoveryGuard {
       this.#enterEpoch(vote.lastIndex, vote.from)
     } else {
       // With two voters, the other one took part in every election and every commit.
-      const isOnlyOther = isPair(configuration) && isVoter(configuration, vote.from)
+      const seemsPair = isPair(configuration) && isVoter(configuration, vote.from) && !replaced
+      const isOnlyOther = this.#stores.confirmsPair(vote.from) ?? seemsPair
       const isNewGroup = log.last === 0 && !this.#peersHaveEntries && !replaced
       if (this.fenced || !this.#isQuiet || !(isOnlyOther || isNewGroup)) return false
     }
@@ -261,19 +279,22 @@ export class RecoveryGuard {
     return true
   }
 
-  /** Announces a restore, and starts an epoch if this voter wins the `EpochElection`. */
+  /** Reveals the end of the log where Raft's own pre-votes do not, and starts an epoch if this voter wins. */
   #seekEpoch(): void {
-    const { id, term, log } = this.#raft
-    const { restored } = this.#state
-    if (!restored && !this.#epochElection.needed) return
-    const { others } = this.#epochElection
-    // The lost store may have had the newest log, so only an operator may decide to go on without it.
-    if (this.#stores.replaced && (others.length > 0 || log.last === 0)) return
-    const notice = { kind: 'vote', pre: true, force: true, lastIndex: log.last, lastTerm: log.lastTerm } as const
-    if (restored) for (const peer of others) this.#send(peer, term + 1, notice)
+    const { id, term, log, configuration } = this.#raft
+    const election = this.#epochElection
+    if (!this.#state.restored && !election.hasNotices) return
+    const { others } = election
+    const votes = isVoter(configuration, id)
+    // A fenced replica or a learner may be a voter in a newer configuration.
+    const force = this.#state.restored && votes
+    if (force || (election.hasNotices && (this.fenced || !votes))) {
+      const vote = { kind: 'vote', pre: true, force, lastIndex: log.last, lastTerm: log.lastTerm } as const
+      for (const peer of others) this.#send(peer, term + 1, vote)
+    }
     // A lone voter whose program names other voters has probably been joined by them since the backup.
     if (others.length === 0 && this.#options.founders.some((peer) => peer !== id)) return
-    if (this.#isQuiet && this.#epochElection.won) this.#options.sink.push({ kind: 'start-epoch' })
+    if (votes && !this.fenced && this.#isQuiet && election.won) this.#options.sink.push({ kind: 'start-epoch' })
   }
 
   get #isQuiet(): boolean {
