@@ -24,6 +24,9 @@ export class VolatileDisk implements Disk {
   /** Names on disk, except those with unsynced changes. */
   #names: Set<string> | undefined
   #unsynced: Renaming[] = []
+  /** The open handles of each file. Handles share the real file, which is closed once it has no name and no handle. */
+  readonly #handles = new Map<VolatileFile, number>()
+  #syncing: Promise<void> = Promise.resolve()
 
   constructor(disk: Disk, faults: DiskFaults = {}) {
     this.#disk = disk
@@ -67,13 +70,23 @@ export class VolatileDisk implements Disk {
     this.#unsynced.push({ kind: 'renamed', from, to })
   }
 
-  async sync(): Promise<void> {
+  sync(): Promise<void> {
+    return (this.#syncing = this.#syncing.then(() => this.#sync()))
+  }
+
+  async #sync(): Promise<void> {
     for (const change of this.#unsynced.splice(0)) {
       if (change.kind === 'made') await change.file.born(await this.#disk.open(change.name))
       else if (change.kind === 'removed') await this.#disk.remove(change.name)
       else await this.#disk.rename(change.from, change.to)
       // Apply in order, so that a kill leaves a prefix, as a journal would.
       await this.#disk.sync()
+    }
+    const named = new Set(this.#files.values())
+    for (const [file, handles] of this.#handles) {
+      if (handles > 0 || named.has(file) || this.#unsynced.length > 0) continue
+      this.#handles.delete(file)
+      await file.close()
     }
   }
 
@@ -83,6 +96,8 @@ export class VolatileDisk implements Disk {
 
   #handle(file: VolatileFile): DiskFile {
     const { syncFailure = 0 } = this.#faults
+    const count = (change: number): void => void this.#handles.set(file, (this.#handles.get(file) ?? 0) + change)
+    count(1)
     return {
       get size() {
         return file.size
@@ -91,7 +106,7 @@ export class VolatileDisk implements Disk {
       read: (at, length) => file.read(at, length),
       truncate: async (size) => file.truncate(size),
       sync: () => (Math.random() < syncFailure ? file.failSync(Math.random) : file.sync()),
-      close: () => file.close()
+      close: async () => count(-1)
     }
   }
 
