@@ -13,3 +13,5 @@ export type GroupEvent =
   | { kind: 'placement-orphaned'; group: string; agent: string; peer: string }
   /** Emitted on each member once per term, when it learns the leader. */
   | { kind: 'consensus-leader'; group: string; term: number; leader: string }
+  /** The voters or learners in this member's log have changed. */
+  | { kind: 'consensus-members'; group: string; voters: readonly string[]; learners: readonly string[] }

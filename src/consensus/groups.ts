@@ -173,6 +173,7 @@ export class ConsensusGroups implements OrderingGroups {
     const client = this.#driver.open(name, { voters, learners }, replica)
     this.#expirers.push(new LeaseExpirer(replica, clock))
     this.#reportLeaders(name, replica)
+    this.#reportMembers(name, replica)
     const parts: GroupComponents = {
       name,
       self,
@@ -220,6 +221,18 @@ export class ConsensusGroups implements OrderingGroups {
       if (leader === undefined || term === reported) return
       reported = term
       this.#components.emit({ kind: 'consensus-leader', group, term, leader })
+    })
+  }
+
+  #reportMembers(group: string, replica: GroupComponents['replica']): void {
+    let reported = replica.status().configuration
+    replica.onChange(() => {
+      const { configuration } = replica.status()
+      const { voters, learners } = configuration
+      if (replica.recovery === 'fenced') return
+      if (isSame(voters, reported.voters) && isSame(learners, reported.learners)) return
+      reported = configuration
+      this.#components.emit({ kind: 'consensus-members', group, voters, learners })
     })
   }
 

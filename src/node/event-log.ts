@@ -70,7 +70,7 @@ export class EventLog {
 
   write(event: NodeEvent): void {
     if (event.kind === 'peer-joined') this.#bootstrapFailures.clear()
-    const level = levelOf(event.kind)
+    const level = levelOf(event)
     if (LOG_LEVELS.indexOf(level) < this.#threshold) return
     if (this.#rateLimited && !this.#admit(event)) return
     const fields = fieldsOf(event)
@@ -89,7 +89,7 @@ export class EventLog {
     for (const [kind, { suppressed }] of this.#usage) {
       if (suppressed === 0) continue
       const message = `${kind}: the log's rate limit suppressed ${suppressed} more`
-      this.#tryLog(levelOf(kind), { kind: 'log-suppressed', event: kind, suppressed }, message)
+      this.#tryLog(levelOf({ kind }), { kind: 'log-suppressed', event: kind, suppressed }, message)
     }
     this.#usage.clear()
   }

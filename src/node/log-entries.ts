@@ -31,6 +31,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'circuit-closed': 'info',
   'overlay-changed': 'info',
   'consensus-leader': 'info',
+  'consensus-members': 'info',
   'pipeline-reconfigured': 'info',
   'certificate-reloaded': 'info',
   'authority-changed': 'info',
@@ -48,8 +49,9 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'member-recorded': 'debug'
 }
 
-export function levelOf(kind: NodeEvent['kind']): keyof Logger {
-  return LEVELS[kind] ?? 'warn'
+export function levelOf(event: { kind: NodeEvent['kind']; phase?: unknown }): keyof Logger {
+  if (event.kind === 'consensus-recovery' && event.phase === 'rejoined') return 'info'
+  return LEVELS[event.kind] ?? 'warn'
 }
 
 /** The event's fields, without its error and without application data. */

@@ -7,8 +7,10 @@ import { Counter, leaderOf } from './fixtures.ts'
 const WAIT = { timeout: 30_000 }
 const EVENTUAL = { consistency: 'eventual' } as const
 
+/** Leaves out `waiting`, which depends on how long a test lets the group wait. */
 function phases(site: OperatedGroup, i: number): string[] {
-  return site.events[i]!.flatMap((event) => (event.kind === 'consensus-recovery' ? [event.phase] : []))
+  const all = site.events[i]!.flatMap((event) => (event.kind === 'consensus-recovery' ? [event.phase] : []))
+  return all.filter((phase) => phase !== 'waiting')
 }
 
 /** Writes from the last node and lets every replica apply it. */
@@ -55,12 +57,17 @@ describe('restored voters', () => {
       await site.restart(0, 1)
       await site.mesh.advance(20_000)
       assert.deepEqual([phases(site, 0), phases(site, 1)], [['restored'], ['restored']])
+      const waiting = site.events[0]!.filter((event) => 'phase' in event && event.phase === 'waiting')
+      assert.equal(waiting.length, 1)
+      assert.match(JSON.stringify(waiting), new RegExp(`without their data: ${site.peers([2])[0]}\\. Start`))
       await site.restart(2)
       assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
       assert.ok((await site.groups[0]!.lock('other', WAIT)).token > token)
       const reports = site.events.flat().filter((event) => 'phase' in event && event.phase === 'recovered')
       assert.equal(reports.length, 1)
       assert.match(JSON.stringify(reports), /are lost\. Its log ended at index \d+/)
+      await site.mesh.advance(1_000)
+      assert.deepEqual(phases(site, 0), ['restored', 'rejoined'])
     })
   }
 
@@ -333,6 +340,8 @@ describe('voters with an empty disk', () => {
     await using site = await started(3, 2)
     await site.groups[2]!.changeVoters(site.peers([2, 3, 4]), WAIT)
     await write(site, 'new')
+    const reported = site.events[3]!.findLast(({ kind }) => kind === 'consensus-members')
+    assert.partialDeepStrictEqual(reported, { group: GROUP, voters: site.peers([2, 3, 4]), learners: [] })
     await site.restart(2, 3, 4)
     await erase(site, 0, 1)
     await site.mesh.advance(20_000)

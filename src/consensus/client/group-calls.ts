@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
 import { LeaderSearch } from '../core/raft/leader-search.ts'
-import { RECOVERY_MESSAGES } from '../replica/recovery.ts'
+import { explainRecovery } from '../replica/recovery.ts'
 import type { RecoveryStatus } from '../replica/types.ts'
 import { PendingRequest, type PendingRequestOwner } from './pending-request.ts'
 import { type Expiring, PendingWait } from './pending-wait.ts'
@@ -148,7 +148,7 @@ export class GroupCalls {
     const text = `no leader of ${group} answered in time`
     const recovery = this.#components.recovery()
     if (cause === undefined && recovery !== undefined) {
-      return new MeshError('ERR_NO_QUORUM', `${text}. ${RECOVERY_MESSAGES[recovery]}`, { details: { group, recovery } })
+      return new MeshError('ERR_NO_QUORUM', `${text}. ${explainRecovery(recovery)}`, { details: { group, recovery } })
     }
     if (cause === undefined) return new MeshError('ERR_NO_QUORUM', text, { details: { group } })
     const why = `${text}; the local replica is out of service: ${cause.message}`

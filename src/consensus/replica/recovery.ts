@@ -14,20 +14,25 @@ export interface RecoveryComponents extends RaftDriverComponents {
   sendStores(to: string, list: StoreList): void
 }
 
-export const RECOVERY_MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
-  restored:
-    "This node's data may be an older copy or may have been lost, so it does not vote until it has caught up. " +
-    'Start all other voters. If the group still has no leader, ' +
-    'run "phoenix consensus recover" on the node with the newest data.',
+const MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
+  restored: "This node's data may be an older copy or may have been lost, so it does not vote until it has caught up.",
+  waiting:
+    'Start every voter with its data. ' +
+    'If that is not possible, run "phoenix consensus recover" on the node with the newest data.',
   fenced:
-    "The group continues from another node's log. " +
-    'This node is a client until it gets that log. If it was removed, add it again with changeVoters().',
+    "The group continues from another node's log. This node is a client until it gets that log. " +
+    'If it was removed, add it again with "phoenix consensus add" or changeVoters().',
   rejoined: 'This node takes part in the group again.',
   recovered: "The group continues from this node's data. Any writes that this node did not have are lost.",
   conflict:
     'Another node has seen a different history of this group. ' +
     'If this node started with an empty disk, stop it and delete everything but identity.key from its data folder. ' +
     'Otherwise stop all members and run "phoenix consensus recover" on the node whose data you want to keep.'
+}
+
+/** Explains to a caller why a replica in this state may find no leader. */
+export function explainRecovery(status: RecoveryStatus): string {
+  return status === 'restored' ? `${MESSAGES.restored} ${MESSAGES.waiting}` : MESSAGES.fenced
 }
 
 /** Driver of `RecoveryGuard`: stores its state, keeps Raft from campaigning, starts epochs and reports events. */
@@ -126,6 +131,11 @@ export class Recovery {
       case 'start-epoch':
         void this.#startEpoch(this.#engine.view.configuration)
         break
+      case 'waiting': {
+        const missing = effect.peers.length === 0 ? '' : ` Absent or without their data: ${effect.peers.join(', ')}.`
+        this.#report('waiting', { message: `The group has no leader.${missing} ${MESSAGES.waiting}` })
+        break
+      }
       case 'conflict':
         this.#reportConflict(effect.peer)
         break
@@ -148,7 +158,7 @@ export class Recovery {
     this.#status = undefined
     engine.abstain(false)
     engine.input({ kind: 'campaign' })
-    this.#report('recovered', { message: `${RECOVERY_MESSAGES.recovered} Its log ended at index ${last}.` })
+    this.#report('recovered', { message: `${MESSAGES.recovered} Its log ended at index ${last}.` })
   }
 
   #save(): Promise<void> {
@@ -158,16 +168,11 @@ export class Recovery {
   }
 
   #refresh(): void {
-    const status = this.#currentStatus()
+    const { status } = this.#guard
     if (status === this.#status) return
     this.#status = status
     this.#engine.abstain(status !== undefined)
     this.#report(status ?? 'rejoined')
-  }
-
-  #currentStatus(): RecoveryStatus | undefined {
-    if (this.#guard.fenced) return 'fenced'
-    return this.#guard.state.restored ? 'restored' : undefined
   }
 
   #reportConflict(peer: string): void {
@@ -179,6 +184,6 @@ export class Recovery {
   #report(phase: RecoveryPhase, details?: { peer: string } | { message: string }): void {
     const { group, self, report } = this.#components
     if (!isMember(this.#engine.view.configuration, self)) return
-    report({ kind: 'consensus-recovery', group, phase, message: RECOVERY_MESSAGES[phase], ...details })
+    report({ kind: 'consensus-recovery', group, phase, message: MESSAGES[phase], ...details })
   }
 }

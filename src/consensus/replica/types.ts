@@ -83,7 +83,7 @@ export const DEFAULT_OPTIONS: ReplicaOptions = {
 /** Why a replica does not vote: its data is an older copy or was lost, or the group was recovered on another node. */
 export type RecoveryStatus = 'restored' | 'fenced'
 
-export type RecoveryPhase = RecoveryStatus | 'rejoined' | 'recovered' | 'conflict'
+export type RecoveryPhase = RecoveryStatus | 'waiting' | 'rejoined' | 'recovered' | 'conflict'
 
 export type ConsensusEvent =
   /**

@@ -25,7 +25,7 @@ export function reportEvent(event: NodeEvent, peer: string, reporter: Reporter):
   }
   // Observers learn of these backlogs from the metric reports.
   if (event.kind === 'jobs-waiting' && (event.reason === 'no-worker' || event.reason === 'busy')) return
-  const level = levelOf(event.kind)
+  const level = levelOf(event)
   if (level === 'warn' || level === 'error') reporter.log(logReportOf(event, peer, level))
 }
 

@@ -43,6 +43,11 @@ export class EpochElection {
     return [...peers].filter((peer) => peer !== id)
   }
 
+  /** The other voters that have not revealed their log lately. */
+  get silent(): string[] {
+    return this.others.filter((peer) => !this.#heard.has(peer))
+  }
+
   /** Whether an epoch is needed and this voter has the newest log. */
   get won(): boolean {
     return this.needed && this.others.every((peer) => this.#outranks(peer))

@@ -28,6 +28,8 @@ export type RecoveryEffect =
   | { readonly kind: 'save' }
   /** This voter has won the `EpochElection`. It must start an epoch with the same members. */
   | { readonly kind: 'start-epoch' }
+  /** The group has long had no leader. `peers` are the voters that are absent or have lost their data. */
+  | { readonly kind: 'waiting'; readonly peers: readonly string[] }
   /** The peer belongs to another history of the group, and cannot be fenced because it is no former member. */
   | { readonly kind: 'conflict'; readonly peer: string }
 
@@ -43,6 +45,8 @@ export const MAX_FORMER_MEMBERS = 1_024
 const ANNOUNCE_TICKS = 3
 /** Ticks without a leader or an unknown member after which a replica trusts its configuration. */
 const QUIET_TICKS = 15
+/** Ticks without a leader after which the operator is told. Several elections fit into them. */
+const WAITING_TICKS = 100
 /** Ticks after which a leader that sends no entries is taken to have none to send. */
 const STALLED_TICKS = 30
 
@@ -73,6 +77,8 @@ export class RecoveryGuard {
   readonly #epochElection: EpochElection
   /** The latest heartbeat. Its commit index is never above what this replica has acknowledged in its term. */
   #heartbeat: MessageOf<'heartbeat'> | undefined
+  /** The epoch that this replica has voted for. Its leader is about to send the snapshot. */
+  #votedEpoch = 0
   #peersHaveEntries = false
   #receivedEntries = false
   #stalledTicks = 0
@@ -93,6 +99,12 @@ export class RecoveryGuard {
 
   get stores(): KnownStoresState {
     return this.#stores.state
+  }
+
+  /** Why the replica must not campaign, if so. */
+  get status(): 'restored' | 'fenced' | undefined {
+    if (this.fenced) return this.#state.epoch === this.#votedEpoch ? 'restored' : 'fenced'
+    return this.#state.restored ? 'restored' : undefined
   }
 
   get fenced(): boolean {
@@ -154,6 +166,7 @@ export class RecoveryGuard {
     if (log.last > 0 && !this.fenced) this.#stores.supersede()
     this.#stores.tick()
     this.#epochElection.tick(this.#state.restored)
+    if (this.#ticks - this.#quietSince === WAITING_TICKS) this.#reportWaiting()
     if (++this.#ticks % ANNOUNCE_TICKS !== 0) return
     if (!this.#state.restored && !this.fenced) this.#fenceFormerMembers()
     // A lost store may have had the newest log, so only an operator may decide to go on without it.
@@ -267,6 +280,7 @@ export class RecoveryGuard {
     if (isRestoreNotice(vote)) return false
     const { replaced } = this.#stores
     if (opensEpoch(vote) && vote.lastIndex > log.last && !replaced) {
+      this.#votedEpoch = vote.lastIndex
       this.#enterEpoch(vote.lastIndex, vote.from)
     } else {
       // With two voters, the other one took part in every election and every commit.
@@ -295,6 +309,12 @@ export class RecoveryGuard {
     // A lone voter whose program names other voters has probably been joined by them since the backup.
     if (others.length === 0 && this.#options.founders.some((peer) => peer !== id)) return
     if (votes && !this.fenced && this.#isQuiet && election.won) this.#options.sink.push({ kind: 'start-epoch' })
+  }
+
+  #reportWaiting(): void {
+    if (this.fenced || !(this.#state.restored || this.#epochElection.hasNotices)) return
+    const own = this.#stores.replaced ? [this.#raft.id] : []
+    this.#options.sink.push({ kind: 'waiting', peers: [...own, ...this.#epochElection.silent] })
   }
 
   get #isQuiet(): boolean {
