@@ -11,12 +11,33 @@ const YOUNG_GENERATION_BYTES = 192 * MIB
 const HEAP_SHARE = 1 / 8
 /** Enough for a list of a million numbers. */
 const MIN_DEFAULT_BYTES = 16 * MIB
-/** Requests in flight may together take this many times the limit of one. */
+/** Requests in flight may together take this many times the default limit of one. */
 const IN_FLIGHT_FACTOR = 2
 
 /** The default of `limits.decodedBytes`: an eighth of the old generation, in whole MiB. */
 export function defaultDecodedBytes(heapLimit: number = getHeapStatistics().heap_size_limit): number {
   return Math.max(MIN_DEFAULT_BYTES, Math.floor(((heapLimit - YOUNG_GENERATION_BYTES) * HEAP_SHARE) / MIB) * MIB)
+}
+
+/** The most decoded data that the heap can bear, in one request or in several: a quarter of the old generation. */
+export function maxDecodedBytes(heapLimit?: number): number {
+  return IN_FLIGHT_FACTOR * defaultDecodedBytes(heapLimit)
+}
+
+/** The value of `--max-old-space-size` that bears this much decoded data. */
+export function heapMiBFor(decodedBytes: number): number {
+  // V8 may choose a smaller young generation than the one that is subtracted, so this adds it in full.
+  return Math.ceil(decodedBytes / IN_FLIGHT_FACTOR / MIB) / HEAP_SHARE + YOUNG_GENERATION_BYTES / MIB
+}
+
+/** Says what to change if the heap cannot bear this value of `limits.decodedBytes`. */
+export function heapProblem(decodedBytes: number, heapLimit?: number): string | undefined {
+  const max = maxDecodedBytes(heapLimit)
+  if (decodedBytes <= max) return undefined
+  return (
+    `limits.decodedBytes is ${Math.ceil(decodedBytes / MIB)} MiB, but the heap can bear only ${max / MIB} MiB. ` +
+    `Lower the limit, or raise the heap with NODE_OPTIONS=--max-old-space-size=${heapMiBFor(decodedBytes)}.`
+  )
 }
 
 /**
@@ -31,8 +52,8 @@ export class DecodeBudget implements DecodeLimit {
 
   constructor(decodedBytes: number) {
     this.decodedBytes = decodedBytes
-    // A low limit on one value is no reason to serve fewer requests.
-    this.capacity = IN_FLIGHT_FACTOR * Math.max(decodedBytes, defaultDecodedBytes())
+    // The heap decides how much may be in flight, whatever the limit on one value.
+    this.capacity = Math.max(decodedBytes, maxDecodedBytes())
   }
 
   /** Throws `ERR_OVERLOADED` if the requests in flight leave no room. */
@@ -41,7 +62,7 @@ export class DecodeBudget implements DecodeLimit {
       throw new MeshError(
         'ERR_OVERLOADED',
         `The decoded data of the requests in flight already takes ${this.#held} of ${this.capacity} bytes. ` +
-          'Retry later, or raise limits.decodedBytes on the receiver.'
+          'Retry later, or raise the heap of the receiver (--max-old-space-size).'
       )
     }
     this.#held += size

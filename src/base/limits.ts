@@ -46,8 +46,8 @@ export interface Limits {
   messageBytes: number
   /**
    * Maximum memory that the values of one message from outside the node may take once decoded, as estimated before
-   * decoding (`ERR_MESSAGE_TOO_LARGE`). Requests in flight may together take twice as much (`ERR_OVERLOADED`). Stored
-   * and committed data is never limited. Default: an eighth of the heap, and at least 16 MiB.
+   * decoding (`ERR_MESSAGE_TOO_LARGE`). Stored and committed data is never limited. A node does not start with more
+   * than a quarter of the heap (`ERR_CONFIG`). Default: an eighth of the heap, and at least 16 MiB.
    */
   decodedBytes: number
   /** Maximum bytes queued for one link (`ERR_QUEUE_FULL`). An empty queue always accepts one message. Default 8 MiB. */

@@ -81,6 +81,7 @@ export function operationsOf(node: Node): Operations {
     ...dashboardOperations(node, sender),
     ...mcpOperations(node, sender),
     info: () => infoOf(node),
+    decodedBytes: () => node.config.limits.decodedBytes,
     counters: () => node.counters(),
     metrics: () => node.metrics(),
     peers: () =>

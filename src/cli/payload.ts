@@ -2,28 +2,77 @@
 
 import { readFile } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
+import { estimateSize } from '../../protocols/envelope/decoded-size/check.ts'
 import { parseText } from '../../protocols/envelope/json.ts'
-import { MeshError } from '../../protocols/errors.ts'
+import { MeshError, propertyOf } from '../../protocols/errors.ts'
+import { heapMiBFor, maxDecodedBytes } from '../base/decode-budget.ts'
 import { decodeText } from '../system/text-file.ts'
 import type { Output } from './output.ts'
+import type { Session } from './session.ts'
 
 /** A node's default message size limit. */
 const MAX_PAYLOAD_BYTES = 16 * 2 ** 20
+/** Shorter input cannot fill a heap. */
+const UNCHECKED_LENGTH = 2 ** 16
+
+/** Returns the data. Long JSON is decoded only now, and only if the session's node would accept it. */
+export type Payload = (session: Pick<Session, 'call'>) => Promise<unknown>
 
 /**
  * `argument` is a literal, `@file` or `-`. A `.json` file must be JSON. Other content is JSON if it parses, otherwise
  * text, and bytes if it is not Unicode.
  */
-export async function payload(argument: string | undefined, stdin: Readable, output: Output): Promise<unknown> {
-  if (argument === undefined) return null
-  if (argument !== '-' && !argument.startsWith('@')) return jsonOrText(argument, output)
+export async function payload(argument: string | undefined, stdin: Readable, output: Output): Promise<Payload> {
+  if (argument === undefined) return async () => null
+  if (argument !== '-' && !argument.startsWith('@')) return bounded(argument, () => jsonOrText(argument, output))
   const path = argument.slice(1)
   const bytes = await (argument === '-' ? drain(stdin) : fileBytes(path))
   const text = textOf(bytes)
-  if (/\.json$/i.test(path)) return jsonFile(path, text)
-  if (text !== undefined) return jsonOrText(text, output)
+  if (/\.json$/i.test(path)) return bounded(text ?? '', () => jsonFile(path, text))
+  if (text !== undefined) return bounded(text, () => jsonOrText(text, output))
   output.note('sent as bytes because it is not UTF-8 text')
-  return bytes
+  return async () => bytes
+}
+
+function bounded(text: string, decode: () => unknown): Payload {
+  if (text.length <= UNCHECKED_LENGTH || !startsAsJson(text)) {
+    const data = decode()
+    return async () => data
+  }
+  return async (session) => {
+    checkSize(Buffer.from(text), await limitOf(session))
+    return decode()
+  }
+}
+
+/** Text that fails this test, such as a log file, is not limited: parsing it stops before many values are built. */
+function startsAsJson(text: string): boolean {
+  try {
+    parseText(text.slice(0, UNCHECKED_LENGTH).replaceAll('\n', ' '))
+    return true
+  } catch (error) {
+    // The cut may split a token, whose start is then reported.
+    return !(Number((error as MeshError).details?.column) < UNCHECKED_LENGTH - 16)
+  }
+}
+
+/** Older nodes and temporary nodes set no limit on a command's data. */
+async function limitOf(session: Pick<Session, 'call'>): Promise<number> {
+  try {
+    return ((await session.call('decodedBytes', null)) as number | null) ?? Number.POSITIVE_INFINITY
+  } catch (error) {
+    if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return Number.POSITIVE_INFINITY
+    throw error
+  }
+}
+
+function checkSize(json: Uint8Array, nodeLimit: number): void {
+  const size = estimateSize(json, 'json', nodeLimit)
+  if (size <= maxDecodedBytes()) return
+  const message =
+    `The data has too many values for this command's heap: decoding it would take ${size} bytes. ` +
+    `Send it in smaller parts, or run the command with NODE_OPTIONS=--max-old-space-size=${heapMiBFor(size)}.`
+  throw new MeshError('ERR_MESSAGE_TOO_LARGE', message)
 }
 
 function jsonOrText(text: string, output: Output): unknown {

@@ -7,8 +7,11 @@ import { operationsOf } from './operations.ts'
  * Opens the control socket for `phoenix start`, before the node is created. Commands wait until `answer` is called,
  * so they find the agents registered. Rejects with `ERR_CONFIG` if another node is running on the folder.
  */
-export async function openControlSocket(dataDir: string): Promise<ControlServer & { answer(node: Node): void }> {
+export async function openControlSocket(
+  dataDir: string,
+  decodedBytes?: number
+): Promise<ControlServer & { answer(node: Node): void }> {
   const operations = Promise.withResolvers<Operations>()
-  const server = await serveControl(dataDir, () => operations.promise)
+  const server = await serveControl(dataDir, () => operations.promise, decodedBytes)
   return { ...server, answer: (node) => operations.resolve(operationsOf(node)) }
 }

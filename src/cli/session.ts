@@ -4,6 +4,7 @@ import { bootstrapFile } from '../membership/bootstrap.ts'
 import type { Node } from '../node/node.ts'
 import { isLocked } from '../storage/folder-lock.ts'
 import { connectControl } from '../system/control/client.ts'
+import type { Operations } from '../system/control/types.ts'
 import type { Cli } from './cli.ts'
 import { operationsOf } from './operations.ts'
 import { dataOf } from './settings/data-folder.ts'
@@ -108,7 +109,8 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT_MS): P
 }
 
 export function localSession(node: Node, commandSignal: AbortSignal): Session {
-  const operations = operationsOf(node)
+  // The limit does not apply to a node's own messages.
+  const operations: Operations = { ...operationsOf(node), decodedBytes: () => null }
   return {
     // A JSON round trip makes the result identical to one from the control socket.
     call: async (name, params, signal = commandSignal) =>

@@ -5,6 +5,7 @@
  */
 
 import { getHeapSpaceStatistics } from 'node:v8'
+import { Cost } from '../../protocols/envelope/decoded-size/meter.ts'
 import { MAX_DEPTH } from '../../protocols/envelope/kinds.ts'
 
 /** Containers with at most this many values, at any depth, are read directly. */
@@ -35,11 +36,24 @@ export function countValues(value: unknown, onLarge?: (container: object) => voi
   return count
 }
 
+/** Estimates the memory of data that `countValues` could count, as `limits.decodedBytes` does but without the keys. */
+export function sizeOf(value: unknown): number {
+  if (typeof value === 'string') return Cost.text
+  if (!isContainer(value)) return typeof value === 'number' && !Number.isInteger(value) ? Cost.number : Cost.slot
+  let size: number = Array.isArray(value) ? Cost.list : Cost.object
+  if (Array.isArray(value)) for (const item of value) size += sizeOf(item)
+  else for (const key in value) size += sizeOf(value[key])
+  return size
+}
+
+/** Whether a validator must be stopped, given how far it has grown the heap and the heap's use, both in bytes. */
+export type IsExcessive = (growth: number, used: number) => boolean
+
 /** Watches one validation. `finish` must be called when it ends. */
 export class HeapWatch {
   /** Whether the validator was stopped. Its result or error then means nothing. */
   isExceeded = false
-  readonly #allowance: number
+  readonly #isExcessive: IsExcessive
   readonly #proxies = new Map<unknown, object>()
   readonly #targets = new Map<unknown, object>()
   readonly #handler: ProxyHandler<object> = { get: (target, key) => this.#read(target as Container, key) }
@@ -47,9 +61,8 @@ export class HeapWatch {
   /** The lowest heap use seen in this synchronous run. Other work may grow the heap between runs. */
   #baseline: number | undefined
 
-  /** `allowance` is how far the heap may grow, in bytes. */
-  constructor(allowance: number) {
-    this.#allowance = allowance
+  constructor(isExcessive: IsExcessive) {
+    this.#isExcessive = isExcessive
   }
 
   /** Returns a view of the data that calls `step` as it is read. Reading it is about ten times slower. */
@@ -91,7 +104,7 @@ export class HeapWatch {
       })
     }
     this.#baseline = Math.min(this.#baseline ?? used, used)
-    this.isExceeded ||= used - this.#baseline > this.#allowance
+    this.isExceeded ||= this.#isExcessive(used - this.#baseline, used)
   }
 
   /** Replaces proxies in place. `open` holds the ancestors, since a transform may build a cycle. */

@@ -2,15 +2,18 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { propertyOf } from '../../protocols/errors.ts'
-import { defaultDecodedBytes } from '../base/decode-budget.ts'
+import { maxDecodedBytes } from '../base/decode-budget.ts'
 import { isThenable } from '../messaging/trace-context.ts'
-import { countValues, HeapWatch } from './heap-watch.ts'
+import { countValues, HeapWatch, type IsExcessive, sizeOf } from './heap-watch.ts'
 import { isStepped, isZod, type Run, runZod } from './zod-runner.ts'
 
 type Result = StandardSchemaV1.Result<unknown>
 
-/** How far a validator may grow the heap: a quarter of it, which is room for two copies of the largest input. */
-const ALLOWANCE = 2 * defaultDecodedBytes()
+/** How far any validator may grow the heap: a quarter of it. */
+const ALLOWANCE = maxDecodedBytes()
+/** With a raised `limits.decodedBytes`, valid data needs more: this many copies, while the heap stays below 85%. */
+const COPIES = 2
+const MAX_HEAP_USE = 0.85 * 4 * ALLOWANCE
 /** An empty object can cause an issue for each required field. This allows for ten. */
 const ISSUE_BYTES_PER_VALUE = 4_096
 /** Data with fewer values is validated as it is. */
@@ -18,7 +21,9 @@ const MAX_UNWATCHED_VALUES = Math.min(ALLOWANCE / ISSUE_BYTES_PER_VALUE, 65_536)
 
 /** The only issue of a validation that was stopped. */
 export const STOPPED: StandardSchemaV1.Issue = {
-  message: `validation was stopped after it took ${ALLOWANCE} bytes of memory. The data probably has very many issues`
+  message:
+    `validation was stopped after it took more than ${ALLOWANCE} bytes of memory. The data probably has very many issues. ` +
+    'If it is valid, send it in smaller parts or raise the heap of the receiver (--max-old-space-size)'
 }
 
 /** Large data is validated only up to its first issue if the validator can stop there. */
@@ -29,7 +34,7 @@ export function runValidator(schema: StandardSchemaV1, data: unknown): Result | 
 }
 
 function runWatched(schema: StandardSchemaV1, data: unknown, needsView: boolean): Result | Promise<Result> {
-  const watch = new HeapWatch(ALLOWANCE)
+  const watch = new HeapWatch(limitFor(data))
   const settled = (result: Result): Result => {
     const value = watch.finish(result.issues ? undefined : result.value)
     if (watch.isExceeded) return { issues: [STOPPED] }
@@ -49,6 +54,12 @@ function runWatched(schema: StandardSchemaV1, data: unknown, needsView: boolean)
   } catch (error) {
     return failed(error)
   }
+}
+
+/** Decides when the validation of `data` is stopped. */
+export function limitFor(data: unknown): IsExcessive {
+  let size: number | undefined
+  return (growth, used) => growth > ALLOWANCE && (used > MAX_HEAP_USE || growth > COPIES * (size ??= sizeOf(data)))
 }
 
 interface ValibotSchema {

@@ -1,3 +1,5 @@
+import { MeshError } from '../../protocols/errors.ts'
+import { heapProblem } from '../base/decode-budget.ts'
 import type { Disk } from '../base/ports.ts'
 import { IDENTITY_FILE, loadIdentity, seedOf } from '../network/identity.ts'
 import { createLibp2pNetwork } from '../network/network.ts'
@@ -48,6 +50,9 @@ export async function createNodeOn(
   isLoading?: () => boolean
 ): Promise<Node> {
   const given = resolveConfig(options)
+  // Not part of `resolveConfig`, because commands with a smaller heap than the node's read the same settings.
+  const problem = heapProblem(given.limits.decodedBytes)
+  if (problem !== undefined) throw new MeshError('ERR_CONFIG', problem, { details: { key: 'limits.decodedBytes' } })
   const { passphrase, ...security } = given.security
   const { authority } = given
   const rules = typeof authority === 'string' ? await openRules(authority) : undefined
@@ -70,7 +75,7 @@ export async function createNodeOn(
     tcp: config.transports.tcp,
     quic: config.transports.quic
   })
-  const { dataDir } = config
+  const { dataDir, limits } = config
   const gateways = await gatewaysOf(config, systemRng)
   const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng }, otel)
   const platform = {
@@ -86,7 +91,10 @@ export async function createNodeOn(
     logging,
     isLoading,
     // `phoenix start` opens the control socket itself, and answers once it has loaded its agents.
-    control: dataDir === undefined || isLoading ? undefined : (node: Node) => serveCommands(dataDir, node),
+    control:
+      dataDir === undefined || isLoading
+        ? undefined
+        : (node: Node) => serveCommands(dataDir, node, limits.decodedBytes),
     identity: new HostKey(seedOf(identity))
   }
   if (dataDir === undefined) return assemble(config, platform, network.libp2p)

@@ -4,9 +4,20 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { runValidator } from '../../src/contracts/run-validator.ts'
+import { maxDecodedBytes } from '../../src/base/decode-budget.ts'
+import { limitFor, runValidator } from '../../src/contracts/run-validator.ts'
 
 describe('runValidator with large data', () => {
+  it('allows two copies of data that a raised limit admits, until the heap is nearly full', () => {
+    const max = maxDecodedBytes()
+    const row = new Array(1_024).fill('text')
+    const isExcessive = limitFor(new Array(Math.ceil((0.75 * max) / (32 * row.length))).fill(row))
+    assert.equal(isExcessive(1.4 * max, 3 * max), false)
+    assert.equal(isExcessive(1.6 * max, 3 * max), true)
+    assert.equal(isExcessive(1.4 * max, 3.5 * max), true)
+    assert.deepEqual([limitFor(row)(max, 4 * max), limitFor(row)(max + 1, max + 1)], [false, true])
+  })
+
   const large = (): { items: number[] } => ({ items: new Array(70_000).fill(1) })
 
   it('gives the output of the Standard Schema, without proxies', async () => {

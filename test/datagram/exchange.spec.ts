@@ -41,6 +41,27 @@ function crossed(mesh: Mesh, from = 0): number {
 }
 
 describe('datagrams between two hosts', () => {
+  it('fail only the request, reply or message that exceeds limits.decodedBytes', async () => {
+    const low = { limits: { decodedBytes: '1MiB' } } as const
+    await using it = await pair({ nodes: [low, low] })
+    // Under 1,000 bytes on the wire, and 1.2 MB once decoded.
+    const sparse = new Array(100).fill({ 999: 0 })
+    await it.mesh.nodes[1]!.agent('sparse', { handle: { echo: () => sparse } })
+    await it.mesh.advance(1_000)
+    const calls: (() => Promise<unknown>)[] = [
+      () => it.asker.request('worker', sparse, REALTIME),
+      () => it.asker.request('sparse', 1, REALTIME),
+      () => it.asker.send('worker', sparse, { latency: 'realtime' })
+    ]
+    for (const call of calls) {
+      const from = it.mesh.trace.lines.length
+      await assert.rejects(it.mesh.run(call()), { code: 'ERR_MESSAGE_TOO_LARGE', message: /limits\.decodedBytes/ })
+      assert.ok(crossed(it.mesh, from) >= 2)
+    }
+    assert.equal((await it.asker.send('worker', 1, { latency: 'realtime' })).transport, 'datagram')
+    assert.deepEqual([it.heard, [...it.handled.keys()]], [[1], [-1]])
+  })
+
   it('carry requests, replies and messages without a stream', async () => {
     await using it = await pair()
     const from = it.mesh.trace.lines.length

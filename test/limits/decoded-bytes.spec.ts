@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { writeFile } from 'node:fs/promises'
+import { createConnection } from 'node:net'
 import { join } from 'node:path'
 import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { heapProblem, maxDecodedBytes } from '../../src/base/decode-budget.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
+import { connectControl } from '../../src/system/control/client.ts'
+import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { http2Node } from '../kit/http2-node.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
@@ -31,6 +38,123 @@ describe('limits.decodedBytes', function () {
       assert.equal((await fromLow.request('high', WIDE, PATIENT)).data, WIDE.length)
     })
   }
+
+  it('refuses a value that the heap cannot bear, and names a heap that can', async () => {
+    const MIB = 2 ** 20
+    const advice = /limits\.decodedBytes is \d+ MiB.*--max-old-space-size=(\d+)/
+    await assert.rejects(createNode({ limits: { decodedBytes: maxDecodedBytes() + 1 } }), {
+      code: 'ERR_CONFIG',
+      message: advice
+    })
+    assert.equal(heapProblem(128 * MIB, (512 + 192) * MIB), undefined)
+    for (const limit of [128 * MIB + 1, 320 * MIB, 4_001 * MIB]) {
+      const needed = Number(advice.exec(heapProblem(limit, (512 + 192) * MIB)!)![1])
+      assert.equal(heapProblem(limit, needed * MIB), undefined)
+    }
+    await using folder = await temporaryFolder()
+    const { code, stdout } = await within(['doctor', '--data', folder.path], {
+      PHOENIX_LIMITS_DECODED_BYTES: '1000GiB'
+    })
+    assert.equal(code, 1)
+    assert.match(stdout, advice)
+  })
+
+  it('applies to the data of every command, and fails only that call on the control socket', async () => {
+    await using folder = await temporaryFolder()
+    await using node = await createNode({ ...LOW, dataDir: folder.path })
+    await serve(node, 'low')
+    const file = join(folder.path, 'wide.json')
+    await writeFile(file, JSON.stringify(WIDE))
+    for (const command of [
+      'send low',
+      'request low',
+      'gather low',
+      'explain low',
+      'publish news',
+      'gossip spread news',
+      'gossip map map key'
+    ]) {
+      const { code, stderr } = await within([...command.split(' '), `@${file}`, '--data', folder.path])
+      assert.match(stderr, /limits\.decodedBytes.*--max-old-space-size/, command)
+      assert.equal(code, 1)
+    }
+    await using client = (await connectControl(folder.path))!
+    const request = (data: unknown) =>
+      client.call('request', { agent: 'low', data, options: { type: 'count', ...PATIENT } })
+    for (const data of [WIDE, [1n, ...WIDE]]) await assert.rejects(request(data), TOO_LARGE)
+    assert.partialDeepStrictEqual(await request(WIDE.slice(0, 10_000)), { data: 10_000 })
+    const lines = client.stream('mcpServe', { expose: ['low'] })
+    const line = JSON.stringify({
+      jsonrpc: '2.0',
+      id: 1,
+      method: 'tools/call',
+      params: { name: 'low', arguments: { WIDE } }
+    })
+    await client.call('mcpInput', { id: (await lines.next()).value, line })
+    assert.match(String((await lines.next()).value), TOO_LARGE.message)
+  })
+
+  it('reports each 413 once, and no protocol error if the client then stops its upload', async () => {
+    const transports = { http2: { listen: '127.0.0.1:0' } }
+    await using node = await createNode({
+      ...LOW,
+      transports,
+      mcp: { expose: ['low'] },
+      a2a: { expose: ['low'] },
+      logger: false
+    })
+    await serve(node, 'low')
+    const refusals: string[] = []
+    void (async () => {
+      for await (const event of node.events()) if (event.kind === 'refused') refusals.push(JSON.stringify(event))
+    })()
+    const url = node.endpoints[0]!
+    const { host, hostname, port } = new URL(url)
+    const socket = createConnection(Number(port), hostname)
+    socket.write(`POST /topics/news HTTP/1.1\r\nhost: ${host}\r\ncontent-length: 20000000\r\n\r\n[`)
+    assert.match(String(await once(socket, 'data')), /^HTTP\/1.1 413/)
+    await once(socket.end(), 'close')
+    assert.equal(node.counters().outsidersRefused, 1)
+    for (const path of ['/agents/low/requests?type=count', '/a2a/low', '/mcp']) {
+      const before = refusals.length
+      const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream;q=0' }
+      const response = await fetch(url + path, { method: 'POST', headers, body: JSON.stringify(WIDE) })
+      assert.equal(response.status, 413)
+      assert.match(await response.text(), /limits\.decodedBytes.*--max-old-space-size/)
+      await until('the event', () => refusals.slice(before).some((event) => TOO_LARGE.message.test(event)))
+    }
+    assert.equal(node.counters().outsidersRefused, 4)
+    assert.match(refusals[0]!, /ERR_MESSAGE_TOO_LARGE.*The body exceeds/)
+  })
+
+  it("refuses a pipeline's item and result, and processes the next item", async () => {
+    await using mesh = await meshOf({}, LOW)
+    const [high, low] = mesh.nodes
+    await serve(low, 'low')
+    await high.agent('high', { handle: { '*': ({ data }) => WIDE.slice(0, data) } })
+    const cases = [
+      [high, 'low', WIDE, [1], 1],
+      [low, 'high', WIDE.length, 0, []]
+    ] as const
+    for (const [node, agent, refused, accepted, result] of cases) {
+      await using pipeline = await node.pipeline(agent, { stages: [{ name: 'only', agent, ...PATIENT }] })
+      await assert.rejects(Array.fromAsync(pipeline.process([refused])), (error: Error) =>
+        TOO_LARGE.message.test(String(error.cause))
+      )
+      assert.deepEqual(await Array.fromAsync(pipeline.process([accepted])), [result])
+    }
+  })
+
+  needs('openssl').it('refuses the reply of an HTTP peer', async () => {
+    const { node: far, url, trust } = await http2Node()
+    await using _far = far
+    await far.agent('far', { handle: { '*': ({ data }) => WIDE.slice(0, data) } })
+    await using node = await createNode({ ...LOW, transports: { http2: { peers: { [url]: { ca: trust.ca } } } } })
+    const asker = await node.agent('asker')
+    const target = { name: 'far', peer: url }
+    await assert.rejects(asker.request(target, WIDE.length, PATIENT), TOO_LARGE)
+    assert.deepEqual((await asker.request(target, 1, PATIENT)).data, [{}])
+  })
 
   it('refuses an encrypted publication', async () => {
     await using mesh = await meshOf({}, LOW)

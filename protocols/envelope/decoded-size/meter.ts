@@ -120,7 +120,8 @@ function tooLarge(limit: number): MeshError {
   return new MeshError(
     'ERR_MESSAGE_TOO_LARGE',
     `The data has too many values: decoding it would take more than ${limit} bytes of memory (limits.decodedBytes). ` +
-      'Send it in smaller parts, or raise that limit on the receiver.',
+      'Send it in smaller parts, or raise the heap of the receiver (--max-old-space-size). ' +
+      'The limit is an eighth of the heap by default, and can be set to a quarter.',
     { details: { key: 'limits.decodedBytes', limit } }
   )
 }

@@ -1,5 +1,5 @@
 import { dataFolder, identity, storedData } from './folder.ts'
-import { clock, nodeVersion, openFiles } from './machine.ts'
+import { clock, heap, nodeVersion, openFiles } from './machine.ts'
 import { bootstrap, ports, reachability } from './network.ts'
 import { secrets } from './secrets.ts'
 import type { Check } from './types.ts'
@@ -8,6 +8,7 @@ import type { Check } from './types.ts'
 export const checks: readonly Check[] = [
   nodeVersion,
   clock,
+  heap,
   openFiles,
   dataFolder,
   identity,

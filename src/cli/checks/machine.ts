@@ -1,5 +1,6 @@
-/** `phoenix doctor` checks of the Node.js version, the clock and the open file limit. */
+/** `phoenix doctor` checks of the Node.js version, the clock, the heap and the open file limit. */
 
+import { heapProblem } from '../../base/decode-budget.ts'
 import { versionProblem } from '../../system/node-version.ts'
 import { type Check, failure, ok, warning } from './types.ts'
 
@@ -19,6 +20,12 @@ export const clock: Check = () => {
   const found = new Date(now).toISOString()
   if (now >= EARLIEST) return [ok('clock', found)]
   return [failure('clock', found, 'set the clock (NTP): deadlines and record expiry depend on it')]
+}
+
+export const heap: Check = ({ limits: { decodedBytes } }) => {
+  const problem = heapProblem(decodedBytes)
+  if (problem !== undefined) return [failure('heap', 'too small for limits.decodedBytes', problem)]
+  return [ok('heap', `enough for limits.decodedBytes of ${Math.ceil(decodedBytes / 2 ** 20)} MiB`)]
 }
 
 export const openFiles: Check = () => {

@@ -48,11 +48,12 @@ export const explain: Register = (program, cli) => {
       if (isTooMuch || [agent, topic, sent].filter((one) => one !== undefined).length !== 1) {
         throw new MeshError('ERR_USAGE', 'explain needs exactly one of: an agent name, --topic <topic> or --sent <id>')
       }
-      const data = size === undefined ? await payload(argument, cli.stdin, output) : 'x'.repeat(size)
+      const read = size === undefined ? await payload(argument, cli.stdin, output) : () => 'x'.repeat(size)
       const options = { type, key, priority, consistency, latency, delivery }
       await using session = await (sent === undefined
         ? openSession(cli, flags)
         : openRunningSession(cli, flags, 'phoenix explain --sent'))
+      const data = await read(session)
       const asked = (): Promise<unknown> => {
         if (sent !== undefined) return session.call('explainSent', { id: sent })
         if (topic !== undefined) return session.call('explainPublication', { topic, data, options })

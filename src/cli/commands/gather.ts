@@ -33,9 +33,10 @@ export const gather: Register = (program, cli) => {
     )
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const data = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, output)
       const options = { type: flags.type, timeout: flags.timeout }
       await using session = await openSession(cli, flags)
+      const data = await read(session)
       const codes: string[] = []
       let total = 0
       for await (const answer of session.stream('gather', { agent, data, options }) as AsyncIterable<Answer>) {

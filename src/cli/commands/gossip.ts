@@ -39,8 +39,9 @@ export const gossip: Register = (program, cli) => {
     .addHelpText('after', `\nExamples:\n  $ phoenix gossip spread config.changed '{"limit":40}'`)
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const data = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, output)
       await using session = await openSession(cli, flags)
+      const data = await read(session)
       const { ttl, fanout } = flags
       const result = (await session.call('gossipSpread', { topic, data, ttl, fanout })) as { id: string }
       output.value(result, `spread ${result.id} to ${topic}`)
@@ -78,10 +79,11 @@ export const gossip: Register = (program, cli) => {
       }
       if (flags.watch && key !== undefined)
         throw new MeshError('ERR_USAGE', '--watch follows the whole map and cannot be used with a key')
-      const value = argument === undefined ? undefined : await payload(argument, cli.stdin, new Output(cli, flags))
+      const read = argument === undefined ? undefined : await payload(argument, cli.stdin, new Output(cli, flags))
       await using session = await openSession(cli, flags)
       if (flags.watch) await watch(cli, flags, session, name)
       else {
+        const value = await read?.(session)
         const found = await session.call('gossipMap', { name, key, value, delete: flags.delete })
         new Output(cli, flags).value(found, textOf(found as Entry[] | Entry))
       }

@@ -29,9 +29,10 @@ export const publish: Register = (program, cli) => {
     )
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const data = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, output)
       const { type, waitFor, timeout, durable } = flags
       await using session = await openSession(cli, flags)
+      const data = await read(session)
       const evidence = (await session.call('publish', {
         topic,
         data,

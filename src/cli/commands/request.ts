@@ -30,12 +30,13 @@ export const request: Register = (program, cli) => {
     .addHelpText('after', EXAMPLES)
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const data = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, output)
       const { type, key, timeout, peer, instance } = flags
       const traceId = flags.trace ? randomHex(16) : undefined
       const trace = traceId && { traceparent: `00-${traceId}-${randomHex(8)}-01` }
-      const params = { agent, peer, instance, data, options: { type, key, timeout, trace } }
       await using session = await openSession(cli, flags)
+      const data = await read(session)
+      const params = { agent, peer, instance, data, options: { type, key, timeout, trace } }
       try {
         const replies = flags.stream ? session.stream('stream', params) : [await session.call('request', params)]
         for await (const reply of replies) output.reply(reply as { data: unknown })

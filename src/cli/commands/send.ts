@@ -44,7 +44,7 @@ export const send: Register = (program, cli) => {
     )
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const data = await payload(argument, cli.stdin, output)
+      const read = await payload(argument, cli.stdin, output)
       const { type, id, key, peer, instance, delivery, durable, priority, ttl, timeout, delay, at } = flags
       const options = {
         type,
@@ -63,6 +63,7 @@ export const send: Register = (program, cli) => {
       await using session = await (scheduled
         ? openRunningSession(cli, flags, 'A send with --delay or --at')
         : openSession(cli, flags))
+      const data = await read(session)
       const receipts = (await session.call('send', { agent, peer, instance, data, options })) as Receipt | Receipt[]
       output.value(receipts, [receipts].flat().map(line).join('\n'))
     })

@@ -78,7 +78,8 @@ async function run(
   { options, config, agents }: Settings,
   drainTimeout: number
 ): Promise<void> {
-  await using control = config.dataDir === undefined ? undefined : await openControlSocket(config.dataDir)
+  await using control =
+    config.dataDir === undefined ? undefined : await openControlSocket(config.dataDir, config.limits.decodedBytes)
   const { createLoadingNode } = await import('../../node/create.ts')
   const { jsonLogger, textLogger } = await import('../../telemetry/log.ts')
   const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)

@@ -107,7 +107,8 @@ export class TaskTable {
     let running = 0
     for (const record of this.#records.values()) if (isWorking(record)) running += record.decodedBytes ?? 0
     if (running === 0 || running + size <= this.limits.decodedBytes / 2) return
-    throw new MeshError('ERR_LIMIT', 'Running tasks hold too much data. Retry later, or raise limits.decodedBytes.')
+    const advice = 'Retry later, or raise the heap (--max-old-space-size), and with it the default limits.decodedBytes.'
+    throw new MeshError('ERR_LIMIT', `Running tasks hold too much data. ${advice}`)
   }
 
   async save(record: TaskRecord, kind?: WriteKind): Promise<void> {

@@ -20,6 +20,7 @@ export interface HttpExchangeHost {
   hold(bytes: number): boolean
   release(bytes: number): void
   ended(exchange: HttpExchange): void
+  refused(exchange: HttpExchange, error: MeshError): void
 }
 
 /**
@@ -151,6 +152,11 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     }
     this.sendResponse(status, headers, body)
     this.#answered()
+  }
+
+  /** Tells the operator that the request is about to be answered with status 413. */
+  reportTooLarge(reason: string): void {
+    if (!this.over) this.#host.refused(this, new MeshError('ERR_MESSAGE_TOO_LARGE', reason))
   }
 
   /** Sends the headers of a streamed response. */

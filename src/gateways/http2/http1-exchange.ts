@@ -21,6 +21,8 @@ export class Http1Session extends InboundSession {
   /** Bytes received when the last exchange ended. */
   #consumed = 0
   #closing = false
+  /** Whether a request was answered while its body was still arriving. No other request follows it. */
+  isAnsweredEarly = false
 
   constructor(socket: Socket, callers: Authenticator, now: number) {
     super(socket, callers, now)
@@ -122,6 +124,7 @@ export class Http1Exchange extends HttpExchange {
       response.writeHead(status, raw).end(body)
       return
     }
+    this.session.isAnsweredEarly = true
     response.writeHead(status, [...raw, 'connection', 'close']).write(body)
     const timer = setTimeout(() => response.end(), LINGER_MS).unref()
     this.#request.resume().once('end', () => {

@@ -57,6 +57,7 @@ export async function serveMount(
   // A Request follows a given signal only until it is garbage collected, and a handler may keep just the signal.
   Object.defineProperty(request, 'signal', { value: gone.signal })
   const response = await mount.handle(request, caller)
+  if (response.status === 413) exchange.reportTooLarge(await reasonOf(response))
   const headers = Object.fromEntries([...response.headers].filter(([name]) => !FRAMING.has(name)))
   if (response.body === null || exchange.method === 'HEAD' || exchange.over) {
     exchange.answer(response.status, headers, '')
@@ -75,6 +76,13 @@ export async function serveMount(
   }
   await response.body.pipeTo(new WritableStream({ write }), { signal: gone.signal })
   exchange.end()
+}
+
+/** MCP and A2A both put the reason for a failure in `error.message`. */
+async function reasonOf(response: Response): Promise<string> {
+  const isJson = response.headers.get('content-type')?.includes('json')
+  const body = (isJson ? await response.clone().json() : {}) as { error?: { message?: string } }
+  return body.error?.message ?? 'The request is too large'
 }
 
 function toRequest({ method, path, authority, headers, session }: HttpExchange, body: Uint8Array | null): Request {

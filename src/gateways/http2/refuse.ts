@@ -6,6 +6,7 @@ import { type Problem, problemOf } from '../../../protocols/http2/problem.ts'
 import type { HttpExchange } from './exchange.ts'
 
 export function refuse(exchange: HttpExchange, problem: Problem, headers: Record<string, string> = {}): undefined {
+  if (problem.status === 413) exchange.reportTooLarge(problem.detail)
   const challenge: Record<string, string> = problem.status === 401 ? { 'www-authenticate': 'Bearer' } : {}
   exchange.answer(problem.status, { 'content-type': Media.problem, ...challenge, ...headers }, JSON.stringify(problem))
 }

@@ -48,7 +48,7 @@ export interface HttpServerOptions extends AuthenticatorOptions {
 export interface HttpServerEvents {
   /** Handles a request, and must respond to it. */
   asked(exchange: HttpExchange): void
-  /** Called when a client's stream or session is closed for a violation. */
+  /** Called when a client's stream or session is closed for a violation, or its request is too large. */
   refused(address: string, error: MeshError): void
 }
 
@@ -212,6 +212,8 @@ export class HttpServer implements HttpExchangeHost {
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const session = this.#sessions.get(socket as Socket) as Http1Session | undefined
       if (session === undefined || !error.code?.startsWith('HPE_')) socket.destroy()
+      // A client may stop uploading once it has the response, as curl does after a 413.
+      else if (error.code === 'HPE_INVALID_EOF_STATE' && session.isAnsweredEarly) socket.destroy()
       else if (socket.writable) {
         this.#refuse(session.address, error)
         session.reject(error.code === 'HPE_HEADER_OVERFLOW' ? 431 : 400, new MeshError('ERR_PROTOCOL', error.message))
@@ -244,6 +246,10 @@ export class HttpServer implements HttpExchangeHost {
     this.#exchanges.delete(exchange)
     session.open--
     session.quietSince = this.next
+  }
+
+  refused({ session }: HttpExchange, error: MeshError): void {
+    this.#events.refused(session.address, error)
   }
 
   /**

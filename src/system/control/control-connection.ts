@@ -1,33 +1,63 @@
 import type { Socket } from 'node:net'
+import { checkData } from '../../../protocols/envelope/decoded-size/check.ts'
 import { lower } from '../../../protocols/envelope/tags.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
 import { LineReader } from './line-reader.ts'
 import { type ErrorShape, MAX_CALLS, MAX_LINE, type Operations, type Request, type Response } from './types.ts'
+
+/** The client writes the id first, so a request can be refused without being parsed. */
+const LEADING_ID = /^\{"id":(\d{1,15}),/
 
 /** Serves calls on one control socket connection. Closing it cancels all calls in flight. */
 export class ControlConnection {
   readonly #socket: Socket
   readonly #operations: () => Promise<Operations>
   readonly #calls = new Map<number, AbortController>()
+  readonly #budget: DecodeBudget
+  /** The share of the latest line, until a call takes it over. */
+  #reservation: DecodeReservation | undefined
 
-  constructor(socket: Socket, operations: () => Promise<Operations>) {
+  constructor(socket: Socket, operations: () => Promise<Operations>, budget: DecodeBudget) {
+    this.#budget = budget
     this.#socket = socket
     this.#operations = operations
   }
 
   start(): void {
-    const lines = new LineReader(MAX_LINE, (value) => this.#received(value))
+    const lines = new LineReader(
+      MAX_LINE,
+      (value) => this.#received(value),
+      (line) => this.#admit(line)
+    )
     this.#socket.on('data', (chunk: Buffer) => {
       try {
         lines.push(chunk)
       } catch (error) {
         this.#refuse(error)
+      } finally {
+        this.#reservation?.release()
       }
     })
     this.#socket.on('error', () => this.#socket.destroy())
     this.#socket.once('close', () => {
       for (const call of this.#calls.values()) call.abort(new MeshError('ERR_ABORTED', 'The caller disconnected'))
     })
+  }
+
+  /** Applies `limits.decodedBytes`. A refusal fails only that call, provided that its id can be read. */
+  #admit(line: Buffer): boolean {
+    this.#reservation?.release()
+    this.#reservation = new DecodeReservation(this.#budget)
+    try {
+      checkData(line, 'json', this.#reservation)
+      return true
+    } catch (error) {
+      const id = LEADING_ID.exec(line.toString('latin1', 0, 32))?.[1]
+      if (id === undefined) throw error
+      this.#write({ id: Number(id), error: shapeOf(error) })
+      return false
+    }
   }
 
   /** An invalid request closes the connection, because later lines cannot be trusted either. */
@@ -54,7 +84,12 @@ export class ControlConnection {
     }
     const controller = new AbortController()
     this.#calls.set(id, controller)
-    void this.#answer(id, request.call, request.params, controller.signal).finally(() => this.#calls.delete(id))
+    const reservation = this.#reservation
+    this.#reservation = undefined
+    void this.#answer(id, request.call, request.params, controller.signal).finally(() => {
+      this.#calls.delete(id)
+      reservation?.release()
+    })
   }
 
   async #answer(id: number, name: string, params: unknown, signal: AbortSignal): Promise<void> {

@@ -7,10 +7,13 @@ const NEWLINE = 0x0a
 export class LineReader {
   readonly #limit: number
   readonly #line: (value: unknown) => void
+  readonly #admit: ((line: Buffer) => boolean) | undefined
   #parts: Uint8Array[] = []
   #length = 0
 
-  constructor(limit: number, line: (value: unknown) => void) {
+  /** A line for which `admit` returns false is skipped without being parsed. */
+  constructor(limit: number, line: (value: unknown) => void, admit?: (line: Buffer) => boolean) {
+    this.#admit = admit
     this.#limit = limit
     this.#line = line
   }
@@ -21,9 +24,11 @@ export class LineReader {
     for (let end = rest.indexOf(NEWLINE); end !== -1; end = rest.indexOf(NEWLINE)) {
       this.#keep(rest.subarray(0, end))
       rest = rest.subarray(end + 1)
-      const text = Buffer.concat(this.#parts, this.#length).toString('utf8')
+      const bytes = Buffer.concat(this.#parts, this.#length)
       this.#parts = []
       this.#length = 0
+      if (this.#admit?.(bytes) === false) continue
+      const text = bytes.toString('utf8')
       if (text.trim() !== '') this.#line(parse(text))
     }
     this.#keep(rest)

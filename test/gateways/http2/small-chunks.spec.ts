@@ -38,6 +38,7 @@ describe('a body sent byte by byte', () => {
       decoding: new DecodeBudget(2 ** 24),
       hold: () => true,
       release: () => {},
+      refused: () => {},
       ended: () => {}
     }
     const exchange = new Http2Exchange(stream as unknown as ServerHttp2Stream, {}, undefined!, host)
