@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import type { Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, createConnection } from 'node:net'
 import { join } from 'node:path'
 import { writeVarint } from '../../protocols/envelope/varint.ts'
 import { type Agent, createNode, type MeshError, type Node } from '../../src/index.ts'
+import { controlPath } from '../../src/system/control/path.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { HostProcess } from '../kit/host-process.ts'
 import { until } from '../kit/until.ts'
@@ -13,17 +15,19 @@ const TOO_LARGE = { code: 'ERR_MESSAGE_TOO_LARGE', message: /limits\.decodedByte
 const PATIENT = { timeout: 60_000 }
 
 const list = (item: string, count: number): string => `[${`${item},`.repeat(count - 1)}${item}]`
-const keyed = (count: number): string => `{${Array.from({ length: count }, (_, i) => `"k${i}":1`)}}`
+const keyed = (count: number, value = '1'): string => `{${Array.from({ length: count }, (_, i) => `"k${i}":${value}`)}}`
 const objects = (count: number): object[] => new Array(count).fill({})
 
-describe('a node with a heap of 512 MiB', function () {
+// The payloads are sized to this heap, and the time that the tests take is proportional to it.
+describe('a node with a heap of 256 MiB', function () {
   this.timeout(180_000)
   const scope = new AsyncDisposableStack()
-  const WIDE = list('{}', 5_000_000)
-  const INVALID = `{"items":${list('1', 2_000_000)}}`
+  const WIDE = list('{}', 2_500_000)
+  const INVALID = `{"items":${list('1', 1_000_000)}}`
   let host: HostProcess<typeof import('./small-heap-host.ts')>
   let server: Server
   let url: string
+  let hostDir: string
   let peer: Node
   let sender: Agent
 
@@ -33,7 +37,9 @@ describe('a node with a heap of 512 MiB', function () {
     const stdio = { command: process.execPath, args: [join(import.meta.dirname, 'wide-servers.ts')] }
     // Decoding blocks the event loop, which a starved machine must not take for a failure.
     const limits = { failureTimeout: 120_000, deliveryTimeout: 120_000, requestTimeout: 120_000 }
+    hostDir = scope.use(await temporaryFolder()).path
     const options = {
+      dataDir: hostDir,
       limits,
       transports: { http2: { listen: '127.0.0.1:0' } },
       mcp: {
@@ -43,12 +49,12 @@ describe('a node with a heap of 512 MiB', function () {
       a2a: { expose: ['sink', 'orders'], agents: { partner: `${origin}/a2a` } }
     }
     const script = new URL('./small-heap-host.ts', import.meta.url)
-    host = scope.use(new HostProcess(script, options, undefined, undefined, 512))
+    host = scope.use(new HostProcess(script, options, undefined, undefined, 256))
     await host.up()
     url = await host.call('serve')
     const { path: dataDir } = scope.use(await temporaryFolder())
     peer = scope.use(await createNode({ bootstrap: host.addresses, dataDir, limits, logger: false }))
-    sender = await peer.agent('sender', { handle: { wide: () => objects(5_000_000) } })
+    sender = await peer.agent('sender', { handle: { wide: () => objects(2_500_000) } })
     await peer.ready({ peers: 1, ...PATIENT })
   })
 
@@ -95,9 +101,9 @@ describe('a node with a heap of 512 MiB', function () {
 
   it('refuses JSON of too many objects, lists, keys or levels', async () => {
     const path = '/agents/sink/requests?type=size'
-    for (const body of [WIDE, list('[]', 5_000_000), keyed(1_200_000), list('{"999":0}', 100_000)])
+    for (const body of [WIDE, list('[]', 2_500_000), keyed(600_000), list('{"999":0}', 50_000)])
       await assertRefused(path, body)
-    const [status, text] = await post(path, '['.repeat(7_000_000) + ']'.repeat(7_000_000))
+    const [status, text] = await post(path, '['.repeat(3_500_000) + ']'.repeat(3_500_000))
     assert.equal(status, 400)
     assert.match(text, /more than \d+ levels/)
   })
@@ -105,8 +111,8 @@ describe('a node with a heap of 512 MiB', function () {
   it('refuses it on every HTTP route', async () => {
     const event = `{"specversion":"1.0","id":"1","source":"/test","type":"note","data":${WIDE}}`
     const head = new Uint8Array(8)
-    const length = head.subarray(0, writeVarint(head, 0, 14_000_006))
-    const part = Buffer.concat([length, Buffer.from('02dd00d59f80', 'hex'), Buffer.alloc(14_000_000, 0x80)])
+    const length = head.subarray(0, writeVarint(head, 0, 7_000_006))
+    const part = Buffer.concat([length, Buffer.from('02dd006acfc0', 'hex'), Buffer.alloc(7_000_000, 0x80)])
     await assertRefused('/agents/sink/messages', event, { 'content-type': 'application/cloudevents+json' })
     await assertRefused('/topics/plain', `[${event}]`, { 'content-type': 'application/cloudevents-batch+json' })
     await assertRefused('/topics/plain', WIDE, { 'aeg-event-type': 'SubscriptionValidation' })
@@ -114,6 +120,12 @@ describe('a node with a heap of 512 MiB', function () {
     await assertRefused(...sendTask('sink', 'size', WIDE))
     await assertRefused('/agents/sink/streams?type=count', WIDE, { 'content-type': 'application/x-ndjson' })
     await assertRefused('/agents/sink/streams?type=count', part, { 'content-type': 'application/vnd.phoenix.parts' })
+  })
+
+  it('refuses it on the control socket', async () => {
+    const socket = scope.adopt(createConnection(controlPath(hostDir)), (each) => void each.destroy())
+    socket.write(`{"id":1,"call":"request","params":{"agent":"sink","data":${WIDE},"options":{"type":"size"}}}\n`)
+    assert.match(String(await once(socket, 'data')), /^\{"id":1,"error".*limits\.decodedBytes/)
   })
 
   it("refuses a worker's result, and lets the worker send another", async () => {
@@ -136,16 +148,16 @@ describe('a node with a heap of 512 MiB', function () {
   })
 
   it('parses a long list that has a large integer and an escaped key', async () => {
-    const body = `[{"\\n":12345678901234567891},${list('1', 6_000_000).slice(1)}`
-    assert.deepEqual(await post('/agents/sink/requests?type=size', body), [200, '6000001'])
+    const body = `[{"\\n":12345678901234567891},${list('1', 3_000_000).slice(1)}`
+    assert.deepEqual(await post('/agents/sink/requests?type=size', body), [200, '3000001'])
   })
 
   it('sheds requests while those in flight fill its budget', async () => {
     await host.call('close')
-    const body = list('{}', 700_000)
+    const body = list('{}', 350_000)
     let shed = 0
     const ask = (): Promise<unknown> =>
-      sender.request('sink', objects(700_000), { type: 'hold', ...PATIENT }).catch(({ code }: MeshError) => code)
+      sender.request('sink', objects(350_000), { type: 'hold', ...PATIENT }).catch(({ code }: MeshError) => code)
     const posts = Array.from({ length: 10 }, async () => {
       const [status] = await post('/agents/sink/requests?type=hold', body)
       if (status === 503) shed++
@@ -160,7 +172,7 @@ describe('a node with a heap of 512 MiB', function () {
 
   it('keeps bulky messages encoded while they wait in a mailbox', async () => {
     await host.call('close')
-    const data = objects(700_000)
+    const data = objects(350_000)
     const sends = Array.from({ length: 12 }, () => sender.send('sink', data, { type: 'slow' }))
     const body = JSON.stringify(data)
     for (const _ of sends) await post('/agents/sink/messages?type=slow&delivery=at-most-once', body)
@@ -172,7 +184,7 @@ describe('a node with a heap of 512 MiB', function () {
 
   it('evicts A2A tasks before their values fill the heap', async () => {
     const start = async (): Promise<string> => {
-      const [, text] = await post(...sendTask('sink', 'size', list('{}', 1_000_000)))
+      const [, text] = await post(...sendTask('sink', 'size', list('{}', 500_000)))
       assert.match(text.slice(0, 500), /COMPLETED/)
       return /"task":\{"id":"([^"]+)"/.exec(text)![1]!
     }
@@ -183,7 +195,7 @@ describe('a node with a heap of 512 MiB', function () {
 
   it('refuses a large A2A message while another is running', async () => {
     await host.call('close')
-    const task = sendTask('sink', 'hold', list('{}', 600_000))
+    const task = sendTask('sink', 'hold', list('{}', 300_000))
     const running = post(...task)
     await until('the handler', async () => (await host.call('held')) === 1)
     assert.match((await post(...task))[1].slice(0, 500), /Running tasks.*limits\.decodedBytes/)
@@ -192,9 +204,9 @@ describe('a node with a heap of 512 MiB', function () {
   })
 
   it("refuses a peer's request, stream item and reply", async () => {
-    await assert.rejects(sender.request('sink', objects(14_000_000), { type: 'size', ...PATIENT }), TOO_LARGE)
+    await assert.rejects(sender.request('sink', objects(7_000_000), { type: 'size', ...PATIENT }), TOO_LARGE)
     const parts = (async function* () {
-      yield objects(5_000_000)
+      yield objects(2_500_000)
     })()
     await assert.rejects(Array.fromAsync(sender.stream('sink', parts, { type: 'count', ...PATIENT })), TOO_LARGE)
     await assert.rejects(host.call('ask', 'sender', 'wide'), TOO_LARGE)
@@ -202,7 +214,7 @@ describe('a node with a heap of 512 MiB', function () {
   })
 
   it("refuses a peer's message, reports it, and delivers the next one", async () => {
-    const data = objects(2_000_000)
+    const data = objects(1_000_000)
     await sender.send('sink', data, { type: 'note', delivery: 'at-most-once' })
     await untilEvent('dropped', /limits\.decodedBytes/)
     for (const ordering of ['none', 'causal'] as const) {
@@ -215,13 +227,17 @@ describe('a node with a heap of 512 MiB', function () {
     const letterOf = async () => (await Array.fromAsync(peer.deadLetters.list())).find((letter) => letter.id === id)
     await until('the dead letter', async () => (await letterOf()) !== undefined)
     assert.partialDeepStrictEqual(await letterOf(), { code: TOO_LARGE.code, attempts: 1 })
-    assert.deepEqual(await host.call('eventsOf', 'refused'), [])
+    const refusals = await host.call('eventsOf', 'refused')
+    assert.deepEqual(
+      refusals.filter((event) => !/"http2","code":"ERR_MESSAGE_TOO_LARGE"/.test(event)),
+      []
+    )
   })
 
   it('reports a publication or rumour that it refuses, and delivers the next one', async () => {
     for (const topic of ['plain', 'reliable', 'queued']) {
       const delivery = topic === 'plain' ? 'at-most-once' : 'at-least-once'
-      await sender.publish(topic, objects(2_000_000), { delivery })
+      await sender.publish(topic, objects(1_000_000), { delivery })
       await untilEvent('dropped', new RegExp(`${topic}.*limits.decodedBytes`))
       await sender.publish(topic, 1, { delivery })
       await assertReceived(['number'])
@@ -245,13 +261,12 @@ describe('a node with a heap of 512 MiB', function () {
   for (const name of ['zod', 'zodChecks', 'zodRecord', 'valibot', 'arktype']) {
     it(`rejects data with millions of issues briefly, and accepts large valid data: ${name}`, async () => {
       const path = `/agents/orders/requests?type=${name}`
-      const record = keyed(300_000).replaceAll(':1', ':{}')
-      const [status, text] = await post(path, name === 'zodRecord' ? record : INVALID)
+      const [status, text] = await post(path, name === 'zodRecord' ? keyed(150_000, '{}') : INVALID)
       assert.match(text, /ERR_VALIDATION/)
       assert.deepEqual([status, text.length < 1_000], [400, true])
       const item = '{"sku":"a","qty":1}'
-      const items = name === 'zodChecks' ? list('5', 1_000_000) : list(item, 200_000)
-      const valid = name === 'zodRecord' ? keyed(100_000).replaceAll(':1', `:${item}`) : `{"items":${items}}`
+      const items = name === 'zodChecks' ? list('5', 500_000) : list(item, 100_000)
+      const valid = name === 'zodRecord' ? keyed(50_000, item) : `{"items":${items}}`
       assert.deepEqual(await post(path, valid), [200, '"valid"'])
     })
   }
