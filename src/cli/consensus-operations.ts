@@ -3,10 +3,13 @@
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Group } from '../consensus/group.ts'
-import type { ConsensusGroup } from '../consensus/types.ts'
+import type { ConsensusGroup, ConsensusStatus } from '../consensus/types.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
+
+/** An item of the result of the `consensus` operation. */
+export type GroupStatus = ConsensusStatus & { group: string }
 
 const shape = v.object({ group: v.optional(v.string()), to: v.optional(v.string()) })
 const changeShape = v.object({
@@ -19,7 +22,7 @@ const changeShape = v.object({
 /** Operations reject with `ERR_NO_CONSENSUS` if the group is not open, or `ERR_CONFIG` if it is ambiguous. */
 export function consensusOperations(node: Node): Operations {
   return {
-    consensus: (params) => {
+    consensus: (params): GroupStatus[] => {
       const { group } = parseParameters(shape, params)
       const groups = group === undefined ? node.consensusGroups() : [groupOf(node, group)]
       return groups.map((one) => ({ group: one.name, ...one.status() }))
@@ -46,11 +49,12 @@ function groupOf(node: Node, name: string | undefined): ConsensusGroup {
   const groups = node.consensusGroups()
   const named = name === undefined ? groups : groups.filter((group) => group.name === name)
   if (named.length === 1) return named[0]!
+  const names = groups.map((group) => JSON.stringify(group.name)).join(', ')
   if (named.length === 0) {
-    const advice = groups.length === 0 ? '' : `. Its groups are: ${groups.map((group) => group.name).join(', ')}`
-    const missing = name === undefined ? 'no group' : `no group ${name}`
+    const advice = groups.length === 0 ? '' : `. Its groups are: ${names}`
+    const missing = name === undefined ? 'no group' : `no group ${JSON.stringify(name)}`
     throw new MeshError('ERR_NO_CONSENSUS', `this node has opened ${missing}${advice}`)
   }
-  const text = `Several groups are open. Name one of: ${groups.map((group) => group.name).join(', ')}`
+  const text = `Several groups are open. Name one of: ${names}`
   throw new MeshError('ERR_CONFIG', text, { details: { key: 'group' } })
 }

@@ -5,7 +5,14 @@ import { lstat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys'
 import { MeshError } from '../../protocols/errors.ts'
-import { IDENTITY_FILE, type Identity, loadIdentity, readIdentity } from '../network/identity.ts'
+import {
+  folderState,
+  IDENTITY_FILE,
+  type Identity,
+  loadIdentity,
+  lostIdentityError,
+  readIdentity
+} from '../network/identity.ts'
 import { resolveConfig } from '../node/config/config.ts'
 
 export type KeyFormat = 'pem' | 'protobuf'
@@ -46,6 +53,8 @@ function keyInfoOf(data: string, identity: Identity): KeyInfo {
 async function existing(data: string, passphrase: string | undefined): Promise<Identity> {
   const identity = await readIdentity(data, passphrase)
   if (identity !== undefined) return identity
+  const state = await folderState(data)
+  if (state?.used) throw lostIdentityError(data, state)
   const message = `There is no identity in ${data}. Create one with phoenix keys generate --data ${data}`
   throw new MeshError('ERR_IDENTITY', message, { details: { data } })
 }

@@ -171,10 +171,11 @@ async function* takeMessages(
 
 function infoOf(node: Node) {
   const { name, state, config, reachability } = node
-  const { region, zone, dataDir } = config
+  const { region, zone, dataDir, bootstrapFile } = config
+  const bootstrap = bootstrapFile === undefined ? config.bootstrap : [...config.bootstrap, bootstrapFile]
   const multiaddrs = node.multiaddrs.map(String)
   const identity = { peerId: node.peerId.toString(), name, region, zone }
-  return { ...identity, state, dataDir, multiaddrs, reachability, pid: process.pid }
+  return { ...identity, state, dataDir, multiaddrs, bootstrap, reachability, pid: process.pid }
 }
 
 function messageOf(

@@ -24,6 +24,10 @@ export interface SessionFlags {
 
 const JOIN_TIMEOUT_MS = 10_000
 
+/** The folder does not record how its node is run, and `phoenix start` would run it without a program's agents. */
+const START_ADVICE =
+  'If a program passes this folder to createNode(), start that program. Otherwise run `phoenix start` on the folder.'
+
 /**
  * Uses the first that applies: `--bootstrap`, the node running on the data folder, PHOENIX_BOOTSTRAP. Throws
  * `ERR_STOPPED` if none applies, and `ERR_BOOTSTRAP` if no bootstrap peer answers.
@@ -39,8 +43,8 @@ export async function openSession(cli: Cli, flags: SessionFlags): Promise<Sessio
     .filter((item) => item !== '')
   if (bootstrap.length > 0 && flags.data === undefined) return join(cli, bootstrap, flags.joinTimeout)
   await refuseSilentNode(data)
-  const advice = 'start one with: phoenix start --data …, or join a mesh with --bootstrap'
-  throw new MeshError('ERR_STOPPED', `no node is running on the data folder ${data}; ${advice}`, { details: { data } })
+  const message = `no node is running on the data folder ${data}. ${START_ADVICE} To use another node, pass --data or --bootstrap.`
+  throw new MeshError('ERR_STOPPED', message, { details: { data } })
 }
 
 /**
@@ -58,7 +62,7 @@ export async function openRunningSession(cli: Cli, flags: SessionFlags, feature:
   const running = await connect(cli, data)
   if (running !== undefined) return running
   await refuseSilentNode(data)
-  const message = `${feature} needs a running node, and the data folder ${data} has none. Run phoenix start first, or name another folder with --data.`
+  const message = `${feature} needs a running node, and the data folder ${data} has none. ${START_ADVICE} To use another node, pass --data.`
   throw new MeshError('ERR_STOPPED', message, { details: { data } })
 }
 

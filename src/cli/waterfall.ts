@@ -1,5 +1,6 @@
 /** Draws a trace in a terminal. */
 
+import { plural } from '../base/plural.ts'
 import type { Trace, TraceSummary } from '../monitoring/types.ts'
 import { table } from './output.ts'
 
@@ -19,14 +20,14 @@ export function drawTrace(trace: Trace): string {
     notesOf(span)
   ])
   return [
-    `trace ${traceId}: ${counted(spanCount, 'span')} on ${counted(peers.length, 'node')}, ${traceDuration(trace)}`,
+    `trace ${traceId}: ${plural(spanCount, 'span')} on ${plural(peers.length, 'node')}, ${traceDuration(trace)}`,
     table(['SPAN', 'NODE', 'TIMELINE', 'TIME', 'NOTES'], rows),
     ...(unreachable.length === 0 ? [] : [`Spans may be missing. ${unansweredBy(unreachable.length)}`])
   ].join('\n')
 }
 
 function unansweredBy(nodes: number): string {
-  return `${counted(nodes, 'node')} did not answer, run${nodes === 1 ? 's' : ''} an old release or denied the admin permission.`
+  return `${plural(nodes, 'node')} did not answer, run${nodes === 1 ? 's' : ''} an old release or denied the admin permission.`
 }
 
 function barOf({ start, duration, queued = 0 }: Row, trace: Trace): string {
@@ -58,8 +59,4 @@ export function traceDuration({ duration, unsampled }: TraceSummary): string {
 function formatDuration(ms: number): string {
   if (ms < 1_000) return `${ms.toFixed(ms < 10 ? 2 : ms < 100 ? 1 : 0)} ms`
   return ms < 120_000 ? `${(ms / 1_000).toFixed(1)} s` : `${(ms / 60_000).toFixed(1)} min`
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

@@ -1,7 +1,7 @@
 /** Loads, creates and optionally encrypts the node's Ed25519 identity file. */
 
 import { readFile, stat } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import {
   generateKeyPair,
   generateKeyPairFromSeed,
@@ -13,7 +13,7 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { MeshError } from '../../protocols/errors.ts'
 import { foreignIdentityError } from '../storage/errors.ts'
 import { FileDisk } from '../storage/file-disk.ts'
-import { checkFolder } from '../storage/folder-check.ts'
+import { checkFolder, type FolderState } from '../storage/folder-check.ts'
 import { FolderFiles } from '../storage/folder-files.ts'
 import { decryptKey, encryptKey, isEncryptedKey } from '../system/encrypted-key.ts'
 import { makeFolder } from '../system/folder.ts'
@@ -34,7 +34,6 @@ export const IDENTITY_FILE = 'identity.key'
 const MAX_FILE_BYTES = 4_096
 /** Header of an encrypted key. It identifies the node without the passphrase and verifies the decrypted key. */
 const PEER_LINE = 'PeerId: '
-const REMEDY = 'restore it from a backup, or use an empty folder to start as a new node'
 
 /**
  * Loads the identity from `dataDir`, creating it on first use. Without `dataDir` the identity is ephemeral. With a
@@ -51,14 +50,12 @@ export async function loadIdentity(dataDir?: string, passphrase?: string): Promi
   const known = await readIdentity(dataDir, passphrase)
   if (known !== undefined && (known.encrypted || passphrase === undefined)) return known
   const file = join(dataDir, IDENTITY_FILE)
-  // Opening the store reports a folder that cannot be read.
-  const state = await checkFolder(FolderFiles.in(new FileDisk(dataDir))).catch(() => undefined)
+  const state = await folderState(dataDir)
   if (known === undefined && state?.used) {
     // Another process may have initialised the folder meanwhile.
     const created = await readIdentity(dataDir, passphrase)
     if (created !== undefined) return created
-    const data = `the folder holds the data of ${state.owner ?? 'a node'}`
-    throw unusable(file, `is missing, but ${data}; restore the file, or use an empty folder to start as a new node`)
+    throw lostIdentityError(dataDir, state)
   }
   if (known !== undefined && state?.owner !== undefined && state.owner !== known.peer) {
     throw foreignIdentityError(state.owner, known.peer)
@@ -78,6 +75,26 @@ export async function loadIdentity(dataDir?: string, passphrase?: string): Promi
   const stored = known ?? (await readIdentity(dataDir, passphrase))
   if (stored === undefined) throw unusable(file, 'is a link to a missing file; mount the key, or remove the link')
   return stored
+}
+
+/** Resolves with undefined if the folder cannot be read. Opening or verifying the store reports that. */
+export function folderState(dataDir: string): Promise<FolderState | undefined> {
+  return checkFolder(FolderFiles.in(new FileDisk(dataDir))).catch(() => undefined)
+}
+
+/** `ERR_IDENTITY` for a folder that holds data but no key. */
+export function lostIdentityError(dataDir: string, state: FolderState): MeshError {
+  return unusable(join(dataDir, IDENTITY_FILE), `${describeLostKey(state)}; ${keyRemedy(dataDir)}`)
+}
+
+export function describeLostKey({ owner }: FolderState): string {
+  return `is missing, but the folder holds the data of ${owner ?? 'a node'}`
+}
+
+/** What to do about a key that is missing, damaged or another node's. */
+export function keyRemedy(dataDir: string): string {
+  const command = `tar -xzf BACKUP.tar.gz -C ${dataDir} ${IDENTITY_FILE}`
+  return `take the key from a backup of this node with \`${command}\`, or use an empty folder to start as a new node`
 }
 
 /** The 32-byte RFC 8032 private key. libp2p appends the public key to it. */
@@ -101,8 +118,9 @@ export async function parseIdentity(
   bytes: Buffer,
   passphrase?: string
 ): Promise<Identity & { encrypted: boolean }> {
-  if (bytes.length === 0) throw unusable(file, `is empty; ${REMEDY}`)
-  if (bytes.length > MAX_FILE_BYTES) throw unusable(file, `is too large to be a key (${bytes.length} bytes); ${REMEDY}`)
+  if (bytes.length === 0) throw unusable(file, `is empty; ${keyRemedy(dirname(file))}`)
+  if (bytes.length > MAX_FILE_BYTES)
+    throw unusable(file, `is too large to be a key (${bytes.length} bytes); ${keyRemedy(dirname(file))}`)
   const text = bytes.toString('latin1')
   const encrypted = isEncryptedKey(text)
   return { ...(await (encrypted ? decryptIdentity(file, text, passphrase) : decodeIdentity(file, bytes))), encrypted }
@@ -147,7 +165,7 @@ async function decryptIdentity(file: string, text: string, passphrase: string | 
   }
   const identity = identityOf(await generateKeyPairFromSeed('Ed25519', seed))
   if (text.startsWith(`${PEER_LINE}${identity.peer}\n`)) return identity
-  throw unusable(file, `is corrupt; ${REMEDY}`)
+  throw unusable(file, `is corrupt; ${keyRemedy(dirname(file))}`)
 }
 
 async function decodeIdentity(file: string, bytes: Uint8Array): Promise<Identity> {
@@ -158,9 +176,9 @@ async function decodeIdentity(file: string, bytes: Uint8Array): Promise<Identity
       return identityOf(key)
     }
   } catch (cause) {
-    throw unusable(file, `is corrupt; ${REMEDY}`, cause)
+    throw unusable(file, `is corrupt; ${keyRemedy(dirname(file))}`, cause)
   }
-  throw unusable(file, `holds a key that is not Ed25519; ${REMEDY}`)
+  throw unusable(file, `holds a key that is not Ed25519; ${keyRemedy(dirname(file))}`)
 }
 
 /** The file also holds the public key. With a mismatched pair the node would start but fail every handshake. */

@@ -1,7 +1,7 @@
 import { join, relative, resolve, sep } from 'node:path'
 import { MeshError } from '../../protocols/errors.ts'
 import { markRestored } from '../consensus/replica/restore-marker.ts'
-import { declaredPeer, IDENTITY_FILE, parseIdentity } from '../network/identity.ts'
+import { declaredPeer, IDENTITY_FILE, keyRemedy, parseIdentity } from '../network/identity.ts'
 import { isFile, restoreBackup, writeBackup } from '../storage/backup.ts'
 import { FAULTS, fileError, storageError } from '../storage/errors.ts'
 import { FileDisk } from '../storage/file-disk.ts'
@@ -21,6 +21,9 @@ import { systemRng } from '../system/random.ts'
 /** What a node keeps in its data folder, apart from sockets. */
 const ENTRIES = [IDENTITY_FILE, 'groups', 'store']
 
+const LOST_RANGE = 'every change to the store in this range is lost'
+const LOST_FILE = 'every change that this file held is lost: values may be gone or older, and deleted ones may return'
+
 /** What losing a record or a file means, by the beginning of its key or path. The first match applies. */
 const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
   ['outbox/', 'durable messages may be lost or sent again'],
@@ -35,7 +38,7 @@ const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
   ['groups/', 'no data is lost, but consensus members must catch up before they vote'],
   ['store/publications/', 'subscribers that are behind may miss publications'],
   ['store/spill/', 'spilled messages may be lost or delivered again'],
-  ['store/', 'every change to the store in this range is lost'],
+  ['store/', LOST_RANGE],
   ['store', 'all stored data is lost']
 ]
 
@@ -120,13 +123,14 @@ export function restoreData(dataDir: string, path: string, options: DataOptions 
   )
 }
 
-export function damageError(dataDir: string, damage: Damage): MeshError {
+/** `advice` replaces the usual advice for a data file. */
+export function damageError(dataDir: string, damage: Damage, advice?: string): MeshError {
   const { offset, reason } = damage
   const file = join(dataDir, damage.file)
-  if (damage.file !== IDENTITY_FILE) return fileError(file, damage)
+  if (damage.file !== IDENTITY_FILE) return fileError(file, damage, advice)
   const message =
     `The identity file ${file} ${reason === undefined ? 'is damaged, or its passphrase is wrong' : FAULTS[reason]}. ` +
-    '`phoenix data repair` cannot rebuild a key: copy the file from a backup.'
+    `\`phoenix data repair\` cannot rebuild a key: ${keyRemedy(dataDir)}.`
   return new MeshError('ERR_CORRUPT', message, { details: { key: 'dataDir', file, offset, ...(reason && { reason }) } })
 }
 
@@ -193,7 +197,11 @@ function describe(damage: Damage): DamageReport {
   const loss = [damage.file, ...keys].flatMap(
     (name) => CONSEQUENCES.find(([prefix]) => name.startsWith(prefix))?.[1] ?? []
   )
-  return { ...damage, keys, loss: [...new Set(loss)] }
+  return {
+    ...damage,
+    keys,
+    loss: [...new Set(loss)].map((text) => (damage.reason && text === LOST_RANGE ? LOST_FILE : text))
+  }
 }
 
 function describeRepaired(damage: Damage): DamageReport {

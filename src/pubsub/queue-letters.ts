@@ -3,6 +3,7 @@
 import { encodeStandalone } from '../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { plural } from '../base/plural.ts'
 import type { Charges } from '../delivery/core/failure-policy.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { Settled } from './core/queue-backlog.ts'
@@ -37,9 +38,9 @@ export class QueueLetters {
     const { host, codec, emit, overflow, deadLetter } = this.#c
     const { topic, bytes, publisher = host.peer, settled } = publication
     const cause = {
-      ERR_POISON: `${crashes} members died with it (limits.maxCrashes)`,
-      ERR_MAX_RETRIES: `${retries} attempts failed (limits.maxRetries)`,
-      ERR_NO_RESPONDERS: `${retries} attempts failed and no member is left for a retry`
+      ERR_POISON: `${plural(crashes, 'member')} died with it (limits.maxCrashes)`,
+      ERR_MAX_RETRIES: `${plural(retries, 'attempt')} failed (limits.maxRetries)`,
+      ERR_NO_RESPONDERS: `${plural(retries, 'attempt')} failed and no member is left for a retry`
     }[code]
     const message = `Queue group "${queue}" gave up on a publication to "${topic}": ${cause}. Fix the members, then replay the dead letter.`
     const attempts = retries + crashes

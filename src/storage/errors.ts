@@ -25,13 +25,24 @@ export function corruptError(file: string, offset: number): MeshError {
   return fileError(file, { offset })
 }
 
+const VERIFY_ADVICE = 'Run `phoenix data verify` on its data folder to see what may be lost.'
+export const REPAIR_ADVICE =
+  'Restore a backup, or run `phoenix data repair`, which gives up the affected data for good.'
+
 /** Like `corruptError`, but also for a file that is missing or foreign. */
-export function fileError(file: string, { offset, reason }: { offset: number; reason?: FileFault }): MeshError {
-  const message =
-    `The data file ${file} ${reason === undefined ? `is damaged at byte ${offset}` : FAULTS[reason]}. ` +
-    'Stop the node, then run `phoenix data repair` on its data folder or restore a backup.'
+export function fileError(
+  file: string,
+  { offset, reason }: { offset: number; reason?: FileFault },
+  advice = `${VERIFY_ADVICE} ${REPAIR_ADVICE}`
+): MeshError {
+  const message = `The data file ${file} ${faultOf({ offset, reason })}. ${advice}`
   const details = { key: 'dataDir', file, offset, ...(reason && { reason }) }
   return new MeshError('ERR_CORRUPT', message, { details })
+}
+
+/** What is wrong with a file, as the end of a sentence. */
+export function faultOf({ offset, reason }: { offset: number; reason?: FileFault | undefined }): string {
+  return reason === undefined ? `is damaged at byte ${offset}` : FAULTS[reason]
 }
 
 export function foreignIdentityError(owner: string, peer: string): MeshError {

@@ -300,7 +300,7 @@ describe('durable messages over loopback, with data folders', () => {
     const receipt = await sender.send('worker', 1, { ...DURABLE, maxRetries: 0 })
     await assert.rejects(receipt.settled, { code: 'ERR_MAX_RETRIES' })
     for await (const { reason } of a.deadLetters.list())
-      assert.match(reason, /1 attempts failed\. Last error: no such job$/)
+      assert.match(reason, /1 attempt failed\. Last error: no such job$/)
   })
 
   it('arrive in the order of sending, whether they waited in memory or on disk', async () => {

@@ -151,6 +151,7 @@ describe('the CLI', function () {
       for (const what of ['status', 'members', 'transfer', 'snapshot']) {
         const { code, error } = await failure('consensus', what, 'other', '--data', 'first')
         assert.deepEqual([code, error.code], [1, 'ERR_NO_CONSENSUS'])
+        assert.match(error.message, /no group "other"\. Its groups are: "config"/)
       }
     })
 

@@ -78,7 +78,11 @@ describe('phoenix data', () => {
       await using _node = await nodeWithBacklog()
       assert.equal((await follow('Back up')).code, 0)
       assert.equal((await follow('Verify and repair')).code, 0)
-      assert.match((await phoenix('data repair')).stderr, /another node is running/)
+      for (const command of ['data repair', 'consensus recover config --yes']) {
+        const { code, stderr } = await phoenix(command)
+        assert.equal(code, 1)
+        assert.match(stderr, /^ERR_CONFIG: A node is running .* Stop the node first/m)
+      }
     }
     assert.match((await phoenix('data restore node.tar.gz')).stderr, /not empty/)
     assert.equal((await follow('Restore')).code, 0)
@@ -131,9 +135,17 @@ describe('phoenix data', () => {
       await rename('away', join(dataDir, path))
     }
     await rename('data/identity.key', 'away')
-    assert.match((await phoenix('doctor --data data')).stdout, /failure +stored data: .*identity\.key is missing/)
-    assert.match((await phoenix('data repair')).stderr, /cannot rebuild a key/)
-    assert.match((await phoenix('keys generate')).stderr, /identity\.key is missing/)
+    const doctor = await phoenix('doctor --data data')
+    assert.equal(doctor.code, 1)
+    assert.match(doctor.stdout, /failure +identity: .*identity\.key is missing.*\n.*tar -xzf .*\nok +stored data/)
+    for (const command of ['data repair', 'data verify', 'keys generate', 'keys show', 'keys export public']) {
+      const { stderr } = await phoenix(command)
+      assert.match(stderr, /identity\.key is missing.*tar -xzf \S+ -C \S*data identity\.key/, command)
+      assert.doesNotMatch(stderr, /keys generate/)
+    }
+    await phoenix('keys generate --data other')
+    await rename('other/identity.key', 'data/identity.key')
+    assert.match((await phoenix('doctor --data data')).stdout, /failure +identity: .*belongs to another data folder/)
     await rename('away', 'data/identity.key')
 
     await rm('data/store/publications', { recursive: true })
@@ -144,6 +156,27 @@ describe('phoenix data', () => {
     assert.match((await follow('Back up')).stderr, /holds no store/)
     assert.deepEqual(await readFile('node.tar.gz'), backup)
     assert.equal((await phoenix('data backup key.tar.gz')).code, 0)
+  })
+
+  it('says what a missing log file costs, and that later backups lack its data', async () => {
+    await (await nodeWithBacklog()).stop()
+    await follow('Back up')
+    const backup = await readFile('node.tar.gz')
+    await rm('data/store/000000000001.log')
+    await assert.rejects(createNode({ dataDir }), ({ message }: Error) => {
+      assert.match(message, /01\.log is missing.*phoenix data verify.*phoenix data repair`, which gives up/)
+      assert.doesNotMatch(message, /stop/i)
+      return true
+    })
+    assert.match((await phoenix('doctor --data data')).stdout, /stored data: ERR_CORRUPT: \S+01\.log is missing/)
+    const verified = await phoenix('data verify')
+    assert.doesNotMatch(verified.stderr, /data verify/)
+    const repaired = await phoenix('data repair')
+    for (const { stdout } of [verified, repaired])
+      assert.match(stdout, /is missing\n.*every change that this file held/)
+    assert.match(repaired.stdout, /by giving up the data listed above.*\nKeep the backups from before the repair/)
+    assert.equal((await follow('Back up')).code, 0)
+    assert.notDeepEqual(await readFile('node.tar.gz'), backup)
   })
 
   it('verifies every kind of file', async () => {

@@ -51,7 +51,7 @@ describe('commands and the node of a program', () => {
         (await readdir(dataDir)).filter((entry) => entry.endsWith('.sock')),
         []
       )
-      assert.match((await within(['peers', '--data', dataDir])).stderr, /no node is running/)
+      assert.match((await within(['peers', '--data', dataDir])).stderr, /no node is running.*start that program/)
     })
   }
 
@@ -105,7 +105,7 @@ describe('commands and the node of a program', () => {
       assert.match(flagged.stderr, /Use --data instead of --bootstrap/)
       const inherited = await within(command, { PHOENIX_BOOTSTRAP: address, PHOENIX_DATA: folder.path })
       assert.deepEqual([inherited.code, inherited.stdout], [1, ''], command.join(' '))
-      assert.match(inherited.stderr, /needs a running node/)
+      assert.match(inherited.stderr, /needs a running node.*start that program/)
     }
   })
 })

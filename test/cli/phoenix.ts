@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { run } from '../../src/cli/run.ts'
 import { bundled } from '../kit/bundled.ts'
 
-const MAIN = fileURLToPath(bundled(new URL('../../src/cli/main.ts', import.meta.url)))
+export const MAIN = fileURLToPath(bundled(new URL('../../src/cli/main.ts', import.meta.url)))
 
 export interface Ended {
   code: number | null

@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { delimiter, dirname, join } from 'node:path'
+import { freePort } from '../kit/free-port.ts'
 import { type Fence, fences, readRepositoryFile } from '../kit/markdown.ts'
 import { needs } from '../kit/programs.ts'
 import { sourceProject } from '../kit/project.ts'
@@ -32,12 +32,4 @@ describe('the tutorial', () => {
 function environment(): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(([name]) => !/^(npm_|PHOENIX_)/i.test(name))
   return { ...Object.fromEntries(own), PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH}` }
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer()
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const { port } = server.address() as { port: number }
-  await new Promise((resolve) => server.close(resolve))
-  return port
 }

@@ -1,3 +1,4 @@
+import { consensus } from './consensus.ts'
 import { dataFolder, identity, storedData } from './folder.ts'
 import { clock, heap, nodeVersion, openFiles } from './machine.ts'
 import { bootstrap, ports, reachability } from './network.ts'
@@ -16,5 +17,6 @@ export const checks: readonly Check[] = [
   secrets,
   ports,
   reachability,
-  bootstrap
+  bootstrap,
+  consensus
 ]

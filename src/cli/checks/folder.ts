@@ -3,14 +3,13 @@
 import { access, constants, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { MeshError } from '../../../protocols/errors.ts'
-import { IDENTITY_FILE, readIdentity } from '../../network/identity.ts'
-import { damageError, verifyData } from '../../node/data-folder.ts'
-import { FileDisk } from '../../storage/file-disk.ts'
-import { checkFolder } from '../../storage/folder-check.ts'
-import { FolderFiles } from '../../storage/folder-files.ts'
+import { plural } from '../../base/plural.ts'
+import { describeLostKey, folderState, IDENTITY_FILE, keyRemedy, readIdentity } from '../../network/identity.ts'
+import { verifyData } from '../../node/data-folder.ts'
+import { FAULTS, faultOf } from '../../storage/errors.ts'
 import { checkOwner } from '../../system/control/ownership.ts'
 import { looseMode } from '../../system/private-file.ts'
-import { type Check, failure, ok, reasonOf, warning } from './types.ts'
+import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
 
 export const dataFolder: Check = async ({ dataDir }) => {
   if (dataDir === undefined)
@@ -43,10 +42,12 @@ export const identity: Check = async ({ dataDir, security }) => {
   if (dataDir === undefined) return []
   const file = join(dataDir, IDENTITY_FILE)
   const found = await stat(file).catch(() => undefined)
+  const state = await folderState(dataDir)
+  const unusable = (what: string): Finding[] => [
+    failure('identity', `ERR_IDENTITY: ${file} ${what}`, keyRemedy(dataDir))
+  ]
   if (found === undefined) {
-    const state = await checkFolder(FolderFiles.in(new FileDisk(dataDir))).catch(() => undefined)
-    // The check of the stored data reports a key that is lost.
-    return state?.used ? [] : [ok('identity', 'none yet: the first start creates one')]
+    return state?.used ? unusable(describeLostKey(state)) : [ok('identity', 'none yet: the first start creates one')]
   }
   try {
     const mode = looseMode(found.mode)
@@ -56,15 +57,12 @@ export const identity: Check = async ({ dataDir, security }) => {
       ]
     }
     const known = await readIdentity(dataDir, security.passphrase)
+    if (state?.owner !== undefined && state.owner !== known?.peer) {
+      return unusable(`${FAULTS.foreign}: it is the key of ${known?.peer}, and the data is that of ${state.owner}`)
+    }
     return [ok('identity', `${known?.peer}${known?.encrypted ? ', encrypted' : ''}`)]
   } catch (error) {
-    return [
-      failure(
-        'identity',
-        reasonOf(error),
-        `restore ${file} from a backup, or use an empty folder to start as a new node`
-      )
-    ]
+    return [failure('identity', reasonOf(error), keyRemedy(dataDir))]
   }
 }
 
@@ -72,16 +70,17 @@ export const storedData: Check = async ({ dataDir }, signal) => {
   if (dataDir === undefined) return []
   try {
     const { files, damage } = await verifyData(dataDir, { signal })
-    const [first] = damage
-    if (first?.file === IDENTITY_FILE && first.reason !== undefined) {
-      const remedy = 'put the right key back, or use an empty folder to start as a new node'
-      return [failure('stored data', `ERR_CORRUPT: ${damageError(dataDir, first).message}`, remedy)]
-    }
-    // A damaged identity has a check of its own.
-    const damaged = new Set(damage.filter(({ file }) => file !== IDENTITY_FILE).map(({ file }) => join(dataDir, file)))
-    if (damaged.size === 0) return [ok('stored data', `${files} files verified`)]
-    const remedy = `stop the node and run \`phoenix data repair --data ${dataDir}\`, or restore a backup`
-    return [failure('stored data', `ERR_CORRUPT: ${[...damaged].join(', ')}`, remedy)]
+    // The identity has a check of its own. Each other file is named once, with its first fault.
+    const byFile = Map.groupBy(
+      damage.filter(({ file }) => file !== IDENTITY_FILE),
+      ({ file }) => join(dataDir, file)
+    )
+    if (byFile.size === 0) return [ok('stored data', `${plural(files, 'file')} verified`)]
+    const faults = Array.from(byFile, ([file, [first]]) => `${file} ${faultOf(first!)}`)
+    const remedy =
+      `run \`phoenix data verify --data ${dataDir}\` to see what may be lost; then restore a backup, ` +
+      `or give up that data with \`phoenix data repair --data ${dataDir}\``
+    return [failure('stored data', `ERR_CORRUPT: ${faults.join(', ')}`, remedy)]
   } catch (error) {
     if ((error as MeshError).code === 'ERR_NO_DATA_DIR') return []
     return [failure('stored data', reasonOf(error), `check that this user can read ${dataDir}`)]

@@ -4,10 +4,11 @@ import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../../protocols/errors.ts'
+import { plural } from '../../base/plural.ts'
 import type { Reachability } from '../../base/ports.ts'
 import { bootstrapFile } from '../../membership/bootstrap.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
-import { connectControl } from '../../system/control/client.ts'
+import { askRunningNode } from './running-node.ts'
 import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
 
 /** Per bootstrap peer. */
@@ -23,6 +24,8 @@ interface Endpoint {
 interface Running {
   readonly multiaddrs: readonly string[]
   readonly reachability?: Reachability
+  /** Its bootstrap addresses or file. Earlier releases do not report them. */
+  readonly bootstrap?: readonly string[]
 }
 
 /** Checks that each port is free or used by this data folder's node. */
@@ -85,14 +88,8 @@ export const reachability: Check = async ({ dataDir }) => {
   return [warning('reachability', 'no peer could dial this node: others reach it through relays', remedy)]
 }
 
-async function runningNode(dataDir: string | undefined): Promise<Running | undefined> {
-  if (dataDir === undefined) return undefined
-  try {
-    await using client = await connectControl(dataDir)
-    return (await client?.call('info', {}, AbortSignal.timeout(2_000))) as Running | undefined
-  } catch {
-    return undefined
-  }
+function runningNode(dataDir: string | undefined): Promise<Running | undefined> {
+  return askRunningNode(dataDir, 'info')
 }
 
 /** Dials each bootstrap peer from a temporary node, which checks its address, handshake and PeerId. */
@@ -103,7 +100,7 @@ export const bootstrap: Check = async (config, signal) => {
   } catch (error) {
     return [failure('bootstrap', reasonOf(error), 'correct the --bootstrap file: one multiaddr per line')]
   }
-  if (addresses.length === 0) return [ok('bootstrap', 'none: this node is the first of its mesh')]
+  if (addresses.length === 0) return [await runningBootstrap(config.dataDir)]
   const { createNode } = await import('../../node/create.ts')
   const { tcp, quic } = config.transports
   await using node = await createNode({
@@ -125,6 +122,20 @@ export const bootstrap: Check = async (config, signal) => {
   }
   // The `await` is needed because the node is disposed on return.
   return await Promise.all(addresses.map(dial))
+}
+
+/** The running node may have been started with other flags. Its peers show whether it has joined. */
+async function runningBootstrap(dataDir: string | undefined): Promise<Finding> {
+  const running = await runningNode(dataDir)
+  if (running === undefined || running.bootstrap?.length === 0) {
+    return ok('bootstrap', 'none: this node is the first of its mesh')
+  }
+  const peers = (await askRunningNode<unknown[]>(dataDir, 'peers')) ?? []
+  const sees = `sees ${plural(peers.length, 'other node')}`
+  if (running.bootstrap === undefined) return ok('bootstrap', `none given to this command; the running node ${sees}`)
+  const found = `the running node was started with ${running.bootstrap.join(', ')} and ${sees}`
+  if (peers.length > 0) return ok('bootstrap', found)
+  return warning('bootstrap', found, 'pass the same --bootstrap to this command, which then dials each address')
 }
 
 async function addressesOf({ bootstrap, bootstrapFile: file }: NodeConfig): Promise<string[]> {

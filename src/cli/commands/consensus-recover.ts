@@ -8,6 +8,7 @@ import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
 import { dataOf } from '../settings/data-folder.ts'
+import { withStoppedNode } from '../stopped-node.ts'
 
 interface Flags {
   data?: string
@@ -39,7 +40,7 @@ async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
   const data = await dataOf(cli, flags)
   const { peerId } = await showIdentity(data, cli.env.PHOENIX_PASSPHRASE || undefined)
   output.note(`Reading the store in ${data}`)
-  await withRecoveryPlan(data, group, peerId, async ({ summary, confirm }) => {
+  const recovery = withRecoveryPlan(data, group, peerId, async ({ summary, confirm }) => {
     if (flags.dryRun) return output.value({ ...summary, recovered: false }, describe(summary))
     output.note(describe(summary))
     if (!flags.yes && (flags.json || (await askForName(cli)) !== group)) {
@@ -50,6 +51,7 @@ async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
     const next = 'Start the node: it opens the group as its only voter. Then add voters with phoenix consensus add.'
     output.value({ ...summary, recovered: true }, `Recovered ${JSON.stringify(group)}. ${next}`)
   })
+  await withStoppedNode('phoenix consensus recover', data, recovery)
 }
 
 function describe({ survivor, removed, lastTerm, lastIndex, unconfirmed, superseded }: RecoverySummary): string {

@@ -1,8 +1,9 @@
 /** `phoenix consensus`: inspects and administers a node's Raft groups. */
 
 import { type Command, Option } from 'commander'
-import type { ConsensusStatus } from '../../consensus/types.ts'
+import type { Peer } from '../../node/node.ts'
 import type { Cli, Register } from '../cli.ts'
+import type { GroupStatus } from '../consensus-operations.ts'
 import { withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession, type SessionFlags } from '../session.ts'
@@ -11,8 +12,7 @@ import { consensusRecover } from './consensus-recover.ts'
 
 type Flags = SessionFlags & { json?: boolean; to?: string }
 
-/** A group's status as returned over the control socket. */
-type PrintedStatus = ConsensusStatus & { group: string }
+type NamedNode = Pick<Peer, 'peerId' | 'name'>
 
 /** A result in its JSON and text forms. */
 type Printed = [value: unknown, text: string]
@@ -23,18 +23,16 @@ export const consensus: Register = (program, cli) => {
     withRunningNode(group.command(name, { isDefault }).description(what).argument('[group]'))
 
   action(cli, withGroup('status', 'Show the leader and log position', true), async (call) => {
-    const found = (await call('consensus')) as PrintedStatus[]
+    const found = (await call('consensus')) as GroupStatus[]
     return [found, found.length === 0 ? 'no group is open' : table(STATUS, found.map(statusRow))]
   })
-  action(cli, withGroup('members', 'List voters and learners with their replication progress'), async (call) => {
-    const rows = ((await call('consensus')) as PrintedStatus[]).flatMap(membersOf)
-    const cells = rows.map((row) => [
-      row.group,
-      row.peer,
-      row.part,
-      row.leads ? 'leads' : text(row.state),
-      text(row.match)
-    ])
+  const members = withGroup('members', 'List voters and learners, their progress, and whether they are in the mesh')
+  action(cli, members.addHelpText('after', MEMBERS_HELP), async (call) => {
+    const groups = (await call('consensus')) as GroupStatus[]
+    const nodes = [await call('info'), ...((await call('peers')) as unknown[])] as NamedNode[]
+    const names = new Map(nodes.map(({ peerId, name }) => [peerId, name]))
+    const rows = groups.flatMap((status) => membersOf(status, names))
+    const cells = rows.map(memberRow)
     return [rows, rows.length === 0 ? 'no group is open' : table(MEMBERS, cells)]
   })
   const transfer = withGroup('transfer', 'Transfer leadership to another voter')
@@ -66,9 +64,14 @@ function action(cli: Cli, command: Command, ask: (call: (name: string) => Promis
 }
 
 const STATUS = ['GROUP', 'ROLE', 'TERM', 'LEADER', 'COMMIT', 'APPLIED', 'VOTERS']
-const MEMBERS = ['GROUP', 'PEER', 'PART', 'STATE', 'LOG']
+const MEMBERS = ['GROUP', 'PEER', 'ROLE', 'STATE', 'LOG', 'IN-MESH', 'NAME']
 
-function statusRow({ group, role, term, leader, commit, applied, voters, ended, recovery }: PrintedStatus): string[] {
+const MEMBERS_HELP = `
+IN-MESH says whether this node sees the member now. Only the leader knows LOG, the last index that a member has
+stored, and its STATE: replicate (receives new entries), probe (has not answered yet, or its log position is being
+searched) or snapshot (receives a snapshot).`
+
+function statusRow({ group, role, term, leader, commit, applied, voters, ended, recovery }: GroupStatus): string[] {
   const part = [role, recovery, ended && `since ${ended.code}`].filter(Boolean).join(', ')
   return [group, part, text(term), leader ?? '-', text(commit), text(applied), text(voters.length)]
 }
@@ -81,14 +84,26 @@ interface Member {
   /** Replication state. Known only on the leader. */
   state: string | undefined
   match: number | undefined
+  /** Whether the member is this node or is in its membership view. */
+  inMesh: boolean
+  /** Known only while the member is in the mesh. */
+  name: string | undefined
 }
 
-function membersOf({ group, leader, voters, learners, progress }: PrintedStatus): Member[] {
+function membersOf(
+  { group, leader, voters, learners, progress }: GroupStatus,
+  names: ReadonlyMap<string, string>
+): Member[] {
   return [...voters, ...learners].map((peer) => {
     const known = progress.find((one) => one.peer === peer)
     const part = voters.includes(peer) ? 'voter' : 'learner'
-    return { group, peer, part, leads: peer === leader, state: known?.state, match: known?.match }
+    const presence = { inMesh: names.has(peer), name: names.get(peer) }
+    return { group, peer, part, leads: peer === leader, state: known?.state, match: known?.match, ...presence }
   })
+}
+
+function memberRow({ group, peer, part, leads, state, match, inMesh, name }: Member): string[] {
+  return [group, peer, part, leads ? 'leads' : text(state), text(match), inMesh ? 'yes' : 'no', text(name)]
 }
 
 function text(value: string | number | undefined): string {

@@ -1,12 +1,14 @@
 /** `phoenix data`: backs up, restores, verifies and repairs a data folder. */
 
+import { plural } from '../../base/plural.ts'
 import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
-import { FAULTS } from '../../storage/errors.ts'
+import { FAULTS, REPAIR_ADVICE } from '../../storage/errors.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
 import { dataOf } from '../settings/data-folder.ts'
+import { withStoppedNode } from '../stopped-node.ts'
 
 interface Flags {
   data?: string
@@ -27,7 +29,7 @@ export const data: Register = (program, cli) => {
       const output = new Output(cli, flags)
       const result = await backupData(await dataOf(cli, flags), file, optionsOf(cli, output))
       const { files, path, bytes, sha256 } = result
-      output.value(result, `Backed up ${files} files to ${path} (${sizeOf(bytes)}).\nSHA-256 ${sha256}`)
+      output.value(result, `Backed up ${plural(files, 'file')} to ${path} (${sizeOf(bytes)}).\nSHA-256 ${sha256}`)
     })
 
   withData(group.command('restore').description('Unpack a backup into an empty data folder'))
@@ -38,7 +40,7 @@ export const data: Register = (program, cli) => {
       const output = new Output(cli, flags)
       const dataDir = await dataOf(cli, flags)
       const files = await restoreData(dataDir, file, optionsOf(cli, output))
-      output.value({ dataDir, files }, `Restored ${files} files to ${dataDir}.`)
+      output.value({ dataDir, files }, `Restored ${plural(files, 'file')} to ${dataDir}.`)
       output.note('The folder has the identity of the original node. Stop that node before you start this one.')
     })
 
@@ -50,9 +52,12 @@ export const data: Register = (program, cli) => {
       const dataDir = await dataOf(cli, flags)
       const result = await verifyData(dataDir, optionsOf(cli, output))
       const { ok, files, bytes, damage, unchecked } = result
-      output.value(result, ok ? `No damage in ${files} files (${sizeOf(bytes)}).` : damage.map(describe).join('\n'))
+      output.value(
+        result,
+        ok ? `No damage in ${plural(files, 'file')} (${sizeOf(bytes)}).` : damage.map(describe).join('\n')
+      )
       for (const file of unchecked) output.note(`${file} is encrypted. Set PHOENIX_PASSPHRASE to check it too.`)
-      if (!ok) throw damageError(dataDir, damage[0]!)
+      if (!ok) throw damageError(dataDir, damage[0]!, REPAIR_ADVICE)
     })
 
   withData(group.command('repair').description("Give up a stopped node's damaged records so that it starts again"))
@@ -60,10 +65,9 @@ export const data: Register = (program, cli) => {
     .action(async (flags: Flags) => {
       const { repairData } = await load()
       const output = new Output(cli, flags)
-      const damage = await repairData(await dataOf(cli, flags), optionsOf(cli, output))
-      const repaired = damage.length > 0
-      const summary = repaired ? 'Repaired. The node can start again.' : 'No damage found. Nothing was changed.'
-      output.value({ repaired, damage }, [...damage.map(describe), summary].join('\n'))
+      const dataDir = await dataOf(cli, flags)
+      const damage = await withStoppedNode('phoenix data repair', dataDir, repairData(dataDir, optionsOf(cli, output)))
+      output.value({ repaired: damage.length > 0, damage }, [...damage.map(describe), summaryOf(damage)].join('\n'))
     })
 }
 
@@ -89,6 +93,16 @@ function describe({ file, offset, bytes, keys, loss, original, reason }: DamageR
   ]
   if (original !== undefined) lines.push(`  original  ${original}`)
   return lines.map(escapeControls).join('\n')
+}
+
+function summaryOf(repaired: readonly DamageReport[]): string {
+  if (repaired.length === 0) return 'No damage found. Nothing was changed.'
+  // The files in groups/ describe the store and hold none of its data.
+  const lossy = repaired.some(({ file }) => !file.startsWith('groups/'))
+  return [
+    `Repaired${lossy ? ' by giving up the data listed above' : ''}. The node can start again.`,
+    'Keep the backups from before the repair, and write the next one to a new file: they may hold data that this folder lacks.'
+  ].join('\n')
 }
 
 function sizeOf(bytes: number): string {

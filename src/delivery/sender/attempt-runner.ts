@@ -2,6 +2,7 @@
 
 import type { ErrorCode } from '../../../protocols/errors.ts'
 import { backoff, failureDelay, MAX_RETRY_AFTER, RETRY_BASE } from '../../base/core/retry.ts'
+import { plural } from '../../base/plural.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import type { CallOutcome } from '../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
@@ -293,7 +294,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     })
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else if (verdict === 'fail') this.giveUp(send, error, outcome === 'invalid' ? undefined : codeOf(error))
-    else if (verdict === 'exhausted') this.#fail(send, 'ERR_MAX_RETRIES', `${send.attempts} attempts failed`, error)
+    else if (verdict === 'exhausted')
+      this.#fail(send, 'ERR_MAX_RETRIES', `${plural(send.attempts, 'attempt')} failed`, error)
     // Silence may be this node's own outage, so `WorkerLoss` has to confirm that crash.
     else if (verdict === 'poison' && attempt?.loss !== 'silent') this.#poison(send)
     else if (verdict === 'retry' || outcome === 'postponed') this.#retry(send, error, delay)

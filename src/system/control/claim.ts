@@ -13,6 +13,9 @@ import { type SocketAddress, socketAddress } from './path.ts'
 
 const WRITABLE_BY_OTHERS = 0o022
 
+/** The `details.reason` of the error for a socket that a live process holds. */
+export const IN_USE = 'in-use'
+
 /**
  * Listens on a socket that only this user can open, replacing a stale one. Throws `ERR_CONFIG` if a live process holds
  * the socket, or if the folder cannot be created or belongs to another user.
@@ -22,7 +25,7 @@ export async function claim(server: Server, path: string): Promise<void> {
     throw unwritable('made', path, code)
   })
   await protectFolder(dirname(path))
-  if (!(await take(server, path))) throw refusal('is taken: another node is running on this data folder', path)
+  if (!(await take(server, path))) throw refusal('is taken: another node is running on this data folder', path, IN_USE)
 }
 
 /**
@@ -145,6 +148,8 @@ function unwritable(what: 'made' | 'written', path: string, code = 'no reason gi
   return new MeshError('ERR_CONFIG', message, { details: { key: 'dataDir', path: folder, reason: code } })
 }
 
-function refusal(what: string, path: string): MeshError {
-  return new MeshError('ERR_CONFIG', `the socket ${path} ${what}`, { details: { key: 'dataDir', path } })
+function refusal(what: string, path: string, reason?: string): MeshError {
+  return new MeshError('ERR_CONFIG', `the socket ${path} ${what}`, {
+    details: { key: 'dataDir', path, ...(reason && { reason }) }
+  })
 }

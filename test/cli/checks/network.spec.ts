@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { ports, reachability } from '../../../src/cli/checks/network.ts'
+import { bootstrap, ports, reachability } from '../../../src/cli/checks/network.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
 import { serveControl } from '../../../src/system/control/server.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
@@ -21,6 +21,19 @@ describe('doctor: network checks', () => {
       ['failure', 'ok']
     )
     assert.match(found[0]!.remedy, /ss -lunp/)
+  })
+
+  it('reports the bootstrap addresses of the running node if the command has none', async () => {
+    await using folder = await temporaryFolder()
+    const config = resolveConfig({ dataDir: folder.path })
+    const findingFor = async (addresses: string[] | undefined, peers: object[]) => {
+      await using _ = await serveControl(folder.path, { info: () => ({ bootstrap: addresses }), peers: () => peers })
+      return (await bootstrap(config, signal)).map(({ status, found }) => `${status}: ${found}`).join()
+    }
+    assert.match(await findingFor([], []), /^ok: none: this node is the first/)
+    assert.match(await findingFor(['peers.txt'], [{}]), /^ok: .*started with peers\.txt and sees 1 other node$/)
+    assert.match(await findingFor(['peers.txt'], []), /^warning: .*sees 0 other nodes$/)
+    assert.match(await findingFor(undefined, [{}]), /^ok: none given to this command/)
   })
 
   it('reports the reachability of the running node, if known', async () => {
