@@ -28,7 +28,8 @@ describe('doctor: network checks', () => {
     const config = resolveConfig({ dataDir: folder.path })
     const findingFor = async (addresses: string[] | undefined, peers: object[]) => {
       await using _ = await serveControl(folder.path, { info: () => ({ bootstrap: addresses }), peers: () => peers })
-      return (await bootstrap(config, signal)).map(({ status, found }) => `${status}: ${found}`).join()
+      const [finding] = await bootstrap(config, signal)
+      return `${finding!.status}: ${finding!.found}`
     }
     assert.match(await findingFor([], []), /^ok: none: this node is the first/)
     assert.match(await findingFor(['peers.txt'], [{}]), /^ok: .*started with peers\.txt and sees 1 other node$/)
