@@ -179,7 +179,7 @@ describe('every command, against a live node', () => {
       const group = await openGroup('grown', node)
       await command('grown', peer(other), ...data).exits(0, /grown: added .*Prefer an odd number/s)
       assert.deepEqual(group.status().voters, [peer(node), peer(other)])
-      await command('typo', peer(other), ...data).exits(1, /no group typo. Its groups are: .*grown/)
+      await command('typo', peer(other), ...data).exits(1, /no group "typo". Its groups are: .*grown/)
     },
     'consensus remove': async (command) => {
       await openGroup('shrunk', node, other)

@@ -42,7 +42,7 @@ describe('the identity', () => {
 
   it('refuses an empty file', async () => {
     await writeFile(file(), '', { mode: 0o600 })
-    await assert.rejects(loadIdentity(dir), refused(/is empty; restore it/))
+    await assert.rejects(loadIdentity(dir), refused(/is empty; take the key from a backup/))
     assert.equal((await stat(file())).size, 0, 'and leaves it as it is')
   })
 
