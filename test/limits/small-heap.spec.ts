@@ -24,7 +24,7 @@ describe('a node with a heap of 256 MiB', function () {
   const scope = new AsyncDisposableStack()
   const WIDE = list('{}', 2_500_000)
   const INVALID = `{"items":${list('1', 1_000_000)}}`
-  let host: HostProcess<typeof import('./small-heap-host.ts')>
+  let host: HostProcess<typeof import('./small-heap-script.ts')>
   let server: Server
   let url: string
   let hostDir: string
@@ -48,7 +48,7 @@ describe('a node with a heap of 256 MiB', function () {
       },
       a2a: { expose: ['sink', 'orders'], agents: { partner: `${origin}/a2a` } }
     }
-    const script = new URL('./small-heap-host.ts', import.meta.url)
+    const script = new URL('./small-heap-script.ts', import.meta.url)
     host = scope.use(new HostProcess(script, options, undefined, undefined, 256))
     await host.up()
     url = await host.call('serve')

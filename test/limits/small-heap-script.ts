@@ -4,7 +4,7 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { LoadShedder } from '../../src/agent/host/load-shedder.ts'
-import { createNode, defineAgent, defineTopic, type Node, type NodeEvent, type NodeOptions } from '../../src/index.ts'
+import { defineAgent, defineTopic, type Node, type NodeEvent } from '../../src/index.ts'
 
 const item = z.object({ sku: z.string(), qty: z.number() })
 const orders = z.object({ items: z.array(item) })
@@ -29,13 +29,9 @@ async function record<T>(items: AsyncIterable<T>, into: unknown[], select: (item
   for await (const item of items) into.push(select(item))
 }
 
-/** Decoding without a pause overloads a starved machine, and shedding is not the subject here. */
-export function create(options: NodeOptions): Promise<Node> {
-  LoadShedder.prototype.refuses = () => undefined
-  return createNode(options)
-}
-
 export async function serve(node: Node): Promise<string> {
+  // Decoding without a pause overloads a starved machine, and shedding is not the subject here.
+  LoadShedder.prototype.refuses = () => undefined
   void record(node.events(), events, (event) => event)
   const agent = await node.agent('sink', {
     handle: {
