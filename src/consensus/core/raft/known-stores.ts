@@ -128,9 +128,14 @@ export class KnownStores {
 
   /** Merges a member's entries about other nodes, and answers a request. */
   receive(from: string, { reply, version, pair, stores }: StoreList): void {
-    const isNewer = ({ peer, serial }: KnownStore): boolean =>
-      peer !== this.#raft.id && serial > (this.#entries.get(peer)?.serial ?? -1)
-    this.#add(stores.filter(isNewer))
+    const { id, configuration } = this.#raft
+    const fits = this.#entries.size + stores.filter(({ peer }) => !this.#entries.has(peer)).length <= MAX_KNOWN_STORES
+    const isNews = ({ peer, serial }: KnownStore): boolean => {
+      const known = this.#entries.get(peer)
+      // A full map takes no former members, because those may be the very entries that it has evicted.
+      return known === undefined ? fits || isMember(configuration, peer) : peer !== id && serial > known.serial
+    }
+    this.#add(stores.filter(isNews))
     if (this.#entries.has(from)) this.#pairs.set(from, pair)
     if (!reply) this.#send(from, true, version, this.state.entries)
     else if (this.#exchanges.has(from)) this.#exchangeWith(from).confirmed = version
