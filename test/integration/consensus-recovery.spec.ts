@@ -44,10 +44,10 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders',
     }
   }
 
-  /** The commands of the manual, aimed at the first node's folder. */
+  /** The recovery commands of the manual, aimed at the first node's folder. */
   function documented(): string[][] {
     return fences(readRepositoryFile('docs/operations.md'))
-      .filter(({ section }) => section === 'Consensus groups')
+      .filter(({ text }) => text.trim().startsWith('phoenix consensus recover'))
       .map(({ text }) =>
         text
           .trim()
