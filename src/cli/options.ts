@@ -29,7 +29,8 @@ export function withSession(command: Command): Command {
 /** Flags of commands about one running node. `--bootstrap` is parsed, so that its refusal can give the reason. */
 export function withRunningNode(command: Command): Command {
   for (const option of withSession(command).options) {
-    if (option.long === '--bootstrap' || option.long === '--join-timeout') option.hideHelp()
+    if (option.long === '--bootstrap') option.description = 'refused: a temporary node has none of this state'
+    if (option.long === '--join-timeout') option.description = 'has no effect on this command'
   }
   return command
 }
