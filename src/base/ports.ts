@@ -299,7 +299,9 @@ export interface Disk {
   createdAt?(name: string): Promise<number | undefined>
   /** In a folder with a manifest: the number that marks new log files as this folder's own. */
   readonly stamp?: number
-  /** In a folder with a manifest: lists a new, durable file, so that its loss is noticed. Call it before using the file. */
+  /**
+   * In a folder with a manifest: lists a new, durable file, so that its loss is noticed. Call it before using the file.
+   */
   register?(name: string): Promise<void>
   /** Opens a file for reading and writing, creating it if necessary. */
   open(name: string): Promise<DiskFile>

@@ -9,8 +9,8 @@ import type { LocalReplica } from './client/types.ts'
 const MAX_PEERS = 256
 
 /**
- * The past and present members of one group, as far as this node has seen them. The set is empty until the first change.
- * It never affects a quorum: it only tells an outdated peer ID from a mistyped one, so losing it is harmless.
+ * The past and present members of one group, as far as this node has seen them. The set is empty until the first
+ * change. It never affects a quorum: it only tells an outdated peer ID from a mistyped one, so losing it is harmless.
  */
 export class KnownMembers {
   readonly #store: Store
@@ -49,8 +49,8 @@ export class KnownMembers {
   }
 
   /**
-   * After a change the log decides who votes, and settings may hold any earlier or later list. If `error` refuses such a
-   * list, returns the current voters to open the group with. A list of strangers stays refused.
+   * After a change the log decides who votes, and settings may hold any earlier or later list. If `error` refuses such
+   * a list, returns the current voters to open the group with. A list of strangers stays refused.
    */
   currentVoters(error: unknown): readonly string[] | undefined {
     if (!(error instanceof MeshError) || error.code !== 'ERR_VOTERS_MISMATCH') return undefined

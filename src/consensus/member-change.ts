@@ -33,7 +33,8 @@ const CONFLICT_RETRY_MS = 250
 
 /**
  * Applies `change` to the leader's current members, and waits for an earlier change that is still in progress. It can
- * be repeated after any failure. The leader makes a new voter catch up first, and refuses voters without a live majority.
+ * be repeated after any failure. The leader makes a new voter catch up first, and refuses voters without a live
+ * majority.
  */
 export async function changeMembers(
   group: ConsensusGroup,

@@ -82,7 +82,9 @@ export class HeapWatch {
     if (this.isExceeded) throw new RangeError('The validation takes too much memory.')
   }
 
-  /** Returns the validator's output without proxies. One that is out of reach, as in a closure, no longer has a trap. */
+  /**
+   * Returns the validator's output without proxies. One that is out of reach, as in a closure, no longer has a trap.
+   */
   finish(output?: unknown): unknown {
     delete this.#handler.get
     return this.#proxies.size === 0 ? output : this.#unwrapped(output, new Set(), 0)
@@ -108,9 +110,9 @@ export class HeapWatch {
   }
 
   /** Replaces proxies in place. `open` holds the ancestors, since a transform may build a cycle. */
-  #unwrapped(given: unknown, open: Set<unknown>, depth: number): unknown {
-    if (typeof given !== 'object' || given === null) return given
-    const value = this.#targets.get(given) ?? given
+  #unwrapped(output: unknown, open: Set<unknown>, depth: number): unknown {
+    if (typeof output !== 'object' || output === null) return output
+    const value = this.#targets.get(output) ?? output
     if (!isContainer(value) || depth > MAX_DEPTH || open.has(value)) return value
     open.add(value)
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {

@@ -63,7 +63,9 @@ const STEPPED_TYPES = new Set([
   ...['array', 'object', 'union', 'optional', 'nullable', 'default', 'readonly']
 ])
 
-/** Whether `runZod` either stops or calls `step` for every issue. A record or a transform, for example, does neither. */
+/**
+ * Whether `runZod` either stops or calls `step` for every issue. A record or a transform, for example, does neither.
+ */
 export function isStepped(schema: ZodSchema, seen = new Set<ZodSchema>()): boolean {
   if (seen.has(schema)) return true
   seen.add(schema)

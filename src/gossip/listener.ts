@@ -76,7 +76,9 @@ export class RumourListener extends QueuedIterator<Rumour> {
     }
   }
 
-  /** Decodes a private copy. Returns undefined if it is malformed or too large, or claims a different topic or origin. */
+  /**
+   * Decodes a private copy. Returns undefined if it is malformed or too large, or claims a different topic or origin.
+   */
   #read({ topic, bytes, hops, origin }: ReceivedRumour): Rumour | undefined {
     const { codec, coalescer, emit } = this.#components
     const refusal = codec.refusal(bytes, origin)

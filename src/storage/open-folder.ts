@@ -113,7 +113,7 @@ function nextManifest({ manifest, logs, files }: FolderState, { peer, rng }: Fol
   return { id, peer, stamp, createdAt: manifest?.createdAt, logs, files }
 }
 
-/** Must precede the next manifest, which removes the evidence of the loss. */
+/** Must precede the next manifest, which removes the signs of the loss. */
 async function markLoss(manifest: Manifest, { folder, rng, markRestored }: FolderComponents): Promise<void> {
   await markRestored(folder.folder('groups'), randomId(rng))
   manifest.files.set('groups/restored', true)
@@ -130,10 +130,10 @@ async function tidy(folder: FolderFiles, obsolete: readonly string[], kept: read
   for (const disk of changed) await disk.sync()
 }
 
-function restoredEvent(evidence: string, later: readonly string[]): RestoredEvent {
+function restoredEvent(reason: string, later: readonly string[]): RestoredEvent {
   const setAside = later.map(originalOf)
   const message =
-    `The data folder was moved or put back from a copy (${evidence}), so it may lack its latest writes. ` +
+    `The data folder was moved or put back from a copy (${reason}), so it may lack its latest writes. ` +
     'Consensus members catch up before they vote.' +
     (later.length === 0 ? '' : ` Log files written after the copy were set aside: ${setAside.join(', ')}.`)
   return { kind: 'storage-restored', setAside, message }

@@ -76,7 +76,7 @@ export interface RestoredEvent {
   kind: 'storage-restored'
   /** Log files that were newer than the copy, under their new names. They can be deleted. */
   setAside: string[]
-  /** The evidence, and what follows from it. */
+  /** What revealed the copy, and what follows from it. */
   message: string
 }
 

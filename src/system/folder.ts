@@ -18,10 +18,10 @@ export async function makeFolder(path: string): Promise<string[]> {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(folder) === folder) throw error
   }
   const above = await makeFolder(dirname(folder))
-  const made = await make(folder)
+  const created = await make(folder)
   // If somebody else was faster, their sync may not have finished.
   await syncParent(folder)
-  return made ? [...above, folder] : above
+  return created ? [...above, folder] : above
 }
 
 /** Returns false if the folder exists. */

@@ -106,7 +106,9 @@ export class SimulatedDisk {
     return snapshot
   }
 
-  /** Replaces every file as a volume snapshot does, with its creation time. A node that has the disk attached loses it. */
+  /**
+   * Replaces every file as a volume snapshot does, with its creation time. A node that has the disk attached loses it.
+   */
   restore(snapshot: DiskSnapshot): void {
     this.erase()
     for (const [path, bytes] of snapshot) this.#put(path, bytes, creationTimes.get(bytes))

@@ -21,7 +21,9 @@ const MAX_PREFETCH = 256
 const UNREAD_MS = 5_000
 /** Bounds the failure counts of messages whose publisher does not keep them. */
 const MAX_LEDGERS = 4_096
-/** Further retries by a member that has never succeeded. Few, because a poison message holds up the backlog meanwhile. */
+/**
+ * Further retries by a member that has never succeeded. Few, because a poison message holds up the backlog meanwhile.
+ */
 const UNPROVEN_RETRIES = 2
 
 /** One run of one publisher, as a member sees it. */

@@ -45,7 +45,7 @@ export const MAX_FORMER_MEMBERS = 1_024
 const ANNOUNCE_TICKS = 3
 /** Ticks without a leader or an unknown member after which a replica trusts its configuration. */
 const QUIET_TICKS = 15
-/** Ticks without a leader after which the operator is told. Several elections fit into them. */
+/** Ticks without a leader after which `waiting` is reported. This is time for several elections. */
 const WAITING_TICKS = 100
 /** Ticks after which a leader that sends no entries is taken to have none to send. */
 const STALLED_TICKS = 30
