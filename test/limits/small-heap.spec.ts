@@ -18,12 +18,11 @@ const list = (item: string, count: number): string => `[${`${item},`.repeat(coun
 const keyed = (count: number, value = '1'): string => `{${Array.from({ length: count }, (_, i) => `"k${i}":${value}`)}}`
 const objects = (count: number): object[] => new Array(count).fill({})
 
-// The payloads are sized to this heap, and the time that the tests take is proportional to it.
-describe('a node with a heap of 256 MiB', function () {
+describe('a node with a heap of 512 MiB', function () {
   this.timeout(180_000)
   const scope = new AsyncDisposableStack()
-  const WIDE = list('{}', 2_500_000)
-  const INVALID = `{"items":${list('1', 1_000_000)}}`
+  const WIDE = list('{}', 5_000_000)
+  const INVALID = `{"items":${list('1', 2_000_000)}}`
   let host: HostProcess<typeof import('./small-heap-script.ts')>
   let server: Server
   let url: string
@@ -49,12 +48,12 @@ describe('a node with a heap of 256 MiB', function () {
       a2a: { expose: ['sink', 'orders'], agents: { partner: `${origin}/a2a` } }
     }
     const script = new URL('./small-heap-script.ts', import.meta.url)
-    host = scope.use(new HostProcess(script, options, undefined, undefined, 256))
+    host = scope.use(new HostProcess(script, options, undefined, undefined, 512))
     await host.up()
     url = await host.call('serve')
     const { path: dataDir } = scope.use(await temporaryFolder())
     peer = scope.use(await createNode({ bootstrap: host.addresses, dataDir, limits, logger: false }))
-    sender = await peer.agent('sender', { handle: { wide: () => objects(2_500_000) } })
+    sender = await peer.agent('sender', { handle: { wide: () => objects(5_000_000) } })
     await peer.ready({ peers: 1, ...PATIENT })
   })
 
@@ -101,9 +100,9 @@ describe('a node with a heap of 256 MiB', function () {
 
   it('refuses JSON of too many objects, lists, keys or levels', async () => {
     const path = '/agents/sink/requests?type=size'
-    for (const body of [WIDE, list('[]', 2_500_000), keyed(600_000), list('{"999":0}', 50_000)])
+    for (const body of [WIDE, list('[]', 5_000_000), keyed(1_200_000), list('{"999":0}', 100_000)])
       await assertRefused(path, body)
-    const [status, text] = await post(path, '['.repeat(3_500_000) + ']'.repeat(3_500_000))
+    const [status, text] = await post(path, '['.repeat(7_000_000) + ']'.repeat(7_000_000))
     assert.equal(status, 400)
     assert.match(text, /more than \d+ levels/)
   })
@@ -111,8 +110,8 @@ describe('a node with a heap of 256 MiB', function () {
   it('refuses it on every HTTP route', async () => {
     const event = `{"specversion":"1.0","id":"1","source":"/test","type":"note","data":${WIDE}}`
     const head = new Uint8Array(8)
-    const length = head.subarray(0, writeVarint(head, 0, 7_000_006))
-    const part = Buffer.concat([length, Buffer.from('02dd006acfc0', 'hex'), Buffer.alloc(7_000_000, 0x80)])
+    const length = head.subarray(0, writeVarint(head, 0, 14_000_006))
+    const part = Buffer.concat([length, Buffer.from('02dd00d59f80', 'hex'), Buffer.alloc(14_000_000, 0x80)])
     await assertRefused('/agents/sink/messages', event, { 'content-type': 'application/cloudevents+json' })
     await assertRefused('/topics/plain', `[${event}]`, { 'content-type': 'application/cloudevents-batch+json' })
     await assertRefused('/topics/plain', WIDE, { 'aeg-event-type': 'SubscriptionValidation' })
@@ -148,16 +147,16 @@ describe('a node with a heap of 256 MiB', function () {
   })
 
   it('parses a long list that has a large integer and an escaped key', async () => {
-    const body = `[{"\\n":12345678901234567891},${list('1', 3_000_000).slice(1)}`
-    assert.deepEqual(await post('/agents/sink/requests?type=size', body), [200, '3000001'])
+    const body = `[{"\\n":12345678901234567891},${list('1', 6_000_000).slice(1)}`
+    assert.deepEqual(await post('/agents/sink/requests?type=size', body), [200, '6000001'])
   })
 
   it('sheds requests while those in flight fill its budget', async () => {
     await host.call('close')
-    const body = list('{}', 350_000)
+    const body = list('{}', 700_000)
     let shed = 0
     const ask = (): Promise<unknown> =>
-      sender.request('sink', objects(350_000), { type: 'hold', ...PATIENT }).catch(({ code }: MeshError) => code)
+      sender.request('sink', objects(700_000), { type: 'hold', ...PATIENT }).catch(({ code }: MeshError) => code)
     const posts = Array.from({ length: 10 }, async () => {
       const [status] = await post('/agents/sink/requests?type=hold', body)
       if (status === 503) shed++
@@ -172,7 +171,7 @@ describe('a node with a heap of 256 MiB', function () {
 
   it('keeps bulky messages encoded while they wait in a mailbox', async () => {
     await host.call('close')
-    const data = objects(350_000)
+    const data = objects(700_000)
     const sends = Array.from({ length: 12 }, () => sender.send('sink', data, { type: 'slow' }))
     const body = JSON.stringify(data)
     for (const _ of sends) await post('/agents/sink/messages?type=slow&delivery=at-most-once', body)
@@ -184,7 +183,7 @@ describe('a node with a heap of 256 MiB', function () {
 
   it('evicts A2A tasks before their values fill the heap', async () => {
     const start = async (): Promise<string> => {
-      const [, text] = await post(...sendTask('sink', 'size', list('{}', 500_000)))
+      const [, text] = await post(...sendTask('sink', 'size', list('{}', 1_000_000)))
       assert.match(text.slice(0, 500), /COMPLETED/)
       return /"task":\{"id":"([^"]+)"/.exec(text)![1]!
     }
@@ -195,7 +194,7 @@ describe('a node with a heap of 256 MiB', function () {
 
   it('refuses a large A2A message while another is running', async () => {
     await host.call('close')
-    const task = sendTask('sink', 'hold', list('{}', 300_000))
+    const task = sendTask('sink', 'hold', list('{}', 600_000))
     const running = post(...task)
     await until('the handler', async () => (await host.call('held')) === 1)
     assert.match((await post(...task))[1].slice(0, 500), /Running tasks.*limits\.decodedBytes/)
@@ -204,9 +203,9 @@ describe('a node with a heap of 256 MiB', function () {
   })
 
   it("refuses a peer's request, stream item and reply", async () => {
-    await assert.rejects(sender.request('sink', objects(7_000_000), { type: 'size', ...PATIENT }), TOO_LARGE)
+    await assert.rejects(sender.request('sink', objects(14_000_000), { type: 'size', ...PATIENT }), TOO_LARGE)
     const parts = (async function* () {
-      yield objects(2_500_000)
+      yield objects(5_000_000)
     })()
     await assert.rejects(Array.fromAsync(sender.stream('sink', parts, { type: 'count', ...PATIENT })), TOO_LARGE)
     await assert.rejects(host.call('ask', 'sender', 'wide'), TOO_LARGE)
@@ -214,7 +213,7 @@ describe('a node with a heap of 256 MiB', function () {
   })
 
   it("refuses a peer's message, reports it, and delivers the next one", async () => {
-    const data = objects(1_000_000)
+    const data = objects(2_000_000)
     await sender.send('sink', data, { type: 'note', delivery: 'at-most-once' })
     await untilEvent('dropped', /limits\.decodedBytes/)
     for (const ordering of ['none', 'causal'] as const) {
@@ -237,7 +236,7 @@ describe('a node with a heap of 256 MiB', function () {
   it('reports a publication or rumour that it refuses, and delivers the next one', async () => {
     for (const topic of ['plain', 'reliable', 'queued']) {
       const delivery = topic === 'plain' ? 'at-most-once' : 'at-least-once'
-      await sender.publish(topic, objects(1_000_000), { delivery })
+      await sender.publish(topic, objects(2_000_000), { delivery })
       await untilEvent('dropped', new RegExp(`${topic}.*limits.decodedBytes`))
       await sender.publish(topic, 1, { delivery })
       await assertReceived(['number'])
@@ -261,12 +260,12 @@ describe('a node with a heap of 256 MiB', function () {
   for (const name of ['zod', 'zodChecks', 'zodRecord', 'valibot', 'arktype']) {
     it(`rejects data with millions of issues briefly, and accepts large valid data: ${name}`, async () => {
       const path = `/agents/orders/requests?type=${name}`
-      const [status, text] = await post(path, name === 'zodRecord' ? keyed(150_000, '{}') : INVALID)
+      const [status, text] = await post(path, name === 'zodRecord' ? keyed(300_000, '{}') : INVALID)
       assert.match(text, /ERR_VALIDATION/)
       assert.deepEqual([status, text.length < 1_000], [400, true])
       const item = '{"sku":"a","qty":1}'
-      const items = name === 'zodChecks' ? list('5', 500_000) : list(item, 100_000)
-      const valid = name === 'zodRecord' ? keyed(50_000, item) : `{"items":${items}}`
+      const items = name === 'zodChecks' ? list('5', 1_000_000) : list(item, 200_000)
+      const valid = name === 'zodRecord' ? keyed(100_000, item) : `{"items":${items}}`
       assert.deepEqual(await post(path, valid), [200, '"valid"'])
     })
   }

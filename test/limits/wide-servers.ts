@@ -11,7 +11,7 @@ interface Request {
   params?: { name?: string; protocolVersion?: string }
 }
 
-const wide = (): string => `[${'{},'.repeat(2_500_000)}{}]`
+const wide = (): string => `[${'{},'.repeat(5_000_000)}{}]`
 
 function mcpResult({ method, params }: Request): string | undefined {
   if (method === 'initialize') {
