@@ -5,6 +5,7 @@ import { lstat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys'
 import { MeshError } from '../../protocols/errors.ts'
+import { shellWord } from '../base/shell-word.ts'
 import {
   folderState,
   IDENTITY_FILE,
@@ -55,7 +56,7 @@ async function existing(data: string, passphrase: string | undefined): Promise<I
   if (identity !== undefined) return identity
   const state = await folderState(data)
   if (state?.used) throw lostIdentityError(data, state)
-  const message = `There is no identity in ${data}. Create one with phoenix keys generate --data ${data}`
+  const message = `There is no identity in ${data}. Create one with phoenix keys generate --data ${shellWord(data)}`
   throw new MeshError('ERR_IDENTITY', message, { details: { data } })
 }
 

@@ -11,6 +11,7 @@ import {
 import type { Ed25519PrivateKey, PeerId } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { MeshError } from '../../protocols/errors.ts'
+import { shellWord } from '../base/shell-word.ts'
 import { foreignIdentityError } from '../storage/errors.ts'
 import { FileDisk } from '../storage/file-disk.ts'
 import { checkFolder, type FolderState } from '../storage/folder-check.ts'
@@ -93,7 +94,7 @@ export function describeLostKey({ owner }: FolderState): string {
 
 /** What to do about a key that is missing, damaged or another node's. */
 export function keyRemedy(dataDir: string): string {
-  const command = `tar -xzf BACKUP.tar.gz -C ${dataDir} ${IDENTITY_FILE}`
+  const command = `tar -xzf BACKUP.tar.gz -C ${shellWord(dataDir)} ${IDENTITY_FILE}`
   return `take the key from a backup of this node with \`${command}\`, or use an empty folder to start as a new node`
 }
 

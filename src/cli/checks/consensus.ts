@@ -1,5 +1,6 @@
 /** `phoenix doctor` check of the running node's consensus groups. */
 
+import { shellWord } from '../../base/shell-word.ts'
 import type { GroupStatus } from '../consensus-operations.ts'
 import { askRunningNode } from './running-node.ts'
 import { type Check, type Finding, ok, warning } from './types.ts'
@@ -13,12 +14,12 @@ export const consensus: Check = async ({ dataDir }) => {
 function findingOf({ group, role, leader, applied, ended, recovery }: GroupStatus, dataDir: string): Finding {
   const name = `group ${JSON.stringify(group)}`
   const warn = (found: string, remedy: string): Finding => warning('consensus', `${name} ${found}`, remedy)
-  const members = `\`phoenix consensus members --data ${dataDir}\``
+  const members = `\`phoenix consensus members --data ${shellWord(dataDir)}\``
   if (ended) {
     const remedy =
       ended.code === 'ERR_STORAGE'
         ? 'free some space or fix the disk; the node then rejoins by itself'
-        : `run \`phoenix data verify --data ${dataDir}\`, and look for consensus-failed in the node's log`
+        : `run \`phoenix data verify --data ${shellWord(dataDir)}\`, and look for consensus-failed in the node's log`
     return warn(`is out of service on this node (${ended.code}: ${ended.message})`, remedy)
   }
   if (recovery === 'fenced') {

@@ -4,6 +4,7 @@ import { access, constants, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { plural } from '../../base/plural.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import { describeLostKey, folderState, IDENTITY_FILE, keyRemedy, readIdentity } from '../../network/identity.ts'
 import { verifyData } from '../../node/data-folder.ts'
 import { FAULTS, faultOf } from '../../storage/errors.ts'
@@ -78,8 +79,8 @@ export const storedData: Check = async ({ dataDir }, signal) => {
     if (byFile.size === 0) return [ok('stored data', `${plural(files, 'file')} verified`)]
     const faults = Array.from(byFile, ([file, [first]]) => `${file} ${faultOf(first!)}`)
     const remedy =
-      `run \`phoenix data verify --data ${dataDir}\` to see what may be lost; then restore a backup, ` +
-      `or give up that data with \`phoenix data repair --data ${dataDir}\``
+      `run \`phoenix data verify --data ${shellWord(dataDir)}\` to see what may be lost; then restore a backup, ` +
+      `or give up that data with \`phoenix data repair --data ${shellWord(dataDir)}\``
     return [failure('stored data', `ERR_CORRUPT: ${faults.join(', ')}`, remedy)]
   } catch (error) {
     if ((error as MeshError).code === 'ERR_NO_DATA_DIR') return []

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import type { Node } from '../../node/node.ts'
 import { registerAgents } from '../agents-module.ts'
 import type { Cli, Register } from '../cli.ts'
@@ -130,7 +131,7 @@ function announce(output: Output, node: Node, agents: string[]): void {
   if (multiaddrs.length === 0) lines.push('not listening: this node only dials')
   for (const endpoint of endpoints) lines.push(`serving ${endpoint}`)
   if (hosted.length > 0) lines.push(`agents: ${[...new Set([...agents, ...hosted])].join(', ')}`)
-  if (config.dataDir !== undefined) lines.push(`talk to it: phoenix peers --data ${config.dataDir}`)
+  if (config.dataDir !== undefined) lines.push(`talk to it: phoenix peers --data ${shellWord(config.dataDir)}`)
   output.value(
     { peerId, name, multiaddrs, endpoints, agents, dataDir: config.dataDir, pid: process.pid },
     lines.join('\n')
