@@ -43,6 +43,27 @@ describe('replicated jobs', () => {
     assert.equal((await other.send('elsewhere', 1, options)).status, 'stored')
   })
 
+  it('calls only one of several equal sends stored, also if their calls are repeated', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front } = kit
+    await front.send('worker', 0, REPLICATED)
+    mesh.crash(await kit.leader())
+    const send = async (agent: string, id: string, data: string) =>
+      (await front.send(agent, data, { ...REPLICATED, id })).status
+    // The small jobs share a call, and each large one needs its own.
+    const large = 'x'.repeat(100_000)
+    const groups = [
+      [send('worker', 'a', ''), send('worker', 'a', ''), send('worker', 'a', '')],
+      [send('other', 'a', ''), send('other', 'a', '')],
+      [send('worker', 'b', large), send('worker', 'b', large)]
+    ]
+    assert.deepEqual(await Promise.all(groups.map(async (group) => (await Promise.all(group)).sort())), [
+      ['duplicate', 'duplicate', 'stored'],
+      ['duplicate', 'stored'],
+      ['duplicate', 'stored']
+    ])
+  })
+
   it('runs a job in a handle handler, and stores the parts of a generator', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit

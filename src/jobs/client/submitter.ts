@@ -41,9 +41,21 @@ export interface SubmitterComponents {
   readonly awaitJob: AwaitJob
 }
 
+/**
+ * The unsettled sends with one agent and id. If they also share their time, the leader cannot tell them from a repeated
+ * call, so the submitter decides which one has stored the job.
+ */
+interface SameId {
+  readonly key: string
+  unsettled: number
+  isStored: boolean
+}
+
 interface PendingJob {
   readonly attributes: AttributeSet
   readonly job: Submission
+  /** Undefined for a generated id. */
+  readonly sameId: SameId | undefined
   readonly resolve: (receipt: Receipt) => void
   readonly reject: (error: unknown) => void
   /** When the default timeout starts, in monotonic ms. Infinity if the caller has set one. */
@@ -61,6 +73,7 @@ export class Submitter {
   #queue: PendingJob[] = []
   #head = 0
   readonly #calls = new Set<readonly PendingJob[]>()
+  readonly #sameIds = new Map<string, SameId>()
   #keyedCall: readonly PendingJob[] | undefined
   #pending = 0
   #scheduled = false
@@ -88,7 +101,9 @@ export class Submitter {
     const job = this.#compose(template, data, overrides, when)
     const { promise, resolve, reject } = Promise.withResolvers<Receipt>()
     const since = overrides?.timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY
-    const pending = { attributes: template.attributes, job, resolve, reject, since, sends: 0, settled: false }
+    const { attributes } = template
+    const sameId = overrides?.id === undefined ? undefined : this.#join(attributes.routing!.target!, job.id)
+    const pending = { attributes, job, sameId, resolve, reject, since, sends: 0, settled: false }
     this.#queue.push(pending)
     this.#pending++
     this.#schedule()
@@ -98,6 +113,14 @@ export class Submitter {
       this.#fail(pending, error)
       throw error
     })
+  }
+
+  #join(agent: string, id: string): SameId {
+    const key = `${agent.length}/${agent}${id}`
+    let sameId = this.#sameIds.get(key)
+    if (sameId === undefined) this.#sameIds.set(key, (sameId = { key, unsettled: 0, isStored: false }))
+    sameId.unsettled++
+    return sameId
   }
 
   #compose(
@@ -203,9 +226,11 @@ export class Submitter {
             : refusalOf(admission, agent, pending.job.id)
         )
       } else if (!pending.settled) {
-        const isNew = admission === Admission.stored || (admission === Admission.repeated && pending.sends > 1)
-        pending.settled = true
-        this.#pending--
+        const { sameId, sends } = pending
+        const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
+        const isNew = mayBeNew && !sameId?.isStored
+        if (isNew && sameId !== undefined) sameId.isStored = true
+        this.#end(pending)
         pending.resolve(
           new JobReceipt(agent, pending.job.id, isNew ? 'stored' : 'duplicate', this.#components.awaitJob)
         )
@@ -215,9 +240,15 @@ export class Submitter {
 
   #fail(pending: PendingJob, error: unknown): void {
     if (pending.settled) return
+    this.#end(pending)
+    pending.reject(error)
+  }
+
+  #end(pending: PendingJob): void {
+    const { sameId } = pending
     pending.settled = true
     this.#pending--
-    pending.reject(error)
+    if (sameId !== undefined && --sameId.unsettled === 0) this.#sameIds.delete(sameId.key)
   }
 
   #unavailable({ sends, job: { id } }: PendingJob, cause = this.#components.client.unavailable()): MeshError {

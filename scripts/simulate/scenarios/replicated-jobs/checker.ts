@@ -63,9 +63,7 @@ function checkStored(job: JobHistory): void {
   const isLost = job.reads.some(({ state, began }) => state === 'unknown' && began > knownFrom)
   const stored = job.all('accepted').filter(({ status }) => status === 'stored')
   job.must(!isLost, 'an accepted job is never lost')
-  // Equal sends of one agent in the same millisecond are one message, and share its receipt.
-  const twins = job.all('submitting').filter(({ at }, i, all) => i > 0 && at - all[i - 1]!.at <= CLOCK_TOLERANCE_MS)
-  job.must(stored.length <= 1 + twins.length, 'a repeated id is a duplicate')
+  job.must(stored.length <= 1, 'a repeated id is a duplicate')
   job.must(
     job.all('started', 'read', 'watched').every(({ intact }) => intact),
     'data and results keep their bytes'
