@@ -23,7 +23,8 @@ describe('a script', () => {
   })
 
   it('parses its options only through argumentsOf', () => {
-    const others = globSync('scripts/**/*.ts').filter((file) => readFileSync(file, 'utf8').includes('parseArgs('))
+    const scripts = globSync('scripts/**/*.ts', { exclude: ['**/node_modules'] })
+    const others = scripts.filter((file) => readFileSync(file, 'utf8').includes('parseArgs('))
     assert.deepEqual(others, ['scripts/arguments.ts'])
   })
 })
