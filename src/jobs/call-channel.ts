@@ -35,7 +35,7 @@ const SLACK_BYTES = 4 * 2 ** 20
 const PEER_BYTES = 24 * 2 ** 20
 const TOTAL_BYTES = 96 * 2 ** 20
 
-/** Far above any reply, which has at most a few values. Its buffer is allocated before it arrives. */
+/** The largest reply accepted from a member of the control plane, whose `limits.messageBytes` may exceed this node's. */
 const MAX_REPLY_BYTES = 2 ** 32 - 1
 
 /** A call or reply that has begun to arrive. `bytes` is undefined if it is being discarded. */

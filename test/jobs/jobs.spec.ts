@@ -43,7 +43,7 @@ describe('replicated jobs', () => {
     assert.equal((await other.send('elsewhere', 1, options)).status, 'stored')
   })
 
-  it('calls only one of several equal sends stored, also if their calls are repeated', async () => {
+  it('reports only one of several equal sends as stored, even after a change of leader', async () => {
     await using kit = await jobsMesh()
     const { mesh, front } = kit
     await front.send('worker', 0, REPLICATED)

@@ -175,7 +175,7 @@ export class HttpHandler {
           .then((body) => this.#workers.update(exchange, caller, route.id, route.action, body))
       case 'openapi':
         return this.#describe(exchange, caller)
-      case 'health': // answered without a caller
+      case 'health': // Never reached: it is answered before the caller is authenticated.
       case 'agents':
         return void this.#listing.answer(exchange)
       case 'submit':

@@ -42,10 +42,10 @@ export interface SubmitterComponents {
 }
 
 /**
- * The unsettled sends with one agent and id. If they also share their time, the leader cannot tell them from a repeated
- * call, so the submitter decides which one has stored the job.
+ * The unsettled sends with one agent, id and time. The leader cannot tell them from a repeated call, so the submitter
+ * decides which one has stored the job.
  */
-interface SameId {
+interface EqualSends {
   readonly key: string
   unsettled: number
   isStored: boolean
@@ -55,7 +55,7 @@ interface PendingJob {
   readonly attributes: AttributeSet
   readonly job: Submission
   /** Undefined for a generated id. */
-  readonly sameId: SameId | undefined
+  readonly equal: EqualSends | undefined
   readonly resolve: (receipt: Receipt) => void
   readonly reject: (error: unknown) => void
   /** When the default timeout starts, in monotonic ms. Infinity if the caller has set one. */
@@ -73,7 +73,7 @@ export class Submitter {
   #queue: PendingJob[] = []
   #head = 0
   readonly #calls = new Set<readonly PendingJob[]>()
-  readonly #sameIds = new Map<string, SameId>()
+  readonly #equalSends = new Map<string, EqualSends>()
   #keyedCall: readonly PendingJob[] | undefined
   #pending = 0
   #scheduled = false
@@ -102,8 +102,8 @@ export class Submitter {
     const { promise, resolve, reject } = Promise.withResolvers<Receipt>()
     const since = overrides?.timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY
     const { attributes } = template
-    const sameId = overrides?.id === undefined ? undefined : this.#join(attributes.routing!.target!, job.id)
-    const pending = { attributes, job, sameId, resolve, reject, since, sends: 0, settled: false }
+    const equal = overrides?.id === undefined ? undefined : this.#addSend(attributes.routing!.target!, job)
+    const pending = { attributes, job, equal, resolve, reject, since, sends: 0, settled: false }
     this.#queue.push(pending)
     this.#pending++
     this.#schedule()
@@ -115,12 +115,12 @@ export class Submitter {
     })
   }
 
-  #join(agent: string, id: string): SameId {
-    const key = `${agent.length}/${agent}${id}`
-    let sameId = this.#sameIds.get(key)
-    if (sameId === undefined) this.#sameIds.set(key, (sameId = { key, unsettled: 0, isStored: false }))
-    sameId.unsettled++
-    return sameId
+  #addSend(agent: string, { id, time }: Submission): EqualSends {
+    const key = `${time}/${agent.length}/${agent}${id}`
+    let equal = this.#equalSends.get(key)
+    if (equal === undefined) this.#equalSends.set(key, (equal = { key, unsettled: 0, isStored: false }))
+    equal.unsettled++
+    return equal
   }
 
   #compose(
@@ -226,11 +226,11 @@ export class Submitter {
             : refusalOf(admission, agent, pending.job.id)
         )
       } else if (!pending.settled) {
-        const { sameId, sends } = pending
+        const { equal, sends } = pending
         const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
-        const isNew = mayBeNew && !sameId?.isStored
-        if (isNew && sameId !== undefined) sameId.isStored = true
-        this.#end(pending)
+        const isNew = mayBeNew && !equal?.isStored
+        if (isNew && equal !== undefined) equal.isStored = true
+        this.#markSettled(pending)
         pending.resolve(
           new JobReceipt(agent, pending.job.id, isNew ? 'stored' : 'duplicate', this.#components.awaitJob)
         )
@@ -240,15 +240,15 @@ export class Submitter {
 
   #fail(pending: PendingJob, error: unknown): void {
     if (pending.settled) return
-    this.#end(pending)
+    this.#markSettled(pending)
     pending.reject(error)
   }
 
-  #end(pending: PendingJob): void {
-    const { sameId } = pending
+  #markSettled(pending: PendingJob): void {
+    const { equal } = pending
     pending.settled = true
     this.#pending--
-    if (sameId !== undefined && --sameId.unsettled === 0) this.#sameIds.delete(sameId.key)
+    if (equal !== undefined && --equal.unsettled === 0) this.#equalSends.delete(equal.key)
   }
 
   #unavailable({ sends, job: { id } }: PendingJob, cause = this.#components.client.unavailable()): MeshError {

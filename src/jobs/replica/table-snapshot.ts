@@ -164,6 +164,7 @@ function readRows(input: ByteReader, table: JobTable, flows: number): void {
     const distance = input.number()
     if (distance > 0) updatePage[row] = page[row]! + distance - 1
     const position = input.number()
+    // Writing a zero would make the unused part of the column take memory.
     if (position > 0) updateItem[row] = position
     bytes[row] = input.number()
     endsAt[row] = (row === 0 ? 0 : endsAt[row - 1]!) + unzigzag(input.number())
