@@ -172,7 +172,7 @@ export type {
   SubscribeFrom,
   SubscribeOptions,
   Subscription
-} from './pubsub/types.ts'
+} from './pubsub/common/types.ts'
 export type {
   Acquired,
   AcquireOptions,
@@ -289,16 +289,16 @@ export type { PipelineEvent } from './pipeline/port.ts'
 export type { PipelineSource } from './pipeline/process.ts'
 export type { ItemOptions } from './pipeline/submission.ts'
 export type { WaitOptions as PipelineWaitOptions } from './pipeline/wait.ts'
-export type { Reader as SubscriberExplanation } from './pubsub/core/explain.ts'
-export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-group.ts'
-export type { OrderedEvent } from './pubsub/ordered/types.ts'
+export type { OrderedEvent } from './pubsub/common/ordered-types.ts'
 export type {
   /** @deprecated Use `LogOffset`. */
   LogOffset as LogPlace,
   PubSubEvent,
   RedirectTarget,
   SubscriptionStats
-} from './pubsub/types.ts'
+} from './pubsub/common/types.ts'
+export type { Reader as SubscriberExplanation } from './pubsub/core/explain.ts'
+export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-group.ts'
 export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
 export type { EjectionEvent } from './routing/core/outlier-detector.ts'

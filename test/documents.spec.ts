@@ -25,7 +25,7 @@ import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { PUBLISHING_KEY } from '../src/consensus/control-plane/ordered-readers.ts'
 import { candidateKey } from '../src/consensus/placement-record.ts'
 import { groupEntry } from '../src/consensus/total-order/sequences.ts'
-import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest.ts'
+import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest/interest-view.ts'
 import { agentKey } from '../src/routing/route-sync.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
 

@@ -5,7 +5,7 @@ import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import type { Template } from '../messaging/templates.ts'
 import type { MessageOptions, PublishResult, Receipt, WaitOptions } from '../messaging/types.ts'
-import type { PublishOptions, SubscribeOptions } from '../pubsub/types.ts'
+import type { PublishOptions, SubscribeOptions } from '../pubsub/common/types.ts'
 import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 

@@ -28,7 +28,7 @@ import type {
   Target,
   WaitOptions
 } from '../messaging/types.ts'
-import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/common/types.ts'
 import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentNode } from './agent-port.ts'

@@ -1,6 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
-import type { Subscription } from '../pubsub/types.ts'
+import type { Subscription } from '../pubsub/common/types.ts'
 import { runValidator } from './run-validator.ts'
 import type { TopicContract } from './types.ts'
 import { replaceData, validationError } from './validate.ts'

@@ -4,7 +4,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { JsonSchema } from '../../protocols/discovery/messages.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import type { Receipt, RequestOptions, SendOptions } from '../messaging/types.ts'
-import type { Subscription } from '../pubsub/types.ts'
+import type { Subscription } from '../pubsub/common/types.ts'
 
 export type { AgentDescription, JsonSchema, OperationDescription } from '../../protocols/discovery/messages.ts'
 

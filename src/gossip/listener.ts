@@ -3,7 +3,7 @@
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import { QueuedIterator } from '../base/queued-iterator.ts'
-import type { MessageCodec } from '../pubsub/types.ts'
+import type { MessageCodec } from '../pubsub/common/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { GossipEvent, Rumour } from './types.ts'
 

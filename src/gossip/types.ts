@@ -4,7 +4,7 @@ import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
-import type { MessageCodec, PubSubEvent } from '../pubsub/types.ts'
+import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
 import type { Store } from '../storage/types.ts'
 import type { GossipOptions } from './core/options.ts'
 

@@ -16,12 +16,12 @@ import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { SpillFolders } from '../storage/spill-folders.ts'
 import type { StorageEvent } from '../storage/types.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
-import { topicAuthorizer } from './authorization.ts'
-import { DEFAULT_LIMITS } from './limits.ts'
-import { numberPublication, publicationCodec } from './publishing.ts'
+import { topicAuthorizer } from './common/authorization.ts'
+import { DEFAULT_LIMITS } from './common/limits.ts'
+import { numberPublication, publicationCodec } from './common/publishing.ts'
+import type { PubSub, PubSubEvent } from './common/types.ts'
 import { createPubSub } from './pubsub.ts'
-import { subscriptionOverflow } from './subscription-overflow.ts'
-import type { PubSub, PubSubEvent } from './types.ts'
+import { subscriptionOverflow } from './subscription/subscription-overflow.ts'
 
 interface Config {
   security: { clockSkew: number }

@@ -3,11 +3,8 @@ import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { PubSubAssembly } from './assembly.ts'
-import type { RouteExplanation } from './core/explain.ts'
-import type { QueueGroupStatus } from './core/queue-group.ts'
-import { checkPublish } from './options.ts'
-import { isOrdered } from './ordered/ordered-publisher.ts'
-import type { PubSubStats } from './stats.ts'
+import { checkPublish } from './common/options.ts'
+import type { PubSubStats } from './common/stats.ts'
 import type {
   Memory,
   PublishOptions,
@@ -16,7 +13,10 @@ import type {
   SubscribeOptions,
   Subscription,
   SubscriptionLag
-} from './types.ts'
+} from './common/types.ts'
+import type { RouteExplanation } from './core/explain.ts'
+import type { QueueGroupStatus } from './core/queue-group.ts'
+import { isOrdered } from './replicated/ordered-publisher.ts'
 
 /**
  * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately

@@ -6,9 +6,9 @@ import type { MeshError } from '../../protocols/errors.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
-import type { Postponement, ReliableIterator } from './pending-key-queue.ts'
-import { type QueueIterator, QueueSubscription } from './queue-subscription.ts'
-import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
+import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './common/types.ts'
+import { type QueueIterator, QueueSubscription } from './queue/queue-subscription.ts'
+import type { Postponement, ReliableIterator } from './subscription/pending-key-queue.ts'
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
 export interface ReadObserver {

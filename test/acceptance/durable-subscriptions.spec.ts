@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Agent, Receiver } from '../../src/index.ts'
-import type { Subscription } from '../../src/pubsub/types.ts'
+import type { Subscription } from '../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
 /** The data of the next messages. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { sourceOf } from '../../src/messaging/source.ts'
 import { Templates } from '../../src/messaging/templates.ts'
-import { PublicationFactory } from '../../src/pubsub/publishing.ts'
+import { PublicationFactory } from '../../src/pubsub/common/publishing.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type NodeInternals, openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'

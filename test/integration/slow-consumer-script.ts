@@ -1,6 +1,6 @@
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Node } from '../../src/index.ts'
-import type { Subscription } from '../../src/pubsub/types.ts'
+import type { Subscription } from '../../src/pubsub/common/types.ts'
 
 /** Messages per batch, chosen to keep the publisher busy. */
 const TOGETHER = 64

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { MeshError } from '../../protocols/errors.ts'
-import type { SubscribeOptions } from '../../src/pubsub/types.ts'
+import type { SubscribeOptions } from '../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { record } from '../kit/record.ts'
 

@@ -4,9 +4,9 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
 import type { Entry, Member, MemberRecord, MembershipEvent } from '../../src/membership/core/types.ts'
 import type { Membership } from '../../src/membership/types.ts'
-import type { PubSubLimits } from '../../src/pubsub/limits.ts'
+import type { PubSubLimits } from '../../src/pubsub/common/limits.ts'
+import type { MessageCodec, PubSub, PubSubEvent, Subscription } from '../../src/pubsub/common/types.ts'
 import { createPubSub } from '../../src/pubsub/pubsub.ts'
-import type { MessageCodec, PubSub, PubSubEvent, Subscription } from '../../src/pubsub/types.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 export const codec: MessageCodec = {

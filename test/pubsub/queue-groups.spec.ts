@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { SubscribeOptions, Subscription } from '../../src/pubsub/types.ts'
+import type { SubscribeOptions, Subscription } from '../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { record } from '../kit/record.ts'
 

@@ -3,9 +3,9 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { encodeNumbered } from '../../protocols/publish-subscribe/codec.ts'
 import type { Link } from '../../src/links/types.ts'
-import { LocalSubscriptions } from '../../src/pubsub/local-subscriptions.ts'
-import { ReliableReceiver, type ReliableReceiverComponents } from '../../src/pubsub/reliable-receiver.ts'
-import type { ReliableSubscription } from '../../src/pubsub/reliable-subscription.ts'
+import { ReliableReceiver, type ReliableReceiverComponents } from '../../src/pubsub/reliable/reliable-receiver.ts'
+import { LocalSubscriptions } from '../../src/pubsub/subscription/local-subscriptions.ts'
+import type { ReliableSubscription } from '../../src/pubsub/subscription/reliable-subscription.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
 describe('the at-least-once receiver', () => {

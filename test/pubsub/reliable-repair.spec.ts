@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { LocalSubscriptions } from '../../src/pubsub/local-subscriptions.ts'
-import type { ReliableInbound } from '../../src/pubsub/reliable-inbound.ts'
-import { ReliableRepair } from '../../src/pubsub/reliable-repair.ts'
-import type { ReliableSubscription } from '../../src/pubsub/reliable-subscription.ts'
+import type { ReliableInbound } from '../../src/pubsub/reliable/reliable-inbound.ts'
+import { ReliableRepair } from '../../src/pubsub/reliable/reliable-repair.ts'
+import { LocalSubscriptions } from '../../src/pubsub/subscription/local-subscriptions.ts'
+import type { ReliableSubscription } from '../../src/pubsub/subscription/reliable-subscription.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
 const HOURS = 3_600_000

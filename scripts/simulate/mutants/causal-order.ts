@@ -103,7 +103,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'a run of publications continues after another message',
     guarantee,
     scenario,
-    file: 'src/pubsub/direct-publisher.ts',
+    file: 'src/pubsub/direct/direct-publisher.ts',
     find: 'run?.version !== version ||',
     replace: 'run === undefined ||'
   },

@@ -1,7 +1,7 @@
 /** One node's durable subscription to all topics, followed across restarts. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { Subscription } from '../../../src/pubsub/types.ts'
+import type { Subscription } from '../../../src/pubsub/common/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 

@@ -1,4 +1,4 @@
-import type { Subscription } from '../../../src/pubsub/types.ts'
+import type { Subscription } from '../../../src/pubsub/common/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import { HEALTHY_LOSS, type SimulationRun } from '../simulation-run.ts'

@@ -12,7 +12,7 @@ import {
 import { parseProgress } from '../../../protocols/http2/offsets.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Timer } from '../../base/ports.ts'
-import type { Subscription } from '../../pubsub/types.ts'
+import type { Subscription } from '../../pubsub/common/types.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpExchange } from './exchange.ts'
 import { SseCursor } from './sse-cursor.ts'

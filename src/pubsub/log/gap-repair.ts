@@ -2,9 +2,9 @@
 
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock } from '../../base/ports.ts'
+import type { LogOffset } from '../common/types.ts'
 import { type FetchCapacity, type FetchResult, LogReader } from '../core/log-reader.ts'
-import type { ReliableSubscription } from '../reliable-subscription.ts'
-import type { LogOffset } from '../types.ts'
+import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import { FollowedLog } from './followed-log.ts'
 
 /** A range of a publisher's log that its stream did not deliver. */

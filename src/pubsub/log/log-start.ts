@@ -1,5 +1,5 @@
 import type { StartPosition } from '../../../protocols/publish-subscribe/messages.ts'
-import type { LogOffset, SubscribeOptions } from '../types.ts'
+import type { LogOffset, SubscribeOptions } from '../common/types.ts'
 
 /** The normalised `from` option: where a subscription starts in publishers' logs. */
 export interface LogStart {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
-import { DEFAULT_LIMITS } from '../../../src/pubsub/limits.ts'
+import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
 import { LogFeed } from '../../../src/pubsub/log/log-feed.ts'
 import type { LogStart } from '../../../src/pubsub/log/log-start.ts'
-import type { ReliableSubscription } from '../../../src/pubsub/reliable-subscription.ts'
+import type { ReliableSubscription } from '../../../src/pubsub/subscription/reliable-subscription.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
 /** A subscription among three members, with its fetch requests. */

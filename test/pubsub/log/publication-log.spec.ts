@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Disk, DiskFile } from '../../../src/base/ports.ts'
-import { DEFAULT_LIMITS, type LogLimits } from '../../../src/pubsub/limits.ts'
+import { DEFAULT_LIMITS, type LogLimits } from '../../../src/pubsub/common/limits.ts'
 import { PublicationLog } from '../../../src/pubsub/log/publication-log.ts'
 import { repairDisk } from '../../../src/storage/integrity.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { LogOffset, SubscribeOptions } from '../../../src/pubsub/types.ts'
+import type { LogOffset, SubscribeOptions } from '../../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 
 const DURABLE = { durable: true, name: 'audit' } as const

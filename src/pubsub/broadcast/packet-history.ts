@@ -1,0 +1,43 @@
+/** Bounded history of this node's broadcast packets, used to answer repair requests. */
+
+import type { Route } from '../core/route.ts'
+
+export interface RetainedPacket {
+  channel: number
+  number: number
+  sealed: Uint8Array
+  /** The packet's position across all channels. */
+  order: number
+  /** The routes at the time of publishing, which identify the intended receivers. */
+  intended: ReadonlySet<Route>
+}
+
+export class PacketHistory {
+  readonly #limits: { packets: number; bytes: number }
+  /** Oldest first. */
+  readonly #packets = new Map<string, RetainedPacket>()
+  #bytes = 0
+
+  constructor(limits: { packets: number; bytes: number }) {
+    this.#limits = limits
+  }
+
+  keep(kept: RetainedPacket): void {
+    this.#packets.set(`${kept.channel}/${kept.number}`, kept)
+    this.#bytes += kept.sealed.length
+    for (const [key, oldest] of this.#packets) {
+      if (this.#packets.size <= this.#limits.packets && this.#bytes <= this.#limits.bytes) break
+      this.#packets.delete(key)
+      this.#bytes -= oldest.sealed.length
+    }
+  }
+
+  /** Oldest first. */
+  all(): Iterable<RetainedPacket> {
+    return this.#packets.values()
+  }
+
+  get(channel: number, number: number): RetainedPacket | undefined {
+    return this.#packets.get(`${channel}/${number}`)
+  }
+}

@@ -1,0 +1,111 @@
+/** Limits and timeouts of publish-subscribe, with their defaults. */
+
+import type { QueueGroupLimits } from '../core/queue-group.ts'
+import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../core/stream.ts'
+
+export interface PubSubLimits {
+  /** The most peers that a topic is sent to over links before it is broadcast. Default 32. */
+  directFanout: number
+  /** The fraction of `directFanout` at which a topic returns to links. Default 0.75. */
+  calm: number
+  /**
+   * Maximum encoded message size (`ERR_MESSAGE_TOO_LARGE`). Default 16 MiB minus 4 KiB of framing. Links may have a
+   * lower limit.
+   */
+  messageBytes: number
+  /** Maximum size of the publications waiting for slow receivers (`ERR_QUEUE_FULL`). Default 8 MiB. */
+  waitingBytes: number
+  /** Maximum unacknowledged bytes, on the broadcast channels and on each at-least-once stream. Default 1 MiB. */
+  windowBytes: number
+  /** Timeout for a broadcast window acknowledgement, in ms. Default 1,000. */
+  acknowledgement: number
+  /** How long to wait for more acknowledgements once `waitFor` is met, in ms. Default 100. */
+  grace: number
+  /** How long a slow receiver, slow subscription or path change may block a publisher, in ms. Default 5,000. */
+  stall: number
+  /** Delay between joining and announcing a channel, in ms. Default 3,000: three gossipsub heartbeats. */
+  settle: number
+  /** Idle time before an empty packet is sent to reveal the loss of the last one, in ms. Default 250. */
+  tail: number
+  /** Limits of the repair history, and of the batches retained for each unreachable at-least-once receiver. */
+  history: { packets: number; bytes: number }
+  /** How long to wait for an unreachable or stalled at-least-once receiver, in ms. Default 60,000. */
+  retention: number
+  /** The size of the per-topic caches. */
+  topics: number
+  /** Maximum open subscriptions on this node (`ERR_LIMIT`). Default 10,000. */
+  subscriptions: number
+  /** The maximum number of publishers with tracked streams. */
+  publishers: number
+  /** The maximum number of patterns accepted from one peer. */
+  patternsPerPeer: number
+  /** Maximum age of a relayed packet and tolerated clock skew, in ms. Defaults 60,000 and `security.clockSkew`. */
+  recency: { validity: number; skew: number }
+  /** Limit on packets awaiting signature verification. Further packets are dropped and repaired later. */
+  unverifiedBytes: number
+  stream: StreamLimits
+  log: LogLimits
+  queue: QueueGroupLimits
+}
+
+/** Limits of the publication log and its readers. */
+export interface LogLimits {
+  /** The in-memory tail, which is the whole log without a data folder. Default 16,384 messages and 8 MiB. */
+  recent: { messages: number; bytes: number }
+  /** Retention on disk, with `age` in ms. Default 10,000,000 messages, 64 MiB and 7 days. */
+  retention: { messages: number; bytes: number; age: number }
+  /** Unwritten bytes at which publishers wait. Default 8 MiB. */
+  unwritten: number
+  /** Unwritten bytes that trigger a write. Default 256 KiB. */
+  group: number
+  /** Maximum delay before a write, in ms. Default 100. */
+  linger: number
+  /** Silence after which a reader repeats its request, in ms. Default 5,000. */
+  poll: number
+  /**
+   * The replica that a durable subscription keeps of each publisher for other subscribers. Default 1,024 messages and 1
+   * MiB, within 16 MiB per node.
+   */
+  replica: { messages: number; bytes: number }
+  /** Maximum open readers per peer. Further requests are ignored. Default 10,000. */
+  readers: number
+  /**
+   * Time between cursor writes, in ms. Messages acknowledged since the last write are redelivered after a crash.
+   * Default 100.
+   */
+  cursor: number
+}
+
+export const DEFAULT_LIMITS: PubSubLimits = {
+  directFanout: 32,
+  calm: 0.75,
+  messageBytes: 16 * 2 ** 20 - 4_096,
+  waitingBytes: 8 * 2 ** 20,
+  windowBytes: 2 ** 20,
+  acknowledgement: 1_000,
+  grace: 100,
+  stall: 5_000,
+  settle: 3_000,
+  tail: 250,
+  history: { packets: 1_024, bytes: 8 * 2 ** 20 },
+  retention: 60_000,
+  topics: 4_096,
+  subscriptions: 10_000,
+  publishers: 1_024,
+  patternsPerPeer: 10_000,
+  recency: { validity: 60_000, skew: 60_000 },
+  unverifiedBytes: 8 * 2 ** 20,
+  stream: DEFAULT_STREAM_LIMITS,
+  queue: { messages: 100_000, bytes: 32 * 2 ** 20, retention: 600_000, maxRetries: 3, maxCrashes: 3 },
+  log: {
+    recent: { messages: 16_384, bytes: 8 * 2 ** 20 },
+    retention: { messages: 10_000_000, bytes: 64 * 2 ** 20, age: 7 * 24 * 3_600_000 },
+    unwritten: 8 * 2 ** 20,
+    group: 262_144,
+    linger: 100,
+    poll: 5_000,
+    replica: { messages: 1_024, bytes: 2 ** 20 },
+    readers: 10_000,
+    cursor: 100
+  }
+}

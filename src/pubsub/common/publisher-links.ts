@@ -1,0 +1,153 @@
+/** The links that this node publishes over, and their flow control. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Link, Links } from '../../links/types.ts'
+
+interface Peer {
+  link: Link
+  /** A `drained()` call is pending. */
+  waiting: boolean
+  /** The link blocked for too long, so its frames are dropped until it drains. */
+  stalled: boolean
+  timer: Timer | undefined
+}
+
+/** A receiver that grants no credit blocks the publisher for at most `stall` ms. */
+export class PublisherLinks {
+  readonly #links: Links
+  readonly #clock: Clock
+  readonly #stall: number
+  readonly #peers = new Map<string, Peer>()
+  onWritable: () => void = () => {}
+  onDropped: (peer: string, reason: string) => void = () => {}
+
+  constructor(links: Links, clock: Clock, stall: number) {
+    this.#links = links
+    this.#clock = clock
+    this.#stall = stall
+  }
+
+  /** The peers with an open link. */
+  get peers(): string[] {
+    return [...this.#peers.keys()]
+  }
+
+  /** Returns undefined after shutdown. */
+  #peer(peer: string): Peer | undefined {
+    const known = this.#peers.get(peer)
+    if (known !== undefined && !known.link.closed) return known
+    known?.timer?.cancel()
+    const link = this.#open(peer)
+    if (link === undefined) return undefined
+    const fresh = { link, waiting: false, stalled: false, timer: undefined }
+    this.#peers.set(peer, fresh)
+    return fresh
+  }
+
+  #open(peer: string): Link | undefined {
+    try {
+      return this.#links.to(peer, PUBLISH_SUBSCRIBE, 'normal')
+    } catch {
+      return undefined
+    }
+  }
+
+  /** Returns false if any of the peers must be waited for. Retry after `onWritable`. */
+  ready(peers: readonly string[]): boolean {
+    let ready = true
+    for (const name of peers) {
+      const peer = this.#peer(name)
+      if (peer === undefined || peer.link.writable || peer.stalled) continue
+      this.#wait(peer)
+      ready = false
+    }
+    return ready
+  }
+
+  /** Whether all of the peers have announced the hello feature. */
+  support(peers: readonly string[], feature: string): boolean {
+    return peers.every((name) => {
+      const features = this.#peers.get(name)?.link.reader?.features
+      return Array.isArray(features) && features.includes(feature)
+    })
+  }
+
+  #wait(peer: Peer): void {
+    if (peer.waiting) return
+    peer.waiting = true
+    peer.timer = this.#clock.after(this.#stall, () => {
+      peer.stalled = true
+      this.onWritable()
+    })
+    const done = () => {
+      peer.waiting = false
+      peer.stalled = false
+      peer.timer?.cancel()
+      this.onWritable()
+    }
+    peer.link.drained().then(done, done)
+  }
+
+  /** Sends a flow-controlled frame and returns how many peers accepted it. Calls `onDropped` for the others. */
+  send(peers: readonly string[], kind: number, body: Uint8Array): number {
+    let sent = 0
+    for (const name of peers) {
+      const peer = this.#peer(name)
+      if (peer === undefined) this.onDropped(name, 'ERR_STOPPED')
+      else if (peer.stalled && !peer.link.writable) this.onDropped(name, 'stalled')
+      else if (this.#frame(name, peer.link, kind, body, true)) sent++
+    }
+    return sent
+  }
+
+  /** Sends a flow-controlled frame only if the link is writable. Otherwise retry after `onWritable`. */
+  offer(name: string, kind: number, body: Uint8Array): boolean {
+    const peer = this.#peer(name)
+    if (peer === undefined) return false
+    if (!peer.link.writable) {
+      this.#wait(peer)
+      return false
+    }
+    try {
+      peer.link.send(kind, body, true)
+      return true
+    } catch {
+      // The link is closed or full. The caller retries.
+      return false
+    }
+  }
+
+  /** Sends a control frame, which needs no credit. */
+  signal(peer: string, kind: number, body: Uint8Array): boolean {
+    const link = this.#peer(peer)?.link
+    return link !== undefined && this.#frame(peer, link, kind, body, false)
+  }
+
+  #frame(peer: string, link: Link, kind: number, body: Uint8Array, counted: boolean): boolean {
+    try {
+      link.send(kind, body, counted)
+      return true
+    } catch (error) {
+      this.onDropped(peer, (error as { code?: string }).code ?? 'ERR_LINK_CLOSED')
+      return false
+    }
+  }
+
+  /** Discards frames that still await a connection to an incarnation that has ended. */
+  discard(peer: string): void {
+    const link = this.#peers.get(peer)?.link
+    this.forget(peer)
+    if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has left or restarted.`))
+  }
+
+  forget(peer: string): void {
+    this.#peers.get(peer)?.timer?.cancel()
+    this.#peers.delete(peer)
+  }
+
+  stop(): void {
+    for (const peer of [...this.#peers.keys()]) this.forget(peer)
+  }
+}

@@ -1,0 +1,151 @@
+/** Builds, encodes and decodes published messages. */
+
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { TraceContext } from '../../../protocols/envelope/message.ts'
+import { encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
+import { characteristicsOf } from '../../../protocols/envelope/taxonomy.ts'
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
+import { validateTopic } from '../../base/core/topic.ts'
+import { WorkingSetCache } from '../../base/core/working-set-cache.ts'
+import type { Limits } from '../../base/limits.ts'
+import type { Clock } from '../../base/ports.ts'
+import { Draft, type MessageBuilder, PublishedMessage } from '../../messaging/message-builder.ts'
+import { copyOptions, sameOptions } from '../../messaging/options-cache.ts'
+import { type GroupFor, orderingOf } from '../../messaging/ordering.ts'
+import { sourceOf } from '../../messaging/source.ts'
+import { checkAttributes, qosOf } from '../../messaging/templates.ts'
+import type { MessageOptions, SendOptions } from '../../messaging/types.ts'
+import type { MessageCodec } from './types.ts'
+
+/** The default message type of a publication. */
+export const PUBLISHED_TYPE = 'phoenix.agent.event.publish'
+/** An agent that cycles through more topics than this builds an attribute set for every message. */
+const MAX_CACHED_SETS = 4096
+
+/** Creates the codec for messages in pubsub batches. */
+export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedBytes'>, self: string): MessageCodec {
+  const decoder = new StandaloneDecoder(limits.messageBytes)
+  // Consecutive messages usually share their publisher and attributes, so the last check is cached.
+  let checked: { publisher: string; attributes: AttributeSet } | undefined
+  const isOf = (publisher: string, attributes: AttributeSet): boolean => {
+    if (checked?.attributes === attributes && checked.publisher === publisher) return true
+    if (!attributes.source.startsWith(sourceOf(publisher, ''))) return false
+    checked = { publisher, attributes }
+    return true
+  }
+  const header = (bytes: Uint8Array, publisher: string): WireMessage => {
+    const message = decoder.decode(bytes)
+    if (isOf(publisher, message.attributes)) return message
+    throw new MeshError(
+      'ERR_UNTRUSTED',
+      `Peer ${publisher} published a message with another node's source, ${message.source}.`
+    )
+  }
+  return {
+    encode: (message) => encodeStandalone((message as PublishedMessage).draft),
+    header,
+    refusal: (bytes, publisher) => {
+      const refusal = publisher === self ? undefined : decoder.refusal(bytes, limits)
+      // `decode` rejects another node's source before it reads the data.
+      return refusal && isOf(publisher, decoder.decode(bytes).attributes) ? refusal : undefined
+    },
+    decode: (bytes, publisher) => {
+      const message = header(bytes, publisher)
+      // A protected message needs its original bytes for verification.
+      if (message.said !== undefined) return message
+      void message.data
+      // Queued messages stay in their compressed form.
+      return message.compressed ? message.detach() : message
+    }
+  }
+}
+
+/**
+ * Adds the total-order sequence number to a publication. Malformed bytes are copied unchanged and counted when decoded.
+ */
+export function numberPublication(bytes: Uint8Array, sequence: number): Uint8Array {
+  try {
+    const draft = Draft.of(ORDERED.decode(bytes).outgoing())
+    draft.extra = { ...draft.extra, sequence }
+    return encodeStandalone(draft)
+  } catch {
+    return bytes.slice()
+  }
+}
+
+const ORDERED = new StandaloneDecoder()
+
+interface CachedAttributes {
+  readonly source: string
+  readonly options: MessageOptions
+  readonly set: AttributeSet
+}
+
+/** Message factory for `publish()`, with a cache of attribute sets. */
+export class PublicationFactory {
+  readonly #messageBuilder: MessageBuilder
+  readonly #groupFor: GroupFor
+  readonly #sets = new WorkingSetCache<AttributeSet>(MAX_CACHED_SETS)
+  /** The last options used for each topic. Comparing them is cheaper than building a cache key. */
+  readonly #last = new WorkingSetCache<CachedAttributes>(MAX_CACHED_SETS)
+
+  constructor(messageBuilder: MessageBuilder, groupFor: GroupFor) {
+    this.#messageBuilder = messageBuilder
+    this.#groupFor = groupFor
+  }
+
+  message(
+    source: string,
+    topic: string,
+    data: unknown,
+    options: MessageOptions & Pick<SendOptions, 'key' | 'delivery'>,
+    parent: TraceContext | undefined,
+    clock: Pick<Clock, 'now'>
+  ): PublishedMessage {
+    const last = this.#last.get(topic)
+    const isSame = last !== undefined && last.source === source && sameOptions(last.options, options)
+    const draft = new Draft(isSame ? last.set : this.#attributes(source, topic, options))
+    const { id, ttl, key, time, extensions } = options
+    if (key !== undefined && draft.attributes.guarantee?.ordering !== 'total') {
+      throw invalidOption('key', "omitted unless ordering is 'total'")
+    }
+    const deadline = ttl === undefined ? undefined : clock.now() + ttl
+    const plain = deadline === undefined && key === undefined && extensions === undefined
+    const extra = plain ? undefined : { deadline, key, extensions }
+    this.#messageBuilder.stamp(draft, draft.attributes, { id, time, parent, extra })
+    this.#messageBuilder.encodeForAll(draft, data)
+    return new PublishedMessage(draft)
+  }
+
+  #attributes(source: string, topic: string, options: MessageOptions & Pick<SendOptions, 'delivery'>): AttributeSet {
+    const { type = PUBLISHED_TYPE, subject = topic, datacontenttype, dataschema, delegation } = options
+    const { delivery: mode = 'at-most-once' } = options
+    const implied = characteristicsOf(type)
+    const { ordering, group } = orderingOf(options, implied, this.#groupFor)
+    const priority = options.priority ?? implied.priority
+    const qos = qosOf(options, implied)
+    const key = `${source}\n${topic}\n${type}\n${subject}\n${priority}\n${qos.consistency}\n${qos.latency}\n${ordering}\n${group}\n${mode}\n${datacontenttype}\n${dataschema}\n${delegation}`
+    let set = this.#sets.get(key)
+    if (set === undefined) {
+      set = {
+        source,
+        type,
+        subject,
+        datacontenttype,
+        dataschema,
+        guarantee: group === undefined ? { mode, ordering } : { mode, ordering, group },
+        routing: { pattern: 'publish-subscribe', topic, priority },
+        qos,
+        security: delegation === undefined ? undefined : { delegation },
+        lineage: this.#messageBuilder.lineage
+      }
+      validateTopic(topic)
+      checkAttributes(set)
+      this.#sets.set(key, set)
+    }
+    this.#last.set(topic, { source, options: copyOptions(options), set })
+    return set
+  }
+}

@@ -1,0 +1,341 @@
+/** Options, results, events and interfaces of publish-subscribe. */
+
+import type { Message, Payload } from '../../../protocols/envelope/message.ts'
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
+import type { OverflowStrategy } from '../../base/core/overflow.ts'
+import type { QueueOptions } from '../../base/core/queue-options.ts'
+import type { Broadcast, Clock, Disk, Host, RandomSource } from '../../base/ports.ts'
+import type { CausalDriver } from '../../causality/driver.ts'
+import type { DeliveryEvent } from '../../delivery/events.ts'
+import type { Links } from '../../links/types.ts'
+import type { Membership } from '../../membership/types.ts'
+import type { PublishResult } from '../../messaging/types.ts'
+import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
+import type { Spill } from '../../storage/chained-spill-queue.ts'
+import type { SpillHost } from '../../storage/spill-queue.ts'
+import type { StorageReport, Store } from '../../storage/types.ts'
+import type { RouteExplanation } from '../core/explain.ts'
+import type { QueueDropReason, QueueGroupStatus, QueueWaitReason } from '../core/queue-group.ts'
+import type { Publication } from '../subscription/subscription-spill.ts'
+import type { PubSubLimits } from './limits.ts'
+import type { OrderedEvent, PublicationOrdering } from './ordered-types.ts'
+import type { PubSubStats } from './stats.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
+
+/**
+ * Encodes messages for batches. `decode` returns a new object each time, which isolates subscribers from each other.
+ */
+export interface MessageCodec {
+  encode(message: Message): Uint8Array
+  /**
+   * `publisher` is the authenticated peer ID. Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` if the message claims another
+   * source.
+   */
+  decode(bytes: Uint8Array, publisher: string): Message
+  /** Like `decode`, but the data is decoded only if it is read. */
+  header(bytes: Uint8Array, publisher: string): Message
+  /** Returns the error if the data of another node's publication exceeds `limits.decodedBytes`. */
+  refusal(bytes: Uint8Array, publisher: string): MeshError | undefined
+}
+
+export interface PubSubComponents {
+  membership: Membership
+  links: Links
+  broadcast: Broadcast
+  host: Pick<Host, 'peer' | 'sign' | 'verify'>
+  clock: Clock
+  rng: RandomSource
+  codec: MessageCodec
+  /** Omit to disable causal ordering. */
+  order?: CausalDriver | undefined
+  /** Omit to allow all publishers and subscribers. */
+  admission?: TopicAuthorizer | undefined
+  /** Omit to disable total ordering. */
+  ordering?: PublicationOrdering | undefined
+  emit(event: PubSubEvent): void
+  /** Called after each successful publication. */
+  published?: ((message: Message, evidence: PublishResult) => void) | undefined
+  overflow: SubscriptionOverflow
+  /** Stores an encoded publication that a queue group gave up on. Never rejects. */
+  deadLetter?: ((queue: string, bytes: Uint8Array, error: MeshError, attempts: number) => Promise<void>) | undefined
+  /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
+  prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
+  /** Receives reports of damage in the publication log. */
+  report?: StorageReport | undefined
+  limits?: Partial<PubSubLimits>
+}
+
+export interface PublishOptions {
+  /**
+   * With `'at-least-once'`, the call resolves once all known subscriptions are reached. With the default
+   * `'at-most-once'`, it resolves once the message is dispatched. Each subscription chooses its own delivery guarantee.
+   */
+  delivery?: 'at-most-once' | 'at-least-once' | undefined
+  /**
+   * Also waits until the message is in this node's log on disk, so that it survives a crash for durable subscriptions.
+   * Rejects with `ERR_NO_DATA_DIR` or `ERR_STORAGE`; after the latter, live subscribers may still have received it.
+   */
+  durable?: boolean | undefined
+  /**
+   * Waits until this many subscriptions are known, then publishes and waits until they are reached. Filters do not
+   * affect the count.
+   */
+  waitFor?: { subscribers: number } | undefined
+  /**
+   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, 600,000 if a queue group's backlog is full,
+   * otherwise none. With 0, backpressure fails the call with `ERR_BACKPRESSURE`.
+   */
+  timeout?: number | undefined
+  signal?: AbortSignal | undefined
+  /**
+   * With `ordering: 'total'`, publications with the same key form one sequence across topics. By default each topic is
+   * a sequence.
+   */
+  key?: string | undefined
+}
+
+export interface SubscribeOptions extends QueueOptions {
+  /** Runs on the subscriber's node. If it throws, the error is counted and the message is skipped. */
+  filter?: ((message: Message<Payload>) => boolean) | undefined
+  /**
+   * Default `'at-most-once'`. With `'at-least-once'`, a live publisher's messages arrive in order despite link failures
+   * and partitions, from its log if necessary. `ERR_GAP` reports messages that the log no longer has, or that
+   * overflowed after the subscription went unread for a minute.
+   */
+  delivery?: 'at-most-once' | 'at-least-once' | undefined
+  /**
+   * What to do when the queue is full. Default `'drop-oldest'`. At-least-once delivery allows only `'reject'`.
+   *
+   * - `'spill-to-disk'` queues the overflow on disk, in order, and requires `dataDir` (`ERR_NO_DATA_DIR`). After a
+   *   restart, the agent's next spilling subscription to the same pattern reads it. `close()` discards it.
+   * - `'redirect'` sends the overflow at most once to the `redirect` agent. It keeps its type, data, trace and
+   *   remaining `ttl`, and its subject is the topic.
+   */
+  overflow?: OverflowStrategy | undefined
+  redirect?: RedirectTarget | undefined
+  /**
+   * Resumes where the subscription with this `name` stopped, even after subscriber and publishers restart. Throws
+   * `ERR_NO_DATA_DIR` without a data folder, or `ERR_ALREADY_REGISTERED` if the agent already has it open.
+   */
+  durable?: boolean | undefined
+  /** The name of a durable subscription: 1 to 128 characters, scoped to the agent. */
+  name?: string | undefined
+  /**
+   * Where to start in publishers' logs: `'now'` (default), `'start'`, a time or a sequence number. Live messages follow
+   * without a gap. Ignored when a durable subscription resumes. Like `durable`, it implies at-least-once delivery and
+   * never slows publishers.
+   */
+  from?: SubscribeFrom | undefined
+  /**
+   * Joins the queue group of this name (1 to 128 characters). Each publication goes to one idle member of the group.
+   * With `delivery: 'at-least-once'`, a message that a member leaves unacknowledged goes to another member, and
+   * becomes a dead letter after `limits.maxRetries` retries or `limits.maxCrashes` crashes. Cannot be combined with
+   * `durable`, `from`, `overflow` or the watermarks.
+   */
+  queue?: string | undefined
+}
+
+export type RedirectTarget = string | { name: string; peer?: { toString(): string } | undefined }
+
+/** The node services that overflow strategies use. */
+export interface SubscriptionOverflow {
+  /** Throws `ERR_NO_DATA_DIR`. */
+  openSpill(owner: string, pattern: string, host: SpillHost<Publication>): Spill<Publication>
+  closeSpill(queue: Spill<Publication>, discard: boolean): void
+  /** Returns false if the target agent is unknown. */
+  redirect(owner: string, topic: string, message: Message, to: RedirectTarget): boolean
+  dropped(messages: number): void
+  spilled(): void
+}
+
+export type SubscribeFrom =
+  | 'now'
+  | 'start'
+  /**
+   * A date or timestamp in ms, by the publisher's clock. With `publisher` (a PeerId or string), all other publishers
+   * are read from now on.
+   */
+  | { time: Date | number; sequence?: undefined; publisher?: { toString(): string } | undefined }
+  | { sequence: number; time?: undefined; publisher?: { toString(): string } | undefined }
+  /**
+   * Resumes after another subscription's `position` values, one per publisher. Other publishers are read from `time`,
+   * which should be when that subscription started. Not allowed with `durable`.
+   */
+  | { after: readonly Omit<LogOffset, 'time'>[]; time: Date | number; sequence?: undefined; publisher?: undefined }
+
+/** A message's position in its publisher's log. */
+export interface LogOffset {
+  /** The publisher's peer ID. */
+  readonly publisher: string
+  /** Identifies the log. Sequence numbers from different epochs are not comparable. */
+  readonly epoch: number
+  /** Starts at 1 and increases with each publication of the node. */
+  readonly sequence: number
+  /** Publication time by the publisher's clock, in ms. */
+  readonly time: number
+  /** Identifies the publisher's process run. With it, `from.after` detects a log that was restored from a copy. */
+  readonly run?: number | undefined
+}
+
+/** How far a subscription has read one publisher's log. */
+export interface LogProgress extends Omit<LogOffset, 'time'> {
+  /** The number of entries that are known to exist and have not been received. */
+  readonly unfetched: number
+  /** How often this subscription has found the log replaced, or restored from a copy. */
+  readonly resets: number
+}
+
+export interface SubscriptionStats {
+  received: number
+  delivered: number
+  filtered: number
+  filterErrors: number
+  dropped: number
+  malformed: number
+  /** Messages skipped because their `ttl` had expired. */
+  expired: number
+  /** Messages delivered again because a loop exited without acknowledging them. */
+  redelivered: number
+  /** Waiting messages, plus unacknowledged ones with at-least-once delivery. */
+  queued: number
+  queuedBytes: number
+}
+
+/**
+ * A stream of publications. Concurrent loops share its messages. Exiting a loop does not close it; use `close()` or
+ * `await using`.
+ *
+ * With at-least-once delivery, requesting the next message acknowledges the previous one. An iterator cannot tell
+ * `break` from an exception, so in both cases the next loop starts with the same message. To take messages one at a
+ * time, call `next()` on a single iterator.
+ *
+ * `next()` rejects with `ERR_GAP` if messages of a live publisher are no longer available; some may not have matched.
+ * `details` has the `publisher` and, if known, a count of `batches` or `messages`. The next loop continues after the
+ * gap.
+ *
+ * Without `durable`, queued and unacknowledged messages are lost on close or exit. So are messages that a publisher had
+ * not sent when it died; the `lost` event reports this when it returns.
+ *
+ * @example
+ * await using subscription = pubsub.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 }, 'audit')
+ * await subscription.ready
+ * for await (const message of subscription) …
+ */
+export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisposable {
+  readonly pattern: string
+  /**
+   * Resolves once later publications from all reachable nodes will be received. Rejects with `ERR_ABORTED` if closed
+   * first.
+   */
+  readonly ready: Promise<void>
+  /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */
+  readonly position: LogOffset | undefined
+  /** The acknowledged position in each publisher's log, for `from.after`. Empty without `durable` or `from`. */
+  offsets?(): LogProgress[]
+  /** Closes the subscription. A durable one saves its position first, or rejects with `ERR_STORAGE`. */
+  close(): Promise<void>
+  /** Closes the subscription and deletes its stored position. Rejects with `ERR_STORAGE`. */
+  unsubscribe(): Promise<void>
+  stats(): SubscriptionStats
+}
+
+export interface SubscriptionLag {
+  owner: string
+  pattern: string
+  /** Queued messages plus unfetched log entries, some of which may not match the pattern. */
+  messages: number
+  /** Totals since the subscriptions were opened. */
+  delivered: number
+  dropped: number
+}
+
+export type PubSubEvent =
+  /** `messages` overflowed since the previous event. Emitted at most once a second per subscription and reason. */
+  | {
+      kind: 'overflow'
+      owner: string
+      pattern: string
+      overflow: string
+      reason: string
+      messages: number
+      bytes: number
+    }
+  | { kind: 'slow-consumer'; owner: string; pattern: string; publisher: string; released: boolean }
+  /**
+   * A publisher is not supplying its keys. Its at-least-once messages are postponed until an event with `released`;
+   * other publishers continue.
+   */
+  | { kind: 'unopened'; owner: string; pattern: string; publisher: string; released: boolean }
+  /** `messages` expired in the queue since the previous event. Emitted at most once a second per subscription. */
+  | { kind: 'expired'; owner: string; pattern: string; messages: number }
+  | Extract<DeliveryEvent, { kind: 'dropped' }>
+  | { kind: 'filter-error'; owner: string; pattern: string; errors: number; error: unknown }
+  | { kind: 'undelivered'; peer: string; reason: string; frames: number }
+  | { kind: 'refused'; peer: string; reason: RefusalReason; count: number }
+  /** Publications could not be written to disk, so log readers will miss them. */
+  | { kind: 'unlogged'; messages: number }
+  /**
+   * Broadcast packets, stream batches or log entries were lost. The count is undefined if the publisher's log was
+   * replaced.
+   */
+  | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
+  /** Publications for a queue group were discarded. At most one event a second for each group and reason. */
+  | { kind: 'queue-dropped'; queue: string; reason: QueueDropReason; messages: number }
+  /** `messages` publications wait in a queue group's backlog. Emitted once for each stall, at most once a minute. */
+  | { kind: 'queue-waiting'; queue: string; reason: QueueWaitReason; messages: number; message: string }
+  /** A member on `peer` fails far more often than the others, and gets no new work for `duration` ms. */
+  | { kind: 'queue-member-ejected'; queue: string; peer: string; duration: number }
+  /** A queue group gave up on a publication, which becomes a dead letter. `crashes` counts failures and crashes. */
+  | { kind: 'queue-poisoned'; queue: string; topic: string; id: string; crashes: number; message: string }
+  /** The publisher is gone and no peer can supply its log entries `from` to `to`. They are read if it returns. */
+  | { kind: 'publications-unavailable'; owner: string; pattern: string; publisher: string; from: number; to: number }
+  /** Reading this node's publication log failed. The subscriber on `peer` keeps its position and tries again. */
+  | { kind: 'publication-log-unreadable'; peer: string; error: unknown }
+  | OrderedEvent
+
+/** The persistent storage of publish-subscribe. */
+export interface Memory {
+  store: Store
+  /** The folder of the publication log. Undefined for an in-memory log. */
+  disk: Disk | undefined
+}
+
+export interface PubSub {
+  /** Loads the stored state. Call it before publishing or subscribing. Rejects with `ERR_STORAGE`. */
+  open(memory: Memory): Promise<void>
+  publish(message: Message, options?: PublishOptions): Promise<PublishResult>
+  /** Calls `closed` when the subscription closes for any reason. */
+  subscribe(
+    pattern: string,
+    options?: SubscribeOptions,
+    owner?: string,
+    closed?: (subscription: Subscription) => void
+  ): Subscription
+  /**
+   * Explains the route of the topic's next message, ignoring total order. Has no side effects. Throws
+   * `ERR_INVALID_TOPIC`.
+   */
+  explain(topic: string): RouteExplanation
+  /** `retained` is the number of publications in the node's log. */
+  stats(): PubSubStats & { retained: number }
+  /** Sends all pending batches immediately. */
+  flush(): void
+
+  /**
+   * Begins a graceful stop: queue group members here take no more work from other nodes. May be called again.
+   * Resolves when connected subscribers have received what this node published and its queue group members are idle.
+   * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never
+   * rejects.
+   */
+  drained(): Promise<void>
+  /** Whether a member of a queue group is working on a message. */
+  readonly busy: boolean
+  lag(): SubscriptionLag[]
+  /** Publications of this node that wait for a member, by queue group. */
+  backlogs(): [queue: string, messages: number][]
+  queueStatuses(): [queue: string, status: QueueGroupStatus][]
+  /** Gives a dead letter to its queue group. Resolves once a member has processed it. */
+  replay(queue: string, message: WireMessage): Promise<void>
+  stop(): Promise<void>
+}

@@ -1,0 +1,91 @@
+import { BatchWriter, encodeAsked, SAME_STAMP } from '../../../protocols/publish-subscribe/codec.ts'
+import {
+  FRAME,
+  MAX_BATCH_BYTES,
+  MAX_BATCH_MESSAGES,
+  RUNS_FEATURE
+} from '../../../protocols/publish-subscribe/constants.ts'
+import type { PublisherLinks } from '../common/publisher-links.ts'
+import type { PubSubStats } from '../common/stats.ts'
+import type { Targets } from '../core/route.ts'
+
+/** The last messages of the open batch, which share one causal stamp. */
+interface Run {
+  readonly topic: string
+  /** The version of the causal history after its first message. */
+  readonly version: number
+  /** Whether all receivers read runs. Looked up at the second message. */
+  readable: boolean | undefined
+}
+
+/**
+ * Batches at-most-once publications for links. To preserve order, only consecutive messages to the same peers share a
+ * batch.
+ */
+export class DirectPublisher {
+  readonly #outbound: PublisherLinks
+  readonly #stats: PubSubStats
+  #writer = new BatchWriter()
+  /** The receivers of the batch in `#writer`. Undefined while it is empty. */
+  #targets: Targets | undefined
+  #run: Run | undefined
+
+  constructor(outbound: PublisherLinks, stats: PubSubStats) {
+    this.#outbound = outbound
+    this.#stats = stats
+  }
+
+  /** With a `token`, the message gets its own batch, which receivers acknowledge. */
+  add(
+    targets: Targets,
+    topic: string,
+    bytes: Uint8Array,
+    stamp: Uint8Array | undefined,
+    token: number | undefined
+  ): void {
+    const apart = token !== undefined || this.#targets !== targets || !this.#fits(bytes)
+    if (apart) this.flush()
+    this.#targets = targets
+    this.#run = undefined
+    const writer = this.#writer
+    writer.add(topic, bytes, stamp)
+    if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
+  }
+
+  /** Lets later publications share the stamp of the one just added, unless its batch has left. */
+  beginRun(topic: string, version: number): void {
+    if (this.#targets !== undefined) this.#run = { topic, version, readable: undefined }
+  }
+
+  /**
+   * Adds a publication under the previous one's stamp, if nothing has happened in between and it fits the batch. A run
+   * travels in one frame and is delivered in one step, so causal order can treat it as a single message.
+   */
+  extendRun(targets: Targets, topic: string, bytes: Uint8Array, version: number): boolean {
+    const run = this.#run
+    if (run?.version !== version || run.topic !== topic || targets !== this.#targets) return false
+    if (!this.#fits(bytes)) return false
+    run.readable ??= this.#outbound.support(targets.peers, RUNS_FEATURE)
+    if (run.readable) this.#writer.add(topic, bytes, SAME_STAMP)
+    return run.readable
+  }
+
+  #fits(bytes: Uint8Array): boolean {
+    return this.#writer.count < MAX_BATCH_MESSAGES && this.#writer.length + bytes.length <= MAX_BATCH_BYTES
+  }
+
+  flush(token?: number): void {
+    const targets = this.#targets
+    if (targets === undefined) return
+    this.#targets = this.#run = undefined
+    // Links copy the body, so the buffer is reused, unless a large message has grown it.
+    const body = this.#writer.take()
+    if (body.length > 2 * MAX_BATCH_BYTES) this.#writer = new BatchWriter()
+    const sent =
+      token === undefined
+        ? this.#outbound.send(targets.peers, FRAME.messages, body)
+        : this.#outbound.send(targets.peers, FRAME.asked, encodeAsked(token, body))
+    this.#stats.batches.direct += sent
+    this.#stats.bytes.direct += sent * body.length
+  }
+}

@@ -1,0 +1,198 @@
+/** Tracks remote subscriptions by following the membership view. */
+
+import type { Member } from '../../membership/core/types.ts'
+import type { Membership } from '../../membership/types.ts'
+import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
+import {
+  type InterestEntry,
+  InterestTable,
+  type PeerInterest,
+  readChannels,
+  readInterest,
+  readQueueInterest
+} from '../core/interest.ts'
+import { readVacancies } from '../core/queue-vacancies.ts'
+import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
+
+export const SUBSCRIPTION_PREFIX = 'subscription/'
+export const CHANNELS_KEY = 'subscription-channels'
+/** Announced by every node that dispatches its publications to queue groups. */
+export const QUEUES_KEY = 'queue-groups'
+/** Lists the queue groups that collect publications while they have no member. */
+export const VACANCIES_KEY = 'queue-vacancies'
+
+type Queues = Pick<QueueDispatcher, 'set' | 'up' | 'down' | 'vacate'>
+
+export class InterestView {
+  /** At-most-once subscriptions. */
+  readonly table: InterestTable
+  /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetReliable`. */
+  readonly reliable: InterestTable
+  readonly #membership: Membership
+  readonly #queues: Queues
+  readonly #admission: Pick<TopicAuthorizer, 'reads'>
+  readonly #unsubscribe: () => void
+  readonly #peers = new Set<string>()
+  /** The incarnation of each peer in `reliable`. */
+  readonly #incarnations = new Map<string, number>()
+  #partial: boolean
+  onChange: () => void = () => {}
+  /** `mayReturn` is true if the peer may only be cut off. */
+  onDown: (peer: string, mayReturn: boolean) => void = () => {}
+  /** A peer was declared dead. */
+  onAway: (peer: string) => void = () => {}
+  /** A peer returned with the same incarnation. */
+  onBack: (peer: string) => void = () => {}
+  /** A peer announced an at-least-once subscription. `first` is true if it had none before. */
+  onWanted: (peer: string, number: number, first: boolean) => void = () => {}
+  /** A peer has a new incarnation, which must not receive earlier publications. */
+  onNewIncarnation: (peer: string) => void = () => {}
+  /** A member joined the view. `began` is its start time in wall-clock ms. */
+  onUp: (peer: string, began: number) => void = () => {}
+  /** A peer has no at-least-once subscriptions left. */
+  onUnwanted: (peer: string) => void = () => {}
+  onTooMany: (peer: string) => void = () => {}
+
+  constructor(
+    membership: Membership,
+    patternsPerPeer: number,
+    admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>,
+    queues: Queues
+  ) {
+    this.#queues = queues
+    this.#admission = admission
+    this.table = new InterestTable(patternsPerPeer)
+    this.reliable = new InterestTable(patternsPerPeer)
+    this.#membership = membership
+    this.#partial = membership.partial
+    this.#unsubscribe = membership.subscribe((event) => {
+      if (event.kind === 'member-up') this.#up(event.member)
+      else if (event.kind === 'member-down') this.#down(event.member, event.reason)
+      else if (event.kind === 'entry') {
+        if (!this.#entry(event.member.record.peer, event.entry.key, event.entry.value)) return
+      } else return
+      this.onChange()
+    })
+    for (const member of membership.members()) this.#up(member)
+    admission.onChange(() => this.#review())
+  }
+
+  /** Rechecks all announcements after the access rules change. */
+  #review(): void {
+    for (const { record, entries } of this.#membership.members()) {
+      for (const { key, value } of entries.values()) this.#entry(record.peer, key, value)
+    }
+    this.onChange()
+  }
+
+  /** The number of live peers. */
+  get members(): number {
+    return this.#peers.size
+  }
+
+  /** The members that joined the view last. */
+  newest(count: number): string[] {
+    return [...this.#peers].slice(-count)
+  }
+
+  /** Whether the peer is in the view, which implies that it knows this node too. */
+  knows(peer: string): boolean {
+    return this.#peers.has(peer)
+  }
+
+  /** Returns undefined for an unknown peer. */
+  incarnationOf(peer: string): number | undefined {
+    return this.#membership.member(peer)?.record.incarnation
+  }
+
+  /** Increases whenever a route may have changed. */
+  get generation(): number {
+    if (this.#membership.partial !== this.#partial) {
+      this.#partial = this.#membership.partial
+      this.table.generation++
+    }
+    return this.table.generation
+  }
+
+  get partial(): boolean {
+    return this.#membership.partial
+  }
+
+  #up(member: Member): void {
+    const { peer, incarnation } = member.record
+    if (peer === this.#membership.self.peer) return
+    // Discard the announcements of any previous incarnation.
+    this.table.removePeer(peer)
+    if (this.#incarnations.get(peer) === incarnation) this.onBack(peer)
+    else {
+      this.forgetReliable(peer)
+      this.onNewIncarnation(peer)
+    }
+    this.#incarnations.set(peer, incarnation)
+    this.reliable.generation++
+    this.#peers.add(peer)
+    this.#queues.up(peer, incarnation)
+    for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
+    this.onUp(peer, incarnation)
+  }
+
+  #down(member: Member, reason: string): void {
+    const { peer, incarnation } = member.record
+    const mayReturn = reason === 'dead' || reason === 'evicted'
+    this.#peers.delete(peer)
+    this.#queues.down(peer, incarnation, reason !== 'left')
+    this.table.removePeer(peer)
+    this.reliable.generation++
+    this.onDown(peer, mayReturn)
+    if (mayReturn && this.reliable.has(peer)) this.onAway(peer)
+    else this.forgetReliable(peer)
+  }
+
+  /** The live peers with an at-least-once subscription to the topic. */
+  reliableOf(topic: string): PeerInterest[] {
+    return this.reliable.match(topic).filter(({ peer }) => this.#peers.has(peer))
+  }
+
+  /** Drops the peer's at-least-once subscriptions after it restarts or its retention expires. */
+  forgetReliable(peer: string): void {
+    this.#incarnations.delete(peer)
+    this.reliable.removePeer(peer)
+    this.onUnwanted(peer)
+  }
+
+  #entry(peer: string, key: string, value: unknown): boolean {
+    if (peer === this.#membership.self.peer) return false
+    if (key === CHANNELS_KEY) this.table.setChannels(peer, readChannels(value))
+    else if (key === VACANCIES_KEY) {
+      for (const vacancy of readVacancies(value))
+        if (this.#admission.reads(peer, vacancy[1])) this.#queues.vacate(vacancy)
+    } else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
+    else {
+      const entry = readInterest(value)
+      const allowed = entry !== undefined && this.#admission.reads(peer, entry.pattern)
+      const member = allowed ? readQueueInterest(value) : undefined
+      this.#queues.set(peer, key, member)
+      this.#want(peer, key, allowed && member === undefined ? entry : undefined)
+    }
+    return true
+  }
+
+  #want(peer: string, key: string, entry: InterestEntry | undefined): void {
+    const wanted = this.reliable.has(peer)
+    const reliable = entry?.delivery === 'at-least-once'
+    const taken = this.table.set(peer, key, reliable ? undefined : entry)
+    if (!this.reliable.set(peer, key, reliable ? entry : undefined) || !taken) this.onTooMany(peer)
+    if (reliable && this.reliable.has(peer)) this.onWanted(peer, numberOf(key), !wanted)
+    else if (wanted && !this.reliable.has(peer)) this.onUnwanted(peer)
+  }
+
+  stop(): void {
+    this.#unsubscribe()
+  }
+}
+
+/** Returns the announcement number in `key`, starting at 1, or 0 if it has none. */
+export function numberOf(key: string): number {
+  const serial = Number.parseInt(key.slice(SUBSCRIPTION_PREFIX.length), 36)
+  return Number.isSafeInteger(serial) ? serial + 1 : 0
+}

@@ -1,0 +1,314 @@
+/** Drives the publisher side of queue groups. */
+
+import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
+import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
+import type { PubSubLimits } from '../common/limits.ts'
+import { TopicCache } from '../core/cache.ts'
+import type { Reader } from '../core/explain.ts'
+import type { QueueInterest } from '../core/interest.ts'
+import type { Job, Settled } from '../core/queue-backlog.ts'
+import {
+  memberKey,
+  type QueueDropReason,
+  type QueueFailure,
+  QueueGroup,
+  type QueueGroupStatus,
+  type QueueMember,
+  type QueueWaitReason
+} from '../core/queue-group.ts'
+import { type AnnouncedVacancy, fittingVacancies } from '../core/queue-vacancies.ts'
+
+export interface QueueDispatcherComponents {
+  readonly self: string
+  readonly clock: Clock
+  readonly rng: RandomSource
+  readonly limits: PubSubLimits
+  send(peer: string, assignment: QueueAssignment): void
+  dropped(queue: string, messages: number, reason: QueueDropReason): void
+  gaveUp(queue: string, job: Job, code: QueueFailure): void
+  stalled(queue: string, reason: QueueWaitReason, messages: number): void
+  ejected(queue: string, peer: string, duration: number): void
+  writable(peer: string): boolean
+  isolated(): boolean
+  /** Replaces the vacancies that this node announces. */
+  announce(vacancies: AnnouncedVacancy[]): void
+  /** Publishers that wait for room in a backlog may try again. */
+  relieved(): void
+}
+
+const TICK_MS = 500
+/** ms for which a stopping publisher lets members pull before it splits the rest among them. */
+const HANDOVER_DELAY_MS = 1_000
+/** Bounds the groups that other nodes' reports of vacancies can create. */
+const MAX_GROUPS = 4_096
+const MAX_LOST_PEERS = 1_024
+const NO_GROUPS: readonly QueueGroup[] = []
+
+/** Publisher side of queue groups: tracks the announced members and drives one `QueueGroup` for each name. */
+export class QueueDispatcher {
+  readonly #c: QueueDispatcherComponents
+  readonly #groups = new Map<string, QueueGroup>()
+  /** Announced members by peer and entry key. */
+  readonly #entries = new Map<string, Map<string, QueueInterest>>()
+  /** By member key. A departed member stays until the next ticks, for its last report. */
+  readonly #groupOf = new Map<string, QueueGroup>()
+  readonly #routes: TopicCache<readonly QueueGroup[]>
+  readonly #changed = new Set<QueueGroup>()
+  /** The incarnations of the peers that were declared dead. */
+  readonly #lostPeers = new BoundedMap<string, number>(MAX_LOST_PEERS)
+  /** The drops since the last dispatch, by reason and queue. */
+  readonly #drops = new Map<string, { queue: string; reason: QueueDropReason; messages: number }>()
+  #vacanciesChanged = false
+  #generation = 0
+  #serial = 0
+  #session: number | undefined
+  #timer: Timer | undefined
+  #handoverAt: number | undefined
+  #stopped = false
+
+  constructor(components: QueueDispatcherComponents) {
+    this.#c = components
+    this.#routes = new TopicCache(components.limits.topics)
+  }
+
+  /** Records the member that a peer announces under `key`; undefined withdraws it. */
+  set(peer: string, key: string, interest: QueueInterest | undefined, failed = false): void {
+    const entries = this.#entries.get(peer) ?? new Map<string, QueueInterest>()
+    const before = entries.get(key)
+    if (before?.member === interest?.member) return
+    const now = this.#c.clock.monotonic()
+    this.#generation++
+    if (before !== undefined) {
+      entries.delete(key)
+      this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
+    }
+    if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
+      const group = this.#touch(this.#group(interest.queue))
+      entries.set(key, interest)
+      group.join({ ...interest, peer }, now)
+      this.#groupOf.set(memberKey(peer, interest.member), group)
+    }
+    if (entries.size > 0) this.#entries.set(peer, entries)
+    else this.#entries.delete(peer)
+  }
+
+  /** Call before `set` for the peer's entries. */
+  up(peer: string, incarnation: number): void {
+    const hasSurvived = this.#lostPeers.get(peer) === incarnation
+    this.#lostPeers.delete(peer)
+    if (!hasSurvived) return
+    for (const group of this.#groups.values()) this.#touch(group).reconnected(peer, this.#c.clock.monotonic())
+  }
+
+  /** Records a vacancy that another node announces. */
+  vacate([queue, pattern, until]: AnnouncedVacancy): void {
+    const { clock } = this.#c
+    const remaining = until - clock.now()
+    if (remaining < TICK_MS || (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS)) return
+    const now = clock.monotonic()
+    this.#generation++
+    this.#touch(this.#group(queue)).vacate(pattern, now + remaining, now)
+  }
+
+  down(peer: string, incarnation: number, failed: boolean): void {
+    if (failed) this.#lostPeers.touch(peer, incarnation)
+    for (const key of this.#entries.get(peer)?.keys() ?? []) this.set(peer, key, undefined, failed)
+  }
+
+  unlinked(peer: string): void {
+    for (const { queue } of this.#entries.get(peer)?.values() ?? []) this.#touch(this.#group(queue)).unlinked(peer)
+  }
+
+  /** A link has room again. */
+  pump(): void {
+    for (const group of this.#groups.values()) if (group.waiting > 0) this.#touch(group)
+  }
+
+  report(peer: string, report: QueueReport): void {
+    const group = this.#groupOf.get(memberKey(peer, report.member))
+    if (group === undefined || report.session !== this.#session) return
+    this.#touch(group).report(peer, report, this.#c.clock.monotonic())
+    if (report.state === 'closed') this.#generation++
+  }
+
+  members(queue: string, topic: string): QueueMember[] {
+    return this.#groups.get(queue)?.membersFor(topic) ?? []
+  }
+
+  /** The number of groups that count as a subscription to the topic. */
+  count(topic: string): number {
+    let count = 0
+    for (const group of this.#route(topic)) if (group.counts(topic)) count++
+    return count
+  }
+
+  blocked(topic: string): boolean {
+    return this.#groups.size > 0 && this.#route(topic).some((group) => group.blocks(topic))
+  }
+
+  /** Adds a publication to the backlog of each group that wants it. Returns `count(topic)`. */
+  push(topic: string, bytes: Uint8Array): number {
+    if (this.#groups.size === 0) return 0
+    for (const group of this.#route(topic)) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic())
+    return this.count(topic)
+  }
+
+  /**
+   * A totally ordered publication bypasses the backlogs, so a group without a member would miss it. Returns a function
+   * that adds it to the backlogs of those groups once it is committed.
+   */
+  collectOrdered(topic: string, bytes: Uint8Array): () => void {
+    const vacant = this.#route(topic).filter((group) => !group.serves(topic))
+    return () => {
+      for (const group of vacant) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic())
+    }
+  }
+
+  /** Adds a dead letter to the backlog of one group. Returns false if that group does not want the topic. */
+  replay(queue: string, topic: string, bytes: Uint8Array, settled: Settled): boolean {
+    const group = this.#groups.get(queue)
+    if (group?.wants(topic) !== true) return false
+    this.#touch(group).push(topic, bytes, this.#c.clock.monotonic(), settled)
+    return true
+  }
+
+  /** Whether a member on another node may get publications of the topic. */
+  hasRemote(topic: string): boolean {
+    return this.#route(topic).some((group) => group.membersFor(topic).some(({ peer }) => peer !== this.#c.self))
+  }
+
+  explain(topic: string): Reader[] {
+    return this.#route(topic)
+      .flatMap((group) => group.membersFor(topic))
+      .map(({ peer, delivery, queue }) => ({
+        peer,
+        subscribers: 1,
+        delivery,
+        path: peer === this.#c.self ? 'local' : 'direct',
+        reason: `one idle member of queue group ${JSON.stringify(queue)} receives it`
+      }))
+  }
+
+  backlogs(): [queue: string, messages: number][] {
+    return Array.from(this.#groups, ([queue, group]) => [queue, group.waiting])
+  }
+
+  statuses(): [queue: string, status: QueueGroupStatus][] {
+    return Array.from(this.#groups, ([queue, group]) => [queue, group.status(this.#c.clock.monotonic())])
+  }
+
+  /** Advances the handover of a stopping node. Returns the number of publications that members have yet to confirm. */
+  drain(): number {
+    const now = this.#c.clock.monotonic()
+    this.#handoverAt ??= now + HANDOVER_DELAY_MS
+    let remaining = 0
+    for (const group of this.#groups.values()) {
+      remaining += group.waiting > 0 && now < this.#handoverAt ? group.waiting : group.handOver(now, this.#c.self)
+    }
+    return remaining
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#timer?.cancel()
+    for (const group of this.#groups.values()) group.close()
+    this.#reportDrops()
+    this.#groups.clear()
+    this.#groupOf.clear()
+  }
+
+  #route(topic: string): readonly QueueGroup[] {
+    if (this.#groups.size === 0) return NO_GROUPS
+    const known = this.#routes.get(topic, this.#generation)
+    return (
+      known ??
+      this.#routes.set(
+        topic,
+        this.#generation,
+        [...this.#groups.values()].filter((group) => group.wants(topic))
+      )
+    )
+  }
+
+  #group(queue: string): QueueGroup {
+    let group = this.#groups.get(queue)
+    if (group === undefined) {
+      const session = (this.#session ??= randomId(this.#c.rng))
+      group = new QueueGroup(this.#c.limits.queue, {
+        serial: () => ++this.#serial,
+        send: (peer, assignment) => this.#c.send(peer, { ...assignment, session }),
+        writable: this.#c.writable,
+        isolated: this.#c.isolated,
+        dropped: (job, reason) => this.#dropped(queue, job, reason),
+        gaveUp: (job, code) => this.#c.gaveUp(queue, job, code),
+        stalled: (reason, messages) => this.#c.stalled(queue, reason, messages),
+        ejected: (peer, duration) => this.#c.ejected(queue, peer, duration),
+        vacanciesChanged: () => {
+          this.#vacanciesChanged = true
+        }
+      })
+      this.#groups.set(queue, group)
+    }
+    return group
+  }
+
+  #dropped(queue: string, { settled }: Job, reason: QueueDropReason): void {
+    // A replay that fails leaves its dead letter in place, so nothing is lost.
+    if (settled !== undefined) {
+      settled(reason === 'closed' ? 'closed' : 'dropped')
+      return
+    }
+    const key = `${reason} ${queue}`
+    this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + 1 })
+  }
+
+  #reportDrops(): void {
+    for (const { queue, reason, messages } of this.#drops.values()) this.#c.dropped(queue, messages, reason)
+    this.#drops.clear()
+  }
+
+  #announce(): void {
+    const { clock, announce } = this.#c
+    this.#vacanciesChanged = false
+    const offset = clock.now() - clock.monotonic()
+    const vacancies = [...this.#groups].flatMap(([queue, group]) =>
+      group.vacancies().map(([pattern, until]): AnnouncedVacancy => [queue, pattern, Math.floor(until + offset)])
+    )
+    announce(fittingVacancies(vacancies))
+  }
+
+  /** Schedules a dispatch for the end of the turn. */
+  #touch(group: QueueGroup): QueueGroup {
+    if (this.#changed.size === 0) this.#c.clock.endOfTurn(() => this.#dispatch())
+    this.#changed.add(group)
+    return group
+  }
+
+  #dispatch(): void {
+    if (this.#stopped) return
+    const { clock, self, relieved } = this.#c
+    const groups = [...this.#changed]
+    this.#changed.clear()
+    for (const group of groups) group.dispatch(clock.monotonic(), this.#handoverAt === undefined ? undefined : self)
+    this.#reportDrops()
+    if (this.#vacanciesChanged) this.#announce()
+    this.#timer ??= clock.after(TICK_MS, () => this.#tick())
+    relieved()
+  }
+
+  #tick(): void {
+    this.#timer = undefined
+    this.#generation++
+    for (const [queue, group] of this.#groups) {
+      if (group.active) this.#touch(group).tick(this.#c.clock.monotonic())
+      if (group.obsolete) this.#groups.delete(queue)
+    }
+    for (const [key, group] of this.#groupOf) if (!group.has(key)) this.#groupOf.delete(key)
+  }
+}
+
+/** Random, so that a restart or a restored data folder does not repeat an id. */
+export function randomId(rng: RandomSource): number {
+  return Buffer.from(rng.bytes(6)).readUIntBE(0, 6)
+}

@@ -1,0 +1,97 @@
+/** Turns the publications that a queue group gives up on into dead letters, and replays them. */
+
+import { encodeStandalone } from '../../../protocols/envelope/standalone.ts'
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { plural } from '../../base/plural.ts'
+import type { Charges } from '../../delivery/core/failure-policy.ts'
+import { authorOf } from '../../messaging/source.ts'
+import type { PubSubComponents } from '../common/types.ts'
+import type { Settled } from '../core/queue-backlog.ts'
+import type { QueueFailure } from '../core/queue-group.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
+import type { QueueMembers } from './queue-members.ts'
+
+export interface QueueLettersComponents
+  extends Pick<PubSubComponents, 'host' | 'clock' | 'codec' | 'emit' | 'overflow' | 'deadLetter'> {
+  readonly dispatcher: () => Pick<QueueDispatcher, 'replay'>
+  readonly members: () => Pick<QueueMembers, 'replay'>
+}
+
+interface FailedPublication {
+  readonly topic: string
+  readonly bytes: Uint8Array
+  /** Undefined if it is this node. */
+  readonly publisher?: string | undefined
+  readonly settled?: Settled | undefined
+}
+
+export class QueueLetters {
+  readonly #c: QueueLettersComponents
+
+  constructor(components: QueueLettersComponents) {
+    this.#c = components
+  }
+
+  /** The events are not coalesced, because each identifies one publication. */
+  add(queue: string, publication: FailedPublication, { retries, crashes }: Charges, code: QueueFailure): void {
+    const { host, codec, emit, overflow, deadLetter } = this.#c
+    const { topic, bytes, publisher = host.peer, settled } = publication
+    const cause = {
+      ERR_POISON: `${plural(crashes, 'member')} died with it (limits.maxCrashes)`,
+      ERR_MAX_RETRIES: `${plural(retries, 'attempt')} failed (limits.maxRetries)`,
+      ERR_NO_RESPONDERS: `${plural(retries, 'attempt')} failed and no member is left for a retry`
+    }[code]
+    const message = `Queue group "${queue}" gave up on a publication to "${topic}": ${cause}. Fix the members, then replay the dead letter.`
+    const attempts = retries + crashes
+    overflow.dropped(1)
+    emit({ kind: 'queue-poisoned', queue, topic, id: codec.header(bytes, publisher).id, crashes: attempts, message })
+    const stored = deadLetter?.(queue, bytes, new MeshError(code, message), attempts)
+    void stored?.then(() => settled?.('dead-lettered'))
+  }
+
+  /** Gives the publication to this group only. Resolves once a member has processed it. */
+  replay(queue: string, message: WireMessage): Promise<void> {
+    const { host, dispatcher, members } = this.#c
+    const topic = message.routing!.topic!
+    const { peer } = authorOf(message.source)
+    const bytes = this.#withoutDeadline(message)
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const settled: Settled = (failure) => (failure === undefined ? resolve() : reject(replayError(queue, failure)))
+    // Other nodes accept a publication only from its publisher.
+    const isTaken =
+      peer === host.peer
+        ? dispatcher().replay(queue, topic, bytes, settled)
+        : members().replay(queue, peer, topic, bytes, settled)
+    if (!isTaken) settled('dropped')
+    return promise
+  }
+
+  /** A signature or seal covers the deadline, so a protected publication keeps it. Throws `ERR_TTL`. */
+  #withoutDeadline(message: WireMessage): Uint8Array {
+    const outgoing = message.outgoing()
+    const deadline = outgoing.extra?.deadline
+    if (deadline === undefined) return encodeStandalone(outgoing)
+    if (message.said?.proof === undefined) {
+      return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline: undefined } })
+    }
+    if (this.#c.clock.now() <= deadline) return encodeStandalone(outgoing)
+    throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
+  }
+}
+
+function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
+  const options = { details: { queue, reason } }
+  switch (reason) {
+    case 'dead-lettered':
+      return new MeshError('ERR_MAX_RETRIES', `Queue group "${queue}" failed again. See the new dead letter.`, options)
+    case 'closed':
+      return new MeshError('ERR_STOPPED', `The replay to queue group "${queue}" was interrupted by a stop.`, options)
+    case 'dropped':
+      return new MeshError(
+        'ERR_NO_RESPONDERS',
+        `No member of queue group "${queue}" took the publication. Start a member, then replay it again.`,
+        options
+      )
+  }
+}

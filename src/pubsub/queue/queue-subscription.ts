@@ -1,0 +1,314 @@
+/** The subscription returned for the `queue` option. */
+
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { QueueAssignment, QueueOutcome, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import { matches } from '../../base/core/topic-pattern.ts'
+import type { QueueLimits } from '../../base/core/watermarks.ts'
+import { PendingReads } from '../../base/pending-reads.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
+import type { SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
+import type { QueueInterest } from '../core/interest.ts'
+import type { Settled } from '../core/queue-backlog.ts'
+import type { QueueDropReason, QueueGroupLimits } from '../core/queue-group.ts'
+import { QueueWorker, type QueueWorkerPorts, type Task } from '../core/queue-worker.ts'
+import { MessageFilter, type MessageFilterComponents } from '../subscription/message-filter.ts'
+import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
+import type { Publication } from '../subscription/subscription-spill.ts'
+
+export interface QueueSubscriptionComponents extends MessageFilterComponents, QueueWorkerPorts {
+  readonly limits: { readonly queue: QueueGroupLimits }
+  readonly self: string
+  readonly clock: Clock
+  readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  report(peer: string, report: QueueReport): void
+  /** Whether this member is the one to take a message that all members receive. */
+  isChosen(topic: string, bytes: Uint8Array): boolean
+  dropped(messages: number, reason: QueueDropReason): void
+  closed(): void
+}
+
+export interface QueueIterator extends AsyncIterator<Message> {
+  /** Passes the current message to the other members, because this member may not read it or filters it out. */
+  decline(): void
+  /** Returns the current message without a charge, because its keys are out of reach. */
+  release(): void
+}
+
+type Loop = QueueIterator
+
+interface Run {
+  readonly task: Task
+  readonly message: Message
+  readonly since: number
+  /** A graceful stop began during the run, and may be why its loop throws. */
+  interrupted: boolean
+}
+
+/** A member of a queue group. It connects the application's loops to a `QueueWorker`. */
+export class QueueSubscription implements Subscription, OrderedSubscription {
+  readonly pattern: string
+  readonly queue: string
+  readonly owner: string
+  readonly position = undefined
+  readonly paced = true
+  readonly throwsOnGap = false
+  ready: Promise<void> = Promise.resolve()
+  onCapacity: (() => void) | undefined
+  readonly #c: QueueSubscriptionComponents
+  readonly #worker: QueueWorker
+  readonly #messageFilter: MessageFilter
+  readonly #capacity: QueueLimits['maxQueue']
+  /** Whether a message that a loop leaves unfinished is delivered again. */
+  readonly #redelivers: boolean
+  readonly #idle = new PendingReads<Message, Loop>()
+  readonly #running = new Map<Loop, Run>()
+  readonly #aborter = new AbortController()
+  readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
+  /** Set by `finish`. Resolves when the subscription has closed. */
+  #finishing: PromiseWithResolvers<void> | undefined
+  #scheduled = false
+  #timer: Timer | undefined
+
+  constructor(
+    { pattern, queue, member, delivery }: QueueInterest,
+    options: SubscribeOptions,
+    limits: QueueLimits,
+    owner: string,
+    components: QueueSubscriptionComponents
+  ) {
+    this.pattern = pattern
+    this.queue = queue
+    this.owner = owner
+    this.#c = components
+    this.#capacity = limits.maxQueue
+    this.#redelivers = delivery === 'at-least-once'
+    this.#worker = new QueueWorker(
+      member,
+      components.self,
+      limits.maxQueue.messages,
+      components.limits.queue,
+      components
+    )
+    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
+  }
+
+  get signal(): AbortSignal {
+    return this.#aborter.signal
+  }
+
+  get full(): boolean {
+    return this.#worker.unstarted.length >= this.#capacity.messages || this.#worker.bytes >= this.#capacity.bytes
+  }
+
+  /** Whether a loop is working on a message. */
+  get busy(): boolean {
+    return this.#running.size > 0
+  }
+
+  /** The size of the unstarted messages. */
+  get bufferedBytes(): number {
+    return this.#worker.bytes
+  }
+
+  buffered(): Iterable<Publication> {
+    return this.#worker.unstarted
+  }
+
+  assigned(peer: string, assignment: QueueAssignment, judges: boolean): void {
+    this.#stats.received += assignment.messages.length
+    this.#worker.assigned(peer, assignment, judges, this.#c.clock.monotonic())
+    this.#serve()
+  }
+
+  /** Offers a message that every member receives. Returns whether this member took it. */
+  offerShared(publisher: string, topic: string, bytes: Uint8Array, isCommitted = false): boolean {
+    if (!matches(this.pattern, topic) || !this.#c.isChosen(topic, bytes)) return false
+    this.#stats.received++
+    if (this.full) {
+      this.#drop(1, 'backlog-full')
+      return false
+    }
+    this.#worker.add({
+      publisher,
+      topic,
+      bytes: new Uint8Array(bytes),
+      tag: 0,
+      redelivered: false,
+      source: undefined,
+      isCommitted
+    })
+    this.#serve()
+    return true
+  }
+
+  /** Takes a dead letter that cannot go through its publisher. */
+  replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
+    this.#stats.received++
+    this.#worker.add({ publisher, topic, bytes, tag: 0, redelivered: true, source: undefined, settled })
+    this.#serve()
+  }
+
+  /** Returns false because a member keeps no position in the group's log. */
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
+    this.offerShared(publisher, topic, bytes, true)
+    return false
+  }
+
+  gapOrdered(): void {}
+
+  unlinked(peer: string): void {
+    this.#worker.unlinked(peer)
+    this.#schedule()
+  }
+
+  /** The publisher has left the view. `mayReturn` is true if it may only be cut off. */
+  down(peer: string, mayReturn: boolean): void {
+    if (mayReturn) this.#worker.lost(peer, this.#c.clock.monotonic())
+    else this.#worker.forget(peer)
+    this.#serve()
+  }
+
+  /** Stops taking work from other nodes. */
+  drain(): void {
+    if (this.#worker.state !== 'active') return
+    this.#worker.state = 'draining'
+    for (const run of this.#running.values()) run.interrupted = true
+    this.#worker.returnUnstarted()
+    this.#schedule()
+  }
+
+  /** Starts no further message, and closes once the loops have finished their current ones. */
+  finish(): Promise<void> {
+    if (!this.busy) return this.close()
+    this.#finishing ??= Promise.withResolvers()
+    this.drain()
+    this.#serve()
+    return this.#finishing.promise
+  }
+
+  [Symbol.asyncIterator](): QueueIterator {
+    const loop: Loop = {
+      next: () => {
+        if (this.signal.aborted) return Promise.resolve({ done: true, value: undefined })
+        this.#settle(loop, 'done')
+        // Deferred, so that `next()` followed by `close()` acknowledges a message without starting another.
+        queueMicrotask(this.#serve)
+        return this.#idle.wait(loop)
+      },
+      return: () => {
+        this.#settle(loop, this.#redelivers ? 'failed' : 'done')
+        this.#idle.leave(loop)
+        this.#serve()
+        return Promise.resolve({ done: true, value: undefined })
+      },
+      decline: () => this.#settle(loop, 'declined'),
+      release: () => this.#settle(loop, 'returned')
+    }
+    return loop
+  }
+
+  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>): void {
+    const running = this.#running.get(loop)
+    if (running === undefined) return
+    this.#running.delete(loop)
+    const { task, message, since, interrupted } = running
+    const now = this.#c.clock.monotonic()
+    if (outcome !== 'failed' && outcome !== 'returned') this.#worker.settle(task, outcome)
+    else if (interrupted) this.#worker.settle(task, 'interrupted')
+    else this.#worker.failed(task, message.id, outcome, now)
+    if (outcome === 'done') this.#worker.measured(now - since)
+  }
+
+  readonly #serve = (): void => {
+    if (this.#finishing !== undefined) {
+      this.#idle.end()
+      if (!this.busy) void this.close()
+    }
+    const now = this.#c.clock.monotonic()
+    for (let loop = this.#idle.first; loop !== undefined; loop = this.#idle.first) {
+      // A loop that called `next()` twice has acknowledged the first result in advance.
+      this.#settle(loop, 'done')
+      const task = this.#worker.start(now)
+      if (task === undefined) break
+      const message = this.#read(task)
+      if (message === undefined) continue
+      this.#stats[task.redelivered ? 'redelivered' : 'delivered']++
+      this.#running.set(loop, { task, message, since: now, interrupted: false })
+      this.#idle.answer(message)
+    }
+    this.#schedule()
+  }
+
+  /** Decodes the task, or settles it if it is not to be handed out. */
+  #read(task: Task): Message | undefined {
+    const { publisher, topic, bytes } = task
+    const isWanted = matches(this.pattern, topic) && this.#c.admission.mayDeliver(publisher, topic, bytes)
+    if (isWanted && !task.isCommitted && this.#messageFilter.refuses(task)) {
+      // Another member may have a higher limit. If none has, the publication becomes a dead letter.
+      this.#worker.failed(task, this.#c.codec.header(bytes, publisher).id, 'failed', this.#c.clock.monotonic())
+      return undefined
+    }
+    const admitted = isWanted && this.#messageFilter.admit(task)
+    const message = admitted === false ? undefined : this.#messageFilter.read(task, admitted)
+    if (message === undefined) this.#worker.settle(task, admitted === false ? 'declined' : 'done')
+    return message
+  }
+
+  #schedule(): void {
+    if (this.#scheduled) return
+    this.#scheduled = true
+    this.#c.clock.endOfTurn(() => {
+      this.#scheduled = false
+      this.#flush()
+    })
+  }
+
+  #flush(): void {
+    const { clock, report } = this.#c
+    const now = clock.monotonic()
+    for (const [peer, one] of this.#worker.flush(this.#idle.length, this.#running.size, now)) report(peer, one)
+    this.#timer?.cancel()
+    if (this.signal.aborted) return
+    const { due } = this.#worker
+    if (Number.isFinite(due)) this.#timer = clock.after(Math.max(1, due - now), this.#expire)
+    if (!this.full) this.onCapacity?.()
+  }
+
+  readonly #expire = (): void => {
+    this.#worker.expire(this.#c.clock.monotonic())
+    this.#serve()
+  }
+
+  #drop(messages: number, reason: QueueDropReason): void {
+    this.#stats.dropped += messages
+    if (messages > 0) this.#c.dropped(messages, reason)
+  }
+
+  close(): Promise<void> {
+    if (this.signal.aborted) return Promise.resolve()
+    this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
+    this.#idle.end()
+    for (const loop of this.#running.keys()) this.#settle(loop, this.#redelivers ? 'interrupted' : 'done')
+    this.#drop(this.#worker.close(), 'closed')
+    this.#flush()
+    this.#c.closed()
+    this.#finishing?.resolve()
+    return Promise.resolve()
+  }
+
+  unsubscribe(): Promise<void> {
+    return this.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  stats(): SubscriptionStats {
+    const queued = this.#worker.unstarted.length + this.#running.size
+    const queuedBytes = this.#running.values().reduce((sum, { task }) => sum + task.bytes.length, this.#worker.bytes)
+    return { ...this.#stats, ...this.#messageFilter.counts, queued, queuedBytes }
+  }
+}

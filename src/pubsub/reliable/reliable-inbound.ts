@@ -1,0 +1,38 @@
+/** Receiver-side state of a publisher's at-least-once stream. */
+
+import type { Link } from '../../links/types.ts'
+import type { PublisherEpoch } from '../core/publisher-epoch.ts'
+import type { StreamReplica } from '../log/stream-replica.ts'
+import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+
+/** The log position up to which all subscribed messages have arrived. */
+export interface Reached {
+  /** The publisher's incarnation. */
+  life: number
+  log: number
+  sequence: number
+  /** Wall-clock time in ms. */
+  time: number
+}
+
+export interface ReliableInbound {
+  readonly currentEpoch: PublisherEpoch
+  epoch: number
+  stream: number
+  /** The next expected batch number. */
+  next: number
+  taken: number
+  /** The link of the latest frame. Cleared on close so that the connection's buffers can be collected. */
+  link: Link | undefined
+  /** Everything before `next` was received, repaired from a log or reported as lost. */
+  whole: boolean
+  /** Undefined until the first in-order frame. */
+  reached: Reached | undefined
+  /**
+   * Subscriptions that have read past `reached` from replicas, with their positions. The stream will repeat those
+   * messages.
+   */
+  ahead: Map<ReliableSubscription, number> | undefined
+  /** Recent batches, kept for other subscribers. */
+  kept: StreamReplica | undefined
+}

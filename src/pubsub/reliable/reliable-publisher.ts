@@ -1,0 +1,192 @@
+/** Publisher side of at-least-once delivery. */
+
+import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
+import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
+import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
+import { TopicCache } from '../core/cache.ts'
+import type { Span } from '../core/retained-stream.ts'
+import type { InterestView } from '../interest/interest-view.ts'
+import { ReliableStream, type ReliableStreamComponents } from './reliable-stream.ts'
+
+export interface ReliablePublisherComponents extends ReliableStreamComponents {
+  view: InterestView
+}
+
+/** Delta-encodes the log sequence numbers of a batch. */
+class BatchSpan {
+  readonly before: number
+  readonly #numbers = new ByteWriter(64)
+  #last: number
+
+  constructor(before: number) {
+    this.before = this.#last = before
+  }
+
+  add(sequence: number): void {
+    this.#numbers.number(sequence - this.#last)
+    this.#last = sequence
+  }
+
+  finish(): Span {
+    return { before: this.before, last: this.#last, numbers: this.#numbers.finish() }
+  }
+}
+
+/** The peers with at-least-once subscriptions to a topic. */
+export interface ReliableRoute {
+  readonly peers: readonly string[]
+  /** Counts subscriptions on live peers only. */
+  readonly subscribers: number
+  /** Identifies the set of peers. */
+  readonly key: string
+}
+
+/** Keeps one numbered stream per subscribed peer. Nothing is dropped while that peer is alive. */
+export class ReliablePublisher {
+  readonly #c: ReliablePublisherComponents
+  readonly #routes: TopicCache<ReliableRoute>
+  readonly #streams = new Map<string, ReliableStream>()
+  /** The batch being built. `place` is its first causal sequence number, or 0. */
+  #batch: { route: ReliableRoute; writer: BatchWriter; place: number; span: BatchSpan } | undefined
+  #serial = 0
+  /** Called when a receiver's window reopens. */
+  onOpen: () => void = () => {}
+
+  constructor(components: ReliablePublisherComponents) {
+    this.#c = components
+    this.#routes = new TopicCache(components.limits.topics)
+  }
+
+  /** Whether any peer has an at-least-once subscription. */
+  get active(): boolean {
+    return this.#c.view.reliable.patterns > 0
+  }
+
+  /** The number of batches that reachable receivers have yet to confirm. */
+  get unconfirmed(): number {
+    return this.#streams.values().reduce((sum, stream) => sum + stream.unconfirmed, 0)
+  }
+
+  route(topic: string): ReliableRoute {
+    const { view } = this.#c
+    const { reliable } = view
+    const known = this.#routes.get(topic, reliable.generation)
+    if (known !== undefined) return known
+    const peers = reliable.match(topic).map(({ peer }) => peer)
+    const subscribers = view.reliableOf(topic).reduce((total, peer) => total + peer.subscribers, 0)
+    return this.#routes.set(topic, reliable.generation, { peers, subscribers, key: peers.join(' ') })
+  }
+
+  /** Whether all receivers of the topic have window space. Retry after `onOpen`. */
+  open(topic: string): boolean {
+    return !this.route(topic).peers.some((peer) => this.#streams.get(peer)?.full)
+  }
+
+  /** Whether the peer has unconsumed messages. */
+  retains(peer: string): boolean {
+    return this.#batch?.route.peers.includes(peer) === true || this.#streams.get(peer)?.pending === true
+  }
+
+  /** The lowest causal sequence number that the peer has not received, or Infinity. */
+  unreceived(peer: string): number {
+    const known = this.#streams.get(peer)?.unreceived ?? Number.POSITIVE_INFINITY
+    const { route, place } = this.#batch ?? { route: undefined, place: 0 }
+    return place > 0 && route?.peers.includes(peer) ? Math.min(known, place) : known
+  }
+
+  /**
+   * `place` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the message
+   * gets its own batch, which receivers acknowledge.
+   */
+  add(
+    route: ReliableRoute,
+    topic: string,
+    bytes: Uint8Array,
+    stamp: Uint8Array | undefined,
+    place: number,
+    sequence: number,
+    token: number | undefined
+  ): void {
+    if (route.peers.length === 0) return
+    const batch = this.#batch
+    const full = batch !== undefined && batch.writer.length + bytes.length > MAX_BATCH_BYTES
+    if (full || token !== undefined || batch?.route.key !== route.key) this.flush()
+    this.#batch ??= { route, writer: new BatchWriter(), place: 0, span: new BatchSpan(sequence - 1) }
+    const { writer, span } = this.#batch
+    span.add(sequence)
+    if (this.#batch.place === 0) this.#batch.place = place
+    writer.add(topic, bytes, stamp)
+    if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
+  }
+
+  flush(token = 0): void {
+    const batch = this.#batch
+    if (batch === undefined) return
+    this.#batch = undefined
+    const body = batch.writer.finish()
+    const span = batch.span.finish()
+    for (const peer of batch.route.peers) {
+      if (!this.#c.view.reliable.has(peer)) continue
+      this.#stream(peer).push(body, token, batch.place, span)
+    }
+  }
+
+  #stream(peer: string): ReliableStream {
+    let stream = this.#streams.get(peer)
+    if (stream === undefined) {
+      stream = new ReliableStream(peer, ++this.#serial, this.#c, this.#end)
+      this.#streams.set(peer, stream)
+    }
+    return stream
+  }
+
+  /** Excludes the current batch, which has not reached the streams yet. */
+  readonly #end = (): number => this.#batch?.span.before ?? this.#c.log().newest
+
+  /** Resumes sending after links become writable. */
+  pump(): void {
+    for (const stream of this.#streams.values()) if (stream.pending) stream.send()
+  }
+
+  acknowledged(peer: string, taken: StreamAck): void {
+    const stream = this.#streams.get(peer)
+    if (stream?.acknowledged(taken) && !stream.full) this.onOpen()
+  }
+
+  /** Handles a closed link, whose frames may have been lost. */
+  unlinked(peer: string): void {
+    this.#streams.get(peer)?.unlinked()
+  }
+
+  /** Handles a peer that was declared dead. */
+  away(peer: string): void {
+    this.#stream(peer).away(() => this.#c.view.forgetReliable(peer))
+    this.onOpen()
+  }
+
+  /** Handles a subscription announcement. */
+  wanted(peer: string, interest: number, first: boolean): void {
+    this.#stream(peer).wanted(interest, first)
+  }
+
+  /** Handles a peer that returned without restarting. */
+  back(peer: string): void {
+    this.#streams.get(peer)?.back()
+  }
+
+  forget(peer: string): void {
+    const stream = this.#streams.get(peer)
+    if (stream === undefined) return
+    stream.stop()
+    this.#streams.delete(peer)
+    this.onOpen()
+  }
+
+  stop(): void {
+    for (const [peer, { unconfirmed }] of this.#streams) {
+      for (let i = 0; i < unconfirmed; i++) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
+    }
+    for (const peer of [...this.#streams.keys()]) this.forget(peer)
+  }
+}

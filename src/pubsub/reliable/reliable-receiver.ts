@@ -1,0 +1,253 @@
+/** Receiver side of at-least-once delivery. */
+
+import { DeliveryPath } from '../../../protocols/causality/constants.ts'
+import {
+  decodeNumbered,
+  encodeAcknowledgement,
+  encodeStreamAck,
+  readBatch
+} from '../../../protocols/publish-subscribe/codec.ts'
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
+import { covers } from '../../base/core/topic-pattern.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { Link } from '../../links/types.ts'
+import type { PubSubStats } from '../common/stats.ts'
+import type { LogTailLimits } from '../core/log-tail.ts'
+import { PublisherEpoch } from '../core/publisher-epoch.ts'
+import type { InterestView } from '../interest/interest-view.ts'
+import type { LogGap } from '../log/gap-repair.ts'
+import { StreamReplica } from '../log/stream-replica.ts'
+import type { ReadableLog } from '../log/types.ts'
+import type { Backpressure } from '../subscription/backpressure.ts'
+import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
+import type { PublicationDispatcher } from '../subscription/publication-dispatcher.ts'
+import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import type { ReliableInbound } from './reliable-inbound.ts'
+import { ReliableRepair } from './reliable-repair.ts'
+
+export interface ReliableReceiverComponents {
+  clock: Clock
+  local: LocalSubscriptions<ReliableSubscription>
+  pressure: Backpressure
+  stats: PubSubStats
+  arrivals: PublicationDispatcher
+  view: Pick<InterestView, 'incarnationOf'>
+  /** The maximum number of tracked publishers. */
+  publishers: number
+  lost(publisher: string, batches: number | undefined): void
+  /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
+  repair(subscription: ReliableSubscription, gap: LogGap): Promise<number>
+  /** Limits of the replica kept for each publisher. */
+  replica: LogTailLimits
+}
+
+/** Limit on all stream replicas together. */
+const MAX_REPLICA_BYTES = 16 * 2 ** 20
+
+/**
+ * Delivers each publisher's batches in order, without duplicates while the stream is tracked. Acknowledges once per
+ * turn: `received` immediately, and `taken` when no subscription applies backpressure.
+ */
+export class ReliableReceiver {
+  readonly #c: ReliableReceiverComponents
+  /** Least recently heard first. */
+  readonly #inbound = new Map<string, ReliableInbound>()
+  readonly #due = new Set<string>()
+  /** The total size of the replicas. */
+  #replicaBytes = 0
+  readonly repair: ReliableRepair
+
+  constructor(components: ReliableReceiverComponents) {
+    this.#c = components
+    const { clock, local, lost, repair } = components
+    this.repair = new ReliableRepair({
+      clock,
+      local,
+      lost,
+      repair,
+      inbound: (publisher) => this.#inbound.get(publisher),
+      repaired: (publisher) => this.#scheduleAck(publisher)
+    })
+    components.arrivals.onRelieved = () => this.relieved()
+  }
+
+  frame(link: Link, body: Uint8Array): void {
+    const numbered = decodeNumbered(body)
+    const inbound = this.#stream(link, numbered)
+    if (inbound === undefined) return
+    const { number, token, batch } = numbered
+    this.#scheduleAck(link.peer)
+    const awaited = inbound.next
+    if (!this.#ready(link.peer, inbound, numbered)) return
+    // A batch already obtained from a replica is counted but not delivered again.
+    const reached =
+      number === awaited && inbound.next === awaited ? this.#deliver(link.peer, inbound, batch) : this.#count(batch)
+    if (token !== 0) {
+      link.send(FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers: reached }), false)
+    }
+  }
+
+  closed(link: Link): void {
+    const inbound = this.#inbound.get(link.peer)
+    if (inbound?.link === link) inbound.link = undefined
+  }
+
+  /** Returns the batch's stream, or undefined if a newer stream has replaced it. */
+  #stream(link: Link, { epoch, stream, lowest }: NumberedBatch): ReliableInbound | undefined {
+    const { peer } = link
+    let known = this.#inbound.get(peer)
+    const incarnation = this.#c.view.incarnationOf(peer)
+    const { currentEpoch: life } = known ?? { currentEpoch: new PublisherEpoch() }
+    if (life.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
+    life.accept(epoch, incarnation)
+    if (known === undefined || known.epoch !== epoch || known.stream !== stream) {
+      const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
+      if (known !== undefined) this.#setReplica(known, undefined)
+      known = {
+        currentEpoch: life,
+        epoch,
+        stream,
+        next: lowest,
+        taken: lowest - 1,
+        link,
+        whole: false,
+        reached,
+        ahead,
+        kept: undefined
+      }
+    } else if (lowest > known.next) {
+      known.next = lowest
+      known.whole = false
+    }
+    known.link = link
+    this.#inbound.delete(peer)
+    this.#inbound.set(peer, known)
+    if (this.#inbound.size > this.#c.publishers) this.#forget(this.#inbound.keys().next().value!)
+    return known
+  }
+
+  /** Whether the batch can be processed, because the subscriptions have everything before it. */
+  #ready(publisher: string, inbound: ReliableInbound, numbered: NumberedBatch): boolean {
+    const { number, before, last, interest, epoch } = numbered
+    if (number > inbound.next || this.repair.busy(publisher)) return false
+    if (number < inbound.next - 1) return true
+    if (!inbound.whole) {
+      if (inbound.reached === undefined) this.#begin(inbound, numbered)
+      else if (!this.repair.whole(publisher, inbound, numbered, before)) return false
+      this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, before))
+    }
+    inbound.kept?.knows(interest, before)
+    if (number < inbound.next) return true
+    if (inbound.ahead !== undefined && Math.max(...inbound.ahead.values()) > before) {
+      // Some subscriptions have part of this batch from replicas, so each reads its own remainder from the log.
+      if (!this.repair.whole(publisher, inbound, numbered, last)) return false
+      inbound.next++
+      this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, last))
+      return true
+    }
+    this.#reach(inbound, numbered)
+    return true
+  }
+
+  #begin(inbound: ReliableInbound, { epoch, log, before }: NumberedBatch): void {
+    inbound.whole = true
+    inbound.reached = { life: epoch, log, sequence: before, time: this.#c.clock.now() }
+  }
+
+  #reach({ reached, kept }: ReliableInbound, numbered: NumberedBatch): void {
+    const time = this.#c.clock.now()
+    reached!.life = numbered.epoch
+    reached!.log = numbered.log
+    reached!.sequence = numbered.last
+    reached!.time = time
+    if (kept === undefined) return
+    const before = kept.bytes
+    kept.extend(numbered, time)
+    this.#replicaBytes += kept.bytes - before
+    if (this.#replicaBytes > MAX_REPLICA_BYTES) this.#trimReplicas()
+  }
+
+  #setReplica(inbound: ReliableInbound, kept: StreamReplica | undefined): void {
+    this.#replicaBytes -= inbound.kept?.bytes ?? 0
+    inbound.kept = kept
+  }
+
+  /** Trims replicas, starting with the least recently heard publisher. */
+  #trimReplicas(): void {
+    for (const { kept } of this.#inbound.values()) {
+      while (kept !== undefined && kept.bytes > 0 && this.#replicaBytes > MAX_REPLICA_BYTES) {
+        const before = kept.bytes
+        kept.drop()
+        this.#replicaBytes += kept.bytes - before
+      }
+    }
+  }
+
+  /** Returns the replica of that epoch if it is complete for the pattern. */
+  replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined {
+    const kept = this.#inbound.get(publisher)?.kept
+    if (kept?.epoch !== epoch) return undefined
+    const interests = this.#c.local.all().filter((one) => one.interest > 0 && covers(one.pattern, pattern))
+    return interests.length === 0 ? undefined : kept.read(Math.min(...interests.map((one) => one.interest)))
+  }
+
+  #deliver(publisher: string, inbound: ReliableInbound, batch: Uint8Array): number {
+    inbound.next++
+    return this.#c.arrivals.batch(DeliveryPath.assured, publisher, batch, this.#c.local)
+  }
+
+  /** Counts the subscriptions for a retransmitted batch, whose acknowledgement may have been lost. */
+  #count(batch: Uint8Array): number {
+    let reached = 0
+    readBatch(batch, (topic) => {
+      reached += this.#c.local.matching(topic).length
+    })
+    if (batch.length > 0) this.#c.stats.duplicates++
+    return reached
+  }
+
+  #scheduleAck(publisher: string): void {
+    this.#due.add(publisher)
+    if (this.#due.size === 1) this.#c.clock.endOfTurn(() => this.#sendAcks())
+  }
+
+  #sendAcks(): void {
+    for (const publisher of this.#due) {
+      const inbound = this.#inbound.get(publisher)
+      if (inbound?.link === undefined || inbound.link.closed) continue
+      const received = inbound.next - 1
+      if (this.#mayTake(publisher)) inbound.taken = received
+      const { epoch, stream, taken, link } = inbound
+      try {
+        link.send(FRAME.taken, encodeStreamAck({ epoch, stream, received, taken }), false)
+      } catch {
+        // The publisher will send a probe.
+      }
+    }
+    this.#due.clear()
+  }
+
+  /** Resumes publishers after a subscription has freed capacity. */
+  relieved(): void {
+    for (const [publisher, { next, taken }] of this.#inbound) {
+      if (taken < next - 1 && this.#mayTake(publisher)) this.#scheduleAck(publisher)
+    }
+  }
+
+  /** Messages in the causal buffer are not yet queued, so they must not be reported as consumed. */
+  #mayTake(publisher: string): boolean {
+    return !this.#c.pressure.on(publisher) && !this.#c.arrivals.holds(publisher)
+  }
+
+  /** Resets all streams for the first subscription, so that earlier messages do not count as a gap. */
+  forget(): void {
+    this.repair.stop()
+    for (const publisher of [...this.#inbound.keys()]) this.#forget(publisher)
+  }
+
+  #forget(publisher: string): void {
+    this.#setReplica(this.#inbound.get(publisher)!, undefined)
+    this.#inbound.delete(publisher)
+  }
+}

@@ -1,0 +1,168 @@
+/** Drives the at-least-once stream to one peer: sending, probes and retransmission. */
+
+import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
+import { backoff } from '../../base/core/retry.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { PubSubLimits } from '../common/limits.ts'
+import type { PublisherLinks } from '../common/publisher-links.ts'
+import type { PubSubStats } from '../common/stats.ts'
+import { type Numbered, RetainedStream, type Span } from '../core/retained-stream.ts'
+import type { PublicationLog } from '../log/publication-log.ts'
+
+export interface ReliableStreamComponents {
+  clock: Clock
+  outbound: PublisherLinks
+  limits: PubSubLimits
+  stats: PubSubStats
+  /** This node's incarnation. */
+  epoch: number
+  /** This node's publication log. */
+  log: () => Pick<PublicationLog, 'epoch' | 'began' | 'newest'>
+}
+
+/** Retries back off from `limits.tail`, up to 4 s by default. */
+const MAX_BACKOFF_EXPONENT = 4
+
+/** Retransmits unacknowledged batches for as long as the peer is alive. */
+export class ReliableStream {
+  readonly #peer: string
+  /** Identifies the stream within this incarnation. */
+  readonly #serial: number
+  readonly #components: ReliableStreamComponents
+  /** The last log sequence number that the stream covers. */
+  readonly #end: () => number
+  readonly #stream: RetainedStream
+  #retry: Timer | undefined
+  /** Retries since the receiver last made progress. */
+  #tries = 0
+  /** A probe with the stream's position is unanswered. */
+  #probePending = false
+  /** The peer's highest announcement number. */
+  #interest = 0
+  /** Expires the stream of an unreachable peer. */
+  #expiry: Timer | undefined
+
+  constructor(peer: string, serial: number, components: ReliableStreamComponents, end: () => number) {
+    this.#peer = peer
+    this.#serial = serial
+    this.#components = components
+    this.#end = end
+    const { windowBytes: window, history } = components.limits
+    this.#stream = new RetainedStream({ window, history })
+  }
+
+  get unconfirmed(): number {
+    return this.#stream.unconfirmed
+  }
+
+  get full(): boolean {
+    return this.#stream.full
+  }
+
+  /** Whether any batch is unconsumed. */
+  get pending(): boolean {
+    return this.#stream.pending
+  }
+
+  /** The lowest causal sequence number not yet received, or Infinity. */
+  get unreceived(): number {
+    return this.#stream.unreceived
+  }
+
+  /** See `RetainedStream.push`. */
+  push(body: Uint8Array, token: number, place: number, span: Span): void {
+    this.#stream.push(body, token, place, span, this.#interest)
+    this.send()
+  }
+
+  /** Sends as many batches as the link accepts now. */
+  send(): void {
+    const { outbound, stats } = this.#components
+    const stream = this.#stream
+    for (let numbered = stream.peek(); numbered !== undefined; numbered = stream.peek()) {
+      if (!outbound.offer(this.#peer, FRAME.numbered, this.#frame(numbered))) break
+      stats.batches.direct++
+      stats.bytes.direct += numbered.batch.length
+      stream.sent()
+    }
+    this.#scheduleRetry()
+  }
+
+  #frame(numbered: Numbered): Uint8Array {
+    const { epoch, log } = this.#components
+    const { epoch: own, began } = log()
+    return encodeNumbered({ epoch, stream: this.#serial, log: own, began, ...numbered })
+  }
+
+  #scheduleRetry(): void {
+    const { pending, away } = this.#stream
+    if (this.#retry !== undefined || !(pending || this.#probePending) || away) return
+    const { clock, limits } = this.#components
+    this.#retry = clock.after(backoff(limits.tail, Math.min(this.#tries, MAX_BACKOFF_EXPONENT)), () => {
+      this.#retry = undefined
+      this.#tries++
+      this.#retransmit()
+    })
+  }
+
+  #retransmit(): void {
+    this.#stream.rewind()
+    const probe = this.#stream.probe(this.#end(), this.#interest)
+    this.#components.outbound.offer(this.#peer, FRAME.numbered, this.#frame(probe))
+    this.send()
+  }
+
+  /** Resets the backoff after progress or a link change. */
+  #resetBackoff(): void {
+    this.#tries = 0
+    this.#retry?.cancel()
+    this.#retry = undefined
+  }
+
+  /** Returns false if the acknowledgement is for another stream. */
+  acknowledged({ epoch, stream, received, taken }: StreamAck): boolean {
+    if (epoch !== this.#components.epoch || stream !== this.#serial) return false
+    const unheard = this.#probePending
+    this.#probePending = false
+    if (this.#stream.acknowledge(received, taken) || unheard) this.#resetBackoff()
+    this.send()
+    return true
+  }
+
+  /** Handles a closed link, whose frames may have been lost. */
+  unlinked(): void {
+    this.#resetBackoff()
+    this.#scheduleRetry()
+  }
+
+  /** The peer was declared dead but may only be partitioned, so its batches are retained for a limited time. */
+  away(forget: () => void): void {
+    this.#stream.away = true
+    this.#expiry ??= this.#components.clock.after(this.#components.limits.retention, forget)
+  }
+
+  /** Handles a peer that returned without restarting. */
+  back(): void {
+    this.#expiry?.cancel()
+    this.#expiry = undefined
+    this.#stream.away = false
+    this.#probePending = true
+    this.#tries = 0
+    this.#retransmit()
+  }
+
+  /** On the peer's first announcement, sends the stream's starting position so that it can detect later gaps. */
+  wanted(interest: number, first: boolean): void {
+    this.#interest = Math.max(this.#interest, interest)
+    if (!first) return
+    this.#probePending = true
+    this.#retransmit()
+  }
+
+  stop(): void {
+    this.#retry?.cancel()
+    this.#expiry?.cancel()
+  }
+}

@@ -1,0 +1,144 @@
+/** Feeds one flow-controlled subscription from the logs of consensus groups and tracks its cursors. */
+
+import { matches } from '../../base/core/topic-pattern.ts'
+import type { Clock } from '../../base/ports.ts'
+import { CompletionCursor } from '../../consensus/total-order/core/completion-cursor.ts'
+import type { Missing } from '../../consensus/total-order/core/sequence-cursor.ts'
+import {
+  markOf,
+  type Sequenced,
+  type SequenceMark,
+  SequenceReader
+} from '../../consensus/total-order/sequence-reader.ts'
+import { topicOf } from '../../consensus/total-order/sequences.ts'
+import { WriteBehind } from '../../storage/write-behind.ts'
+import { WRITE_RETRY_MS } from '../../storage/write-retry.ts'
+import { gapError, gapEvent } from '../common/gaps.ts'
+import type { OrderedEvent, PublicationOrdering } from '../common/ordered-types.ts'
+import type { LogOffset } from '../common/types.ts'
+import type { OrderedSubscription, Settling } from '../subscription/ordered-subscription.ts'
+import type { OrderedCursors } from './cursors.ts'
+import { waitReady } from './wait-ready.ts'
+
+export interface OrderedFeedComponents {
+  readonly clock: Clock
+  readonly ordering: PublicationOrdering
+  readonly subscription: OrderedSubscription
+  /** Whether to start at the oldest retained publication or at the next one. */
+  readonly from: 'start' | 'now'
+  /** Undefined unless the subscription is durable. */
+  readonly cursors: OrderedCursors | undefined
+  /** Time between cursor writes, in ms. */
+  readonly linger: number
+  emit(event: OrderedEvent): void
+}
+
+export class OrderedFeed implements Settling {
+  readonly #c: OrderedFeedComponents
+  readonly #readers = new Map<string, SequenceReader | undefined>()
+  readonly #progress = new Map<string, CompletionCursor>()
+  /** The last publication read from each group. */
+  readonly #marks = new Map<string, SequenceMark | undefined>()
+  /** Batches durable cursor writes. */
+  readonly #cursorWriter: WriteBehind | undefined
+  #closed = false
+
+  constructor(components: OrderedFeedComponents) {
+    this.#c = components
+    const { clock, cursors, linger } = components
+    const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
+    const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
+    this.#cursorWriter = write && new WriteBehind({ clock, linger, retry: WRITE_RETRY_MS, write })
+    components.subscription.onCapacity = () => {
+      for (const reader of this.#readers.values()) reader?.pump()
+    }
+  }
+
+  /**
+   * Starts reading a group. Resolves once the start position is known and stored, or after a `sequence-unread` event.
+   * If `awaited` is false, publications ordered during startup are read too. Rejects with `ERR_STORAGE`.
+   */
+  async read(group: string, awaited = true): Promise<void> {
+    const { clock, ordering, subscription, cursors, from } = this.#c
+    const client = ordering.groups.find(group)
+    if (client === undefined || this.#readers.has(group)) return
+    this.#readers.set(group, undefined)
+    const known = await cursors?.load(group)
+    if (this.#closed) return
+    this.#marks.set(group, known?.mark)
+    const reader = new SequenceReader({
+      mark: known?.mark,
+      diverged: () => {
+        this.#marks.delete(group)
+        this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
+      },
+      clock,
+      client,
+      awaited,
+      from: known === undefined ? (from === 'start' ? 1 : undefined) : known.position + 1,
+      open: () => !subscription.full,
+      begins: (next) => {
+        this.#progress.set(group, new CompletionCursor(next))
+        this.#cursorWriter?.changed(group)
+      },
+      hand: (sequenced) => {
+        if (cursors !== undefined) this.#marks.set(group, markOf(sequenced))
+        this.#deliver(group, sequenced)
+      },
+      missing: (missing, index) => this.#missing(group, missing, index),
+      passed: (next) => {
+        this.#progress.get(group)!.passed(next)
+        this.#cursorWriter?.changed(group)
+      }
+    })
+    this.#readers.set(group, reader)
+    const { owner, pattern } = subscription
+    await waitReady(reader.ready, clock, () => this.#c.emit({ kind: 'sequence-unread', group, owner, pattern }))
+    await this.#cursorWriter?.flush()
+  }
+
+  #deliver(group: string, { number, index, publication }: Sequenced): void {
+    const { subscription, ordering } = this.#c
+    const { topic, bytes, publisher } = publication
+    if (!matches(subscription.pattern, topic) || !ordering.admission.mayDeliver(publisher, topic, bytes)) return
+    const place = placeOf(group, index)
+    this.#progress.get(group)!.handed(index)
+    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), place, this)
+    if (!wanted) this.settled(place)
+  }
+
+  #missing(group: string, missing: Missing, index: number): void {
+    const { subscription, emit } = this.#c
+    const { owner, pattern } = subscription
+    const topic = topicOf(missing.sequence)
+    if (topic !== undefined && !matches(pattern, topic)) return
+    emit(gapEvent(group, missing, owner, pattern))
+    if (!subscription.throwsOnGap) return
+    // The gap holds the cursor back until the application has seen it.
+    this.#progress.get(group)!.handed(index)
+    subscription.gapOrdered(() => gapError(group, missing), placeOf(group, index), this)
+  }
+
+  settled({ publisher: group, sequence: index }: LogOffset): void {
+    this.#progress.get(group)?.settled(index)
+    this.#cursorWriter?.changed(group)
+  }
+
+  /** Resolves once the cursors are on disk. Rejects with `ERR_STORAGE`. */
+  async close(): Promise<void> {
+    if (this.#closed) return
+    this.#closed = true
+    this.#c.subscription.onCapacity = undefined
+    for (const reader of this.#readers.values()) reader?.stop()
+    await this.#cursorWriter?.close()
+  }
+
+  /** Rejects with `ERR_STORAGE`. */
+  async forget(): Promise<void> {
+    await this.#c.cursors?.forget()
+  }
+}
+
+function placeOf(group: string, index: number): LogOffset {
+  return { publisher: group, epoch: 0, sequence: index, time: 0 }
+}

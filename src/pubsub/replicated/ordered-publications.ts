@@ -1,0 +1,136 @@
+/** Entry point for totally ordered publish-subscribe. */
+
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import type { Clock } from '../../base/ports.ts'
+import { groupEntry } from '../../consensus/total-order/sequences.ts'
+import type { Membership } from '../../membership/types.ts'
+import type { PublishResult } from '../../messaging/types.ts'
+import type { Store } from '../../storage/types.ts'
+import type { Coalescer } from '../../telemetry/coalesce.ts'
+import type { Acknowledgements } from '../common/acknowledgements.ts'
+import type { PubSubLimits } from '../common/limits.ts'
+import type { PublicationOrdering } from '../common/ordered-types.ts'
+import type { PublisherLinks } from '../common/publisher-links.ts'
+import type { PubSubStats } from '../common/stats.ts'
+import type { PublishOptions, PubSubEvent, SubscribeOptions } from '../common/types.ts'
+import type { InterestView } from '../interest/interest-view.ts'
+import type { Publisher } from '../publisher.ts'
+import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
+import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
+import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
+import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import type { LocalSubscription } from '../subscription/subscription.ts'
+import { OrderedPublisher } from './ordered-publisher.ts'
+import { OrderedSubscriptions } from './ordered-subscriptions.ts'
+
+/** A subscription is announced after this delay even if a group has not supplied its start position. */
+const MAX_ANNOUNCE_DELAY_MS = 500
+
+interface OrderedPublicationsComponents {
+  readonly self: string
+  readonly clock: Clock
+  readonly ordering: PublicationOrdering
+  readonly local: LocalSubscriptions<LocalSubscription>
+  readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
+  readonly acknowledgements: Acknowledgements
+  readonly outbound: PublisherLinks
+  readonly publisher: Publisher
+  readonly queues: QueueDispatcher
+  readonly stats: PubSubStats
+  readonly limits: PubSubLimits
+  readonly view: InterestView
+  readonly membership: Pick<Membership, 'member'>
+  readonly coalescer: Coalescer
+  emit(event: PubSubEvent): void
+}
+
+/** Publications are appended to a consensus group's log, from which all subscribers read them. */
+export class OrderedPublications {
+  readonly publisher: OrderedPublisher
+  readonly #components: OrderedPublicationsComponents
+  readonly #subscriptions: OrderedSubscriptions
+
+  constructor(components: OrderedPublicationsComponents) {
+    this.#components = components
+    const { self, clock, ordering, local, reliableLocal, queues, stats, limits, emit } = components
+    this.publisher = new OrderedPublisher(self, ordering, queues, (topic, group) => this.#reportMissed(topic, group))
+    this.#subscriptions = new OrderedSubscriptions({
+      clock,
+      ordering,
+      local,
+      stats,
+      emit,
+      linger: limits.log.cursor,
+      count: (topic) => local.matching(topic).length + reliableLocal.matching(topic).length,
+      acknowledge: (publisher, token, subscribers) => this.#acknowledge(publisher, token, subscribers)
+    })
+  }
+
+  open(store: Store): void {
+    this.#subscriptions.open(store)
+  }
+
+  /** Resolves once the publication is committed. */
+  async publish(message: Message, options: PublishOptions): Promise<PublishResult> {
+    const { publisher, stats } = this.#components
+    const publication = publisher.encode(message)
+    const sequence = await this.publisher.publish(message, publication, 0, options)
+    stats.published++
+    const { topic } = publication
+    const subscribers = publisher.known(topic)
+    return { id: message.id, topic, path: 'group', sequence, subscribers, peers: [], acknowledged: false }
+  }
+
+  /**
+   * Resolves once the subscription reads all groups and is announced. Publishers rely on the announcement, so it waits
+   * for the readers, but only briefly: unordered publications must not depend on a group.
+   */
+  async join(
+    subscription: OrderedSubscription,
+    options: SubscribeOptions,
+    announce: () => Promise<void>
+  ): Promise<void> {
+    const reading = this.#subscriptions.join(subscription, options)
+    if (reading === undefined) return announce()
+    const { promise: soon, resolve } = Promise.withResolvers<void>()
+    const timer = this.#components.clock.after(MAX_ANNOUNCE_DELAY_MS, resolve)
+    const announced = Promise.race([reading, soon]).then(announce)
+    try {
+      await Promise.all([announced, reading])
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  leave(subscription: OrderedSubscription): Promise<void> {
+    return this.#subscriptions.leave(subscription)
+  }
+
+  forget(subscription: OrderedSubscription, name: string): Promise<void> {
+    return this.#subscriptions.forget(subscription, name)
+  }
+
+  stop(): void {
+    this.#subscriptions.stop()
+  }
+
+  /** Reports subscribers that will miss the publication because they have not opened the group. */
+  #reportMissed(topic: string, group: string): void {
+    const { view, membership, coalescer, emit } = this.#components
+    const entry = groupEntry(group)
+    for (const { peer } of [...view.table.match(topic), ...view.reliableOf(topic)]) {
+      if (membership.member(peer)?.entries.has(entry) !== false) continue
+      coalescer.note(`unread ${group} ${peer}`, 0, (frames) =>
+        emit({ kind: 'undelivered', peer, reason: `the peer has not opened the group ${group}`, frames })
+      )
+    }
+  }
+
+  #acknowledge(publisher: string, token: number, subscribers: number): void {
+    const { self, acknowledgements, outbound } = this.#components
+    if (publisher === self) acknowledgements.answer(self, token, subscribers)
+    else outbound.signal(publisher, FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }))
+  }
+}

@@ -1,0 +1,153 @@
+/** Connects local subscriptions to readers of the consensus groups' logs. */
+
+import { validateTopic } from '../../base/core/topic.ts'
+import type { Clock } from '../../base/ports.ts'
+import { type Sequenced, SequenceReader } from '../../consensus/total-order/sequence-reader.ts'
+import { topicOf } from '../../consensus/total-order/sequences.ts'
+import type { Store } from '../../storage/types.ts'
+import { gapEvent } from '../common/gaps.ts'
+import type { OrderedEvent, PublicationOrdering } from '../common/ordered-types.ts'
+import type { PubSubStats } from '../common/stats.ts'
+import type { SubscribeOptions } from '../common/types.ts'
+import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
+import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
+import type { LocalSubscription } from '../subscription/subscription.ts'
+import { OrderedCursors } from './cursors.ts'
+import { OrderedFeed } from './ordered-feed.ts'
+import { waitReady } from './wait-ready.ts'
+
+export interface OrderedSubscriptionsComponents {
+  readonly clock: Clock
+  readonly ordering: PublicationOrdering
+  readonly local: LocalSubscriptions<LocalSubscription>
+  readonly stats: PubSubStats
+  /** Time between cursor writes, in ms. */
+  readonly linger: number
+  /** The number of local subscriptions to the topic. */
+  count(topic: string): number
+  acknowledge(publisher: string, token: number, subscribers: number): void
+  emit(event: OrderedEvent): void
+}
+
+/**
+ * Subscriptions without backpressure share one reader per group. The others have their own, so that they delay no one
+ * else. Groups are read only while subscriptions exist.
+ */
+export class OrderedSubscriptions {
+  readonly #c: OrderedSubscriptionsComponents
+  readonly #shared = new Map<string, SequenceReader>()
+  readonly #feeds = new Map<OrderedSubscription, OrderedFeed>()
+  readonly #all = new Set<OrderedSubscription>()
+  #store: Store | undefined
+  #stopped = false
+
+  constructor(parts: OrderedSubscriptionsComponents) {
+    this.#c = parts
+    parts.ordering.groups.onOpened((group) => this.#opened(group))
+  }
+
+  /** Sets the store for cursors. */
+  open(store: Store): void {
+    this.#store = store
+  }
+
+  /**
+   * Resolves once each group is being read or was reported as `sequence-unread`. Returns undefined if no group is open.
+   * Rejects with `ERR_STORAGE`.
+   */
+  join(subscription: OrderedSubscription, { durable, name, from }: SubscribeOptions): Promise<unknown> | undefined {
+    const { clock, ordering, linger, emit } = this.#c
+    this.#all.add(subscription)
+    if (subscription.paced) {
+      const cursors = durable ? new OrderedCursors(this.#store!, subscription.owner, name!) : undefined
+      const parts = { clock, ordering, subscription, cursors, linger, emit }
+      this.#feeds.set(subscription, new OrderedFeed({ ...parts, from: from === 'start' ? from : 'now' }))
+    }
+    const { paced, owner, pattern } = subscription
+    // The shared reader is always needed, because it sends the acknowledgements for all subscriptions.
+    const reading = [...ordering.groups.names].flatMap((group) => [
+      waitReady(this.#share(group).ready, clock, () => {
+        if (!paced) emit({ kind: 'sequence-unread', group, owner, pattern })
+      }),
+      this.#feeds.get(subscription)?.read(group)
+    ])
+    return reading.length === 0 ? undefined : Promise.all(reading)
+  }
+
+  /** Resolves once durable cursors are on disk. Rejects with `ERR_STORAGE`. */
+  async leave(subscription: OrderedSubscription): Promise<void> {
+    const feed = this.#feeds.get(subscription)
+    this.#feeds.delete(subscription)
+    this.#all.delete(subscription)
+    if (this.#all.size === 0) this.#stopShared()
+    await feed?.close()
+  }
+
+  /** Deletes the stored cursors. Rejects with `ERR_STORAGE`. */
+  async forget({ owner }: OrderedSubscription, name: string): Promise<void> {
+    await new OrderedCursors(this.#store!, owner, name).forget()
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#stopShared()
+  }
+
+  async #opened(group: string): Promise<void> {
+    if (this.#all.size === 0 || this.#stopped) return
+    const shared = waitReady(this.#share(group, false).ready, this.#c.clock, () => {})
+    // A failed cursor write is retried with the next publication.
+    await Promise.allSettled([shared, ...Array.from(this.#feeds.values(), (feed) => feed.read(group, false))])
+  }
+
+  #share(group: string, awaited = true): SequenceReader {
+    let reader = this.#shared.get(group)
+    if (reader !== undefined) return reader
+    const { clock, ordering, local, emit } = this.#c
+    reader = new SequenceReader({
+      clock,
+      client: ordering.groups.find(group)!,
+      from: undefined,
+      awaited,
+      open: () => true,
+      begins: () => {},
+      hand: (sequenced) => this.#hand(sequenced),
+      missing: (missing) => {
+        const topic = topicOf(missing.sequence)
+        const concerned = (topic === undefined ? local.all() : local.matching(topic)).some(({ paced }) => !paced)
+        if (concerned) emit(gapEvent(group, missing, '', topic ?? '>'))
+      },
+      passed: () => {}
+    })
+    this.#shared.set(group, reader)
+    return reader
+  }
+
+  #stopShared(): void {
+    for (const reader of this.#shared.values()) reader.stop()
+    this.#shared.clear()
+  }
+
+  #hand({ number, publication }: Sequenced): void {
+    const { local, ordering, stats, count, acknowledge } = this.#c
+    const { topic, publisher, token, bytes } = publication
+    if (!isTopic(topic) || !ordering.admission.mayDeliver(publisher, topic, bytes)) return
+    const wanting = local.matching(topic).filter(({ paced }) => !paced)
+    if (wanting.length > 0) {
+      const numbered = ordering.number(bytes, number)
+      for (const subscription of wanting) subscription.offer(publisher, topic, numbered)
+      stats.delivered += wanting.length
+    }
+    const subscribers = token === 0 ? 0 : count(topic)
+    if (subscribers > 0) acknowledge(publisher, token, subscribers)
+  }
+}
+
+function isTopic(topic: string): boolean {
+  try {
+    validateTopic(topic)
+    return true
+  } catch {
+    return false
+  }
+}

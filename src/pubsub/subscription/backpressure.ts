@@ -1,0 +1,106 @@
+/** Propagates backpressure from slow subscriptions to their publishers. */
+
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Link } from '../../links/types.ts'
+import type { PubSubEvent } from '../common/types.ts'
+
+/** A subscription that can apply backpressure. */
+export interface PressureSource {
+  readonly owner: string
+  readonly pattern: string
+  /** Called on a backpressure timeout. Returns true to start shedding, or false to wait another period. */
+  overrun(): boolean
+}
+
+interface Press {
+  publishers: Set<string>
+  timer: Timer
+}
+
+/**
+ * While a subscription with `overflow: 'reject'` is above its high watermark, its publishers' links get no credit back.
+ * Frames already sent still reach all subscriptions, but the publisher soon blocks on every topic that it sends here.
+ * After `stall` ms the subscription sheds its overflow until it catches up, and the others continue.
+ */
+export class Backpressure {
+  readonly #clock: Clock
+  readonly #stall: number
+  readonly #emit: (event: PubSubEvent) => void
+  readonly #presses = new Map<PressureSource, Press>()
+  readonly #byPublisher = new Map<string, Set<PressureSource>>()
+  readonly #owed = new Map<string, { link: Link; bytes: number }[]>()
+  /** Called when backpressure ends, to resume local publishers. */
+  onReleased: () => void = () => {}
+
+  /** `stall` is in ms. */
+  constructor(clock: Clock, stall: number, emit: (event: PubSubEvent) => void) {
+    this.#clock = clock
+    this.#emit = emit
+    this.#stall = stall
+  }
+
+  /** Slows the publisher until the subscription is released. */
+  press(publisher: string, subscription: PressureSource): void {
+    let press = this.#presses.get(subscription)
+    if (press === undefined) {
+      press = { publishers: new Set(), timer: this.#timer(publisher, subscription) }
+      this.#presses.set(subscription, press)
+    }
+    if (press.publishers.has(publisher)) return
+    press.publishers.add(publisher)
+    const pressing = this.#byPublisher.get(publisher)
+    if (pressing === undefined) this.#byPublisher.set(publisher, new Set([subscription]))
+    else pressing.add(subscription)
+    this.#report(publisher, subscription, false)
+  }
+
+  #report(publisher: string, { owner, pattern }: PressureSource, released: boolean): void {
+    this.#emit({ kind: 'slow-consumer', owner, pattern, publisher, released })
+  }
+
+  #timer(publisher: string, subscription: PressureSource): Timer {
+    return this.#clock.after(this.#stall, () => {
+      const press = this.#presses.get(subscription)
+      if (subscription.overrun()) {
+        this.#report(publisher, subscription, true)
+        this.release(subscription)
+      } else if (press !== undefined) press.timer = this.#timer(publisher, subscription)
+    })
+  }
+
+  release(subscription: PressureSource): void {
+    const press = this.#presses.get(subscription)
+    if (press === undefined) return
+    press.timer.cancel()
+    this.#presses.delete(subscription)
+    for (const publisher of press.publishers) {
+      const pressing = this.#byPublisher.get(publisher)
+      pressing?.delete(subscription)
+      if (pressing === undefined || pressing.size > 0) continue
+      this.#byPublisher.delete(publisher)
+      const owed = this.#owed.get(publisher) ?? []
+      this.#owed.delete(publisher)
+      for (const { link, bytes } of owed) if (!link.closed) link.consumed(bytes)
+    }
+    this.onReleased()
+  }
+
+  on(publisher: string): boolean {
+    return this.#byPublisher.has(publisher)
+  }
+
+  /** Returns the credit of a processed frame, now or when backpressure ends. */
+  credit(link: Link, bytes: number): void {
+    if (!this.#byPublisher.has(link.peer)) {
+      if (!link.closed) link.consumed(bytes)
+      return
+    }
+    const owed = this.#owed.get(link.peer)
+    if (owed === undefined) this.#owed.set(link.peer, [{ link, bytes }])
+    else owed.push({ link, bytes })
+  }
+
+  stop(): void {
+    for (const subscription of [...this.#presses.keys()]) this.release(subscription)
+  }
+}

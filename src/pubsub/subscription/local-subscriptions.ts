@@ -1,0 +1,82 @@
+/** Index from topics to local subscriptions. */
+
+import { PatternTrie } from '../../base/core/pattern-trie.ts'
+import { TopicCache } from '../core/cache.ts'
+import { RunCopier } from './run-copier.ts'
+
+interface Offered {
+  readonly pattern: string
+  /** Whether it is applying backpressure. */
+  readonly pressing: boolean
+  /** Whether it has a filter. */
+  readonly selective: boolean
+  offer(publisher: string, topic: string, bytes: Uint8Array): void
+}
+
+interface Group<S> {
+  subscriptions: Set<S>
+}
+
+/** The node has one instance for each delivery guarantee. */
+export class LocalSubscriptions<S extends Offered> {
+  readonly #patterns = new PatternTrie<Group<S>>()
+  readonly #matches: TopicCache<readonly S[]>
+  readonly #copier = new RunCopier()
+  #generation = 0
+  #size = 0
+
+  constructor(topics: number) {
+    this.#matches = new TopicCache(topics)
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  add(subscription: S): void {
+    this.#size++
+    this.#generation++
+    const group = this.#patterns.get(subscription.pattern)
+    if (group === undefined) this.#patterns.set(subscription.pattern, { subscriptions: new Set([subscription]) })
+    else group.subscriptions.add(subscription)
+  }
+
+  remove(subscription: S): void {
+    // Stale matches would keep the closed subscription and its agent alive.
+    this.#matches.clear()
+    this.#copier.reset()
+    this.#generation++
+    const group = this.#patterns.get(subscription.pattern)
+    if (group?.subscriptions.delete(subscription)) this.#size--
+    if (group?.subscriptions.size === 0) this.#patterns.delete(subscription.pattern)
+  }
+
+  matching(topic: string): readonly S[] {
+    const known = this.#matches.get(topic, this.#generation)
+    if (known !== undefined) return known
+    const found: S[] = []
+    for (const { subscriptions } of this.#patterns.match(topic, [])) found.push(...subscriptions)
+    return this.#matches.set(topic, this.#generation, found)
+  }
+
+  /** Offers the message to all matching subscriptions and returns their count. Copies `bytes` if `view` is true. */
+  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number {
+    const matching = this.matching(topic)
+    if (matching.length === 0) return 0
+    const own = view ? this.#copy(bytes, matching) : bytes
+    for (const subscription of matching) subscription.offer(publisher, topic, own)
+    return matching.length
+  }
+
+  /** A filter may keep one message of a run, which would keep its whole chunk alive. */
+  #copy(bytes: Uint8Array, matching: readonly S[]): Uint8Array {
+    for (const { selective } of matching) if (selective) return new Uint8Array(bytes)
+    return this.#copier.copy(bytes, matching)
+  }
+
+  all(): S[] {
+    const all: S[] = []
+    for (const { subscriptions } of this.#patterns.values()) all.push(...subscriptions)
+    return all
+  }
+}

@@ -1,0 +1,143 @@
+/** Unpacks incoming batches and delivers their publications to local subscriptions. */
+
+import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
+import { DeliveryPath, deliveryPathOf, isTwofold } from '../../../protocols/causality/constants.ts'
+import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { isSameStamp, readBatch, type Visit } from '../../../protocols/publish-subscribe/codec.ts'
+import type { PublicationSource } from '../../causality/core/order.ts'
+import type { CausalDriver } from '../../causality/driver.ts'
+import type { OrderedMessage } from '../../causality/ordered-message.ts'
+import type { PubSubStats } from '../common/stats.ts'
+import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
+
+/** The local subscriptions with one delivery guarantee. */
+export interface Audience {
+  matching(topic: string): readonly unknown[]
+  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number
+}
+
+/** Consecutive publications under one causal stamp. They are held and delivered together. */
+class OrderedRun implements OrderedMessage {
+  readonly published = true
+  readonly source: PublicationSource
+  readonly stamp: IncomingStamp
+  /** The total size of the messages. */
+  bytes = 0
+  readonly #audience: Audience
+  readonly #stats: PubSubStats
+  #messages: Uint8Array[] = []
+  #view = true
+  readonly #relieved: () => void
+
+  constructor(
+    source: PublicationSource,
+    stamp: IncomingStamp,
+    audience: Audience,
+    stats: PubSubStats,
+    relieved: () => void
+  ) {
+    this.source = source
+    this.stamp = stamp
+    this.#audience = audience
+    this.#stats = stats
+    this.#relieved = relieved
+  }
+
+  get length(): number {
+    return this.#messages.length
+  }
+
+  add(bytes: Uint8Array): void {
+    this.#messages.push(bytes)
+    this.bytes += bytes.length
+  }
+
+  hand(): void {
+    const { producer, topic } = this.source
+    for (const bytes of this.#messages)
+      this.#stats.delivered += this.#audience.deliver(producer, topic, bytes, this.#view)
+    if (!this.#view) this.#relieved()
+  }
+
+  /** Still delivered: the subscription may be newer than the publication, in which case nothing waited for it. */
+  late(): void {
+    this.hand()
+  }
+
+  wait(): void {
+    if (this.#view) this.#messages = this.#messages.map((bytes) => bytes.slice())
+    this.#view = false
+  }
+}
+
+/** Delivers each message immediately, or after its causal dependencies. */
+export class PublicationDispatcher {
+  readonly #order: CausalDriver | undefined
+  readonly #stats: PubSubStats
+  readonly #admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  /** Called when a held-back message is delivered. */
+  onRelieved: () => void = () => {}
+
+  constructor(order: CausalDriver | undefined, stats: PubSubStats, admission: Pick<TopicAuthorizer, 'mayDeliver'>) {
+    this.#order = order
+    this.#stats = stats
+    this.#admission = admission
+  }
+
+  readonly #relieved = (): void => this.onRelieved()
+
+  /** Whether an at-least-once message from the publisher awaits its causal dependencies. */
+  holds(publisher: string): boolean {
+    return this.#order?.holdsReliable(publisher) === true
+  }
+
+  /** Returns the number of subscriptions reached. May throw `ERR_MALFORMED` after delivering part of the batch. */
+  batch(way: DeliveryPath, publisher: string, batch: Uint8Array, audience: Audience): number {
+    let reached = 0
+    let run: OrderedRun | undefined
+    const endRun = (): void => {
+      const ended = run
+      run = undefined
+      if (ended !== undefined) this.#order!.arrivePublication(ended.stamp, ended.source, ended, ended.bytes)
+    }
+    const visit: Visit = (topic, bytes, stamp) => {
+      const continues = isSameStamp(stamp)
+      if (!continues) endRun()
+      const { length } = audience.matching(topic)
+      const heard = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes)
+      if (stamp.length === 0 || this.#order === undefined) {
+        const delivered = heard ? audience.deliver(publisher, topic, bytes, true) : 0
+        this.#stats.delivered += delivered
+        reached += delivered
+        return
+      }
+      // Messages for this node never wait for a broadcast topic that it does not subscribe to.
+      if (length === 0 && way === DeliveryPath.wide) return
+      if (!continues) run = this.#beginRun(way, publisher, topic, stamp, audience)
+      else if (run?.source.topic !== topic || way !== DeliveryPath.link)
+        throw new MeshError('ERR_MALFORMED', 'A publication shares the stamp of a message that has none for it.')
+      // A refused message still advances the causal order, because others may depend on it.
+      if (!heard) return
+      reached += length
+      run.add(bytes)
+    }
+    try {
+      readBatch(batch, visit)
+    } finally {
+      endRun()
+    }
+    return reached
+  }
+
+  #beginRun(way: DeliveryPath, producer: string, topic: string, block: Uint8Array, audience: Audience): OrderedRun {
+    const { kind, stamp } = decodeStamp(block)
+    if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.assured && isTwofold(kind))) {
+      throw new MeshError(
+        'ERR_MALFORMED',
+        `A publication with destination kind ${kind} arrived on delivery path ${way}.`
+      )
+    }
+    return new OrderedRun({ kind, way, topic, producer }, stamp, audience, this.#stats, this.#relieved)
+  }
+}

@@ -1,0 +1,323 @@
+/** An at-least-once subscription, fed by publishers' streams or by logs. */
+
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { QueueLimits } from '../../base/core/watermarks.ts'
+import { PendingReads } from '../../base/pending-reads.ts'
+import { missing } from '../common/gaps.ts'
+import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
+import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
+import { type Lease, LeaseQueue } from '../core/lease-queue.ts'
+import { type Shed, SheddingPolicy } from '../core/shedding.ts'
+import type { Feed } from '../log/types.ts'
+import type { Backpressure, PressureSource } from './backpressure.ts'
+import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
+import type { OrderedSubscription, Settling } from './ordered-subscription.ts'
+import { PendingKeyQueue, type Postponement, type ReliableIterator } from './pending-key-queue.ts'
+import type { Publication } from './subscription-spill.ts'
+
+export interface ReliableSubscriptionComponents extends MessageFilterComponents {
+  readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  /** Backpressure that lasts as long as the subscription makes progress. */
+  pressure: Backpressure
+  closed(subscription: ReliableSubscription): void
+  /** `left` stops the total-order readers, and `forgotten` deletes their stored cursors. */
+  left?: ((subscription: ReliableSubscription) => Promise<void>) | undefined
+  forgotten?: ((subscription: ReliableSubscription) => Promise<void>) | undefined
+}
+
+/** An encoded message, decoded afresh for each attempt, or a gap notice. `place` is set if it came from a log. */
+type Item = (Publication | { gap: () => MeshError }) & {
+  place: LogOffset | undefined
+  /** Notified when the item is settled. */
+  feed?: Settling | undefined
+}
+
+/** The item that an iterator returned last. */
+interface Loop {
+  held: Lease<Item> | undefined
+}
+
+/**
+ * A message stays in the in-memory queue until the loop that received it asks for the next. Log-based subscriptions
+ * then report it to their `feed`.
+ *
+ * Invariant: loops wait only while the queue has nothing to deliver.
+ */
+export class ReliableSubscription implements Subscription, PressureSource, OrderedSubscription {
+  readonly pattern: string
+  readonly owner: string
+  readonly selective: boolean
+  /** Wall-clock time in ms. */
+  readonly created: number
+  /** The queue's capacity. */
+  readonly capacity: QueueLimits['maxQueue']
+  readonly #messageFilter: MessageFilter
+  readonly #queue: LeaseQueue<Item>
+  readonly #unopened: PendingKeyQueue<Item>
+  readonly #components: ReliableSubscriptionComponents
+  readonly #aborter = new AbortController()
+  readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
+  readonly #waiting = new PendingReads<Message, Loop>()
+  readonly #shedding = new SheddingPolicy()
+  #closed = false
+  #ended: Promise<void> | undefined
+  #forgotten: Promise<void> | undefined
+  #failure: MeshError | undefined
+  ready: Promise<void> = Promise.resolve()
+  /** The announcement number of the pattern, or 0 before it is announced. */
+  interest = 0
+  /** Set if the subscription reads publishers' logs. */
+  feed: Feed | undefined
+  readonly paced = true
+  readonly throwsOnGap = true
+  onCapacity: (() => void) | undefined
+  position: LogOffset | undefined
+
+  constructor(
+    pattern: string,
+    options: SubscribeOptions,
+    limits: QueueLimits,
+    owner: string,
+    components: ReliableSubscriptionComponents
+  ) {
+    this.pattern = pattern
+    this.owner = owner
+    this.selective = options.filter !== undefined
+    this.created = Math.floor(components.clock.now())
+    this.capacity = limits.maxQueue
+    this.#components = components
+    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
+    this.#queue = new LeaseQueue(limits)
+    this.#unopened = new PendingKeyQueue(this, this.#queue, {
+      emit: components.emit,
+      relieved: () => this.#relieve(),
+      back: () => this.#serve(),
+      lost: (lease, publisher, shed) => {
+        this.#drop(publisher, shed)
+        this.#settle(lease)
+      }
+    })
+  }
+
+  get pressing(): boolean {
+    return this.#queue.pressed && !this.#shedding.active
+  }
+
+  /** Aborted when the subscription is closed. */
+  get signal(): AbortSignal {
+    return this.#aborter.signal
+  }
+
+  /**
+   * Queues a message, or returns false. `bytes` are shared and immutable. A message with a `place` was fetched on
+   * credit, so it causes no backpressure.
+   */
+  offer(
+    publisher: string,
+    topic: string,
+    bytes: Uint8Array,
+    place?: LogOffset,
+    feed: Settling | undefined = this.feed
+  ): boolean {
+    if (this.#closed) return false
+    this.#stats.received++
+    const publication = { publisher, topic, bytes }
+    return !this.#messageFilter.refuses(publication) && this.#receive(publication, place, feed)
+  }
+
+  #receive(publication: Publication, place: LogOffset | undefined, feed: Settling | undefined): boolean {
+    const { publisher, topic, bytes } = publication
+    if (this.#messageFilter.admit(publication) === false) return false
+    if (place === undefined && this.#shedding.active) {
+      this.#drop(publisher, this.#shedding.drop(publisher))
+      return false
+    }
+    this.#queue.push({ publisher, topic, bytes, place, feed }, bytes.length)
+    this.#serve()
+    if (place === undefined && this.#queue.pressed) this.#components.pressure.press(publisher, this)
+    return true
+  }
+
+  /** Like `offer`, with the access check that log entries need. */
+  offerLogged(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed?: Settling): boolean {
+    return (
+      this.#components.admission.mayDeliver(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
+    )
+  }
+
+  offsets(): LogProgress[] {
+    return this.feed?.offsets() ?? []
+  }
+
+  /** The unread messages in memory. */
+  *buffered(): Iterable<Publication> {
+    for (const item of this.#queue.unleased()) if (!('gap' in item)) yield item
+  }
+
+  get full(): boolean {
+    return this.#queue.pressed
+  }
+
+  /** Queues a message from a consensus group's log. */
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed: Settling): boolean {
+    if (this.#closed) return false
+    this.#stats.received++
+    return this.#receive({ publisher, topic, bytes }, place, feed)
+  }
+
+  gapOrdered(gap: () => MeshError, place: LogOffset, feed: Settling | undefined): void {
+    if (this.#closed) return
+    this.#queue.push({ gap, place, feed }, 0)
+    this.#serve()
+  }
+
+  /** Queues a gap notice for unavailable entries up to `place`. Some may not have matched the pattern. */
+  missed(place: LogOffset, messages: number, feed: Settling | undefined = this.feed): void {
+    const { publisher, sequence } = place
+    this.gapOrdered(
+      () => missing(publisher, `${messages} log entries before sequence number ${sequence + 1}`, { messages }),
+      place,
+      feed
+    )
+  }
+
+  overrun(): boolean {
+    return this.#shedding.overrun()
+  }
+
+  /** The first message shed from a publisher queues a gap notice. Later ones only increase its count. */
+  #drop(publisher: string, shed: Shed | undefined): void {
+    this.#stats.dropped++
+    if (shed === undefined) return
+    const gap = () => missing(publisher, `${shed.messages} did not fit in the queue`, { messages: shed.messages })
+    this.#queue.push({ gap, place: undefined }, 0)
+  }
+
+  #serve(): void {
+    for (let loop = this.#waiting.first; loop !== undefined; loop = this.#waiting.first) {
+      const next = this.#next(loop)
+      if (next === undefined) return
+      this.#waiting.answer(next)
+    }
+  }
+
+  /** Acknowledges the loop's previous message and returns its next message or gap error. */
+  #next(loop: Loop): Message | MeshError | undefined {
+    const held = this.#release(loop)
+    if (held !== undefined) this.#settle(held)
+    for (let lease = this.#queue.lease(); lease !== undefined; lease = this.#queue.lease()) {
+      const { item, attempts } = lease
+      if (this.#unopened.takes(lease)) continue
+      const next = 'gap' in item ? item.gap() : this.#messageFilter.read(item)
+      if (next === undefined || next instanceof MeshError) this.#settle(lease)
+      else {
+        loop.held = lease
+        if (item.feed === this.feed) this.position = item.place
+        if (attempts > 1) this.#stats.redelivered++
+        else this.#stats.delivered++
+      }
+      if (next !== undefined) return next
+    }
+    return undefined
+  }
+
+  /** Takes the loop's lease. Returns undefined after close. */
+  #release(loop: Loop): Lease<Item> | undefined {
+    const { held } = loop
+    loop.held = undefined
+    return this.#closed ? undefined : held
+  }
+
+  #settle(lease: Lease<Item>): void {
+    this.#queue.acknowledge(lease)
+    const { item } = lease
+    if (item.place !== undefined) item.feed?.settled(item.place, 'gap' in item ? undefined : item.bytes.length)
+    this.#shedding.settled()
+    this.#relieve()
+  }
+
+  #relieve(): void {
+    if (this.#queue.pressed) return
+    this.#shedding.end()
+    this.#components.pressure.release(this)
+    this.onCapacity?.()
+  }
+
+  [Symbol.asyncIterator](): ReliableIterator {
+    const loop: Loop = { held: undefined }
+    return { next: () => this.#ask(loop), return: () => this.#leave(loop), postpone: () => this.#postpone(loop) }
+  }
+
+  #postpone(loop: Loop): Postponement | undefined {
+    const postponement = loop.held && this.#unopened.postpone(loop.held)
+    if (postponement !== undefined) loop.held = undefined
+    return postponement
+  }
+
+  #ask(loop: Loop): Promise<IteratorResult<Message>> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure)
+    if (this.#closed) return Promise.resolve({ done: true, value: undefined })
+    const next = this.#next(loop)
+    if (next instanceof MeshError) return Promise.reject(next)
+    if (next !== undefined) return Promise.resolve({ done: false, value: next })
+    return this.#waiting.wait(loop)
+  }
+
+  #leave(loop: Loop): Promise<IteratorResult<Message>> {
+    const held = this.#release(loop)
+    this.#waiting.leave(loop)
+    if (held !== undefined) {
+      this.#queue.giveBack(held)
+      this.#serve()
+    }
+    return Promise.resolve({ done: true, value: undefined })
+  }
+
+  close(): Promise<void> {
+    return (this.#ended ??= this.#close(
+      new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`)
+    ))
+  }
+
+  /** Fails all loops and closes the subscription. */
+  fail(error: MeshError): void {
+    if (this.#closed) return
+    this.#failure = error
+    this.#waiting.fail(error)
+    this.#ended ??= this.#close(error)
+    this.#ended.catch(() => {})
+  }
+
+  async #close(reason: MeshError): Promise<void> {
+    this.#closed = true
+    this.#queue.clear()
+    this.#components.closed(this)
+    this.#components.pressure.release(this)
+    this.#aborter.abort(reason)
+    this.#waiting.end()
+    // Save both cursors, even if one write fails.
+    const [fed, ordered] = await Promise.allSettled([this.feed?.close(), this.#components.left?.(this)])
+    for (const one of [fed, ordered]) if (one.status === 'rejected') throw one.reason
+  }
+
+  unsubscribe(): Promise<void> {
+    const closed = this.close()
+    // Start synchronously, so that no subscription resumes under this name before the cursor is deleted.
+    return (this.#forgotten ??= this.#forget(this.feed?.forget(closed) ?? closed))
+  }
+
+  async #forget(closed: Promise<void>): Promise<void> {
+    await closed
+    await this.#components.forgotten?.(this)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  stats(): SubscriptionStats {
+    const { length: queued, bytes: queuedBytes } = this.#queue
+    return { ...this.#stats, ...this.#messageFilter.counts, queued, queuedBytes }
+  }
+}

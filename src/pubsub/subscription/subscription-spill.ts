@@ -1,0 +1,98 @@
+/** The disk queue of a subscription with `overflow: 'spill-to-disk'`. */
+
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
+import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
+import type { Spill } from '../../storage/chained-spill-queue.ts'
+import type { SpillHost } from '../../storage/spill-queue.ts'
+
+/** An encoded publication in a subscription's queue. */
+export interface Publication {
+  /** The publisher's peer ID. */
+  publisher: string
+  topic: string
+  bytes: Uint8Array
+}
+
+export interface SubscriptionSpillHost {
+  /** Throws `ERR_NO_DATA_DIR`. */
+  open(host: SpillHost<Publication>): Spill<Publication>
+  /** `discard` deletes the unread messages. */
+  close(queue: Spill<Publication>, discard: boolean): void
+  /** Receives publications read back from disk, in order. */
+  restored(publications: Publication[]): void
+  lost(bytes: number): void
+}
+
+/** Limits of one read from disk. */
+const REFILL_BYTES = 2 ** 20
+const REFILL_MESSAGES = 1_024
+
+/** Holds the messages that follow those in memory. Publishers do not resend them. */
+export class SubscriptionSpill {
+  readonly #host: SubscriptionSpillHost
+  readonly #queue: Spill<Publication>
+  #refilling = false
+  #closed = false
+
+  constructor(host: SubscriptionSpillHost) {
+    this.#host = host
+    const lost = (records: readonly Uint8Array[]): void => {
+      for (const { length } of records) host.lost(length)
+    }
+    this.#queue = host.open({
+      stored: () => {},
+      failed: ({ bytes }) => host.lost(bytes.length),
+      lost: (records: readonly Uint8Array[], _error: MeshError) => lost(records),
+      // A refill in progress will wake the readers itself.
+      opened: () => {
+        if (!this.#refilling) this.#host.restored([])
+      },
+      broken: () => {
+        if (!this.#refilling) this.#host.restored([])
+      }
+    })
+  }
+
+  get length(): number {
+    return this.#queue.length
+  }
+
+  /** Whether new messages must also be spilled, to preserve order. */
+  get active(): boolean {
+    return this.#refilling || this.#queue.active
+  }
+
+  /** Returns false if the disk queue is full. */
+  push(publication: Publication): boolean {
+    const { publisher, topic, bytes } = publication
+    const record = new ByteWriter(bytes.length + 256).text(publisher).text(topic).raw(bytes).finish()
+    return this.#queue.push(record, publication, false)
+  }
+
+  /** Reads the next batch when the memory queue runs low. */
+  refill(): void {
+    if (this.#refilling || this.#closed || this.#queue.length === 0) return
+    this.#refilling = true
+    void this.#queue
+      .take(REFILL_MESSAGES, REFILL_BYTES)
+      .then((taken) => this.#came(taken.map(({ bytes }) => read(bytes))))
+  }
+
+  close(discard: boolean): void {
+    this.#closed = true
+    this.#host.close(this.#queue, discard)
+  }
+
+  #came(publications: Publication[]): void {
+    this.#refilling = false
+    if (!this.#closed) this.#host.restored(publications)
+  }
+}
+
+function read(record: Uint8Array): Publication {
+  const reader = new ByteReader(record)
+  const [publisher, topic] = [reader.text(MAX_PEER_BYTES), reader.text(MAX_TOPIC_BYTES)]
+  // Copy, because the record is a view into a large read buffer.
+  return { publisher, topic, bytes: Uint8Array.prototype.slice.call(reader.rest()) }
+}

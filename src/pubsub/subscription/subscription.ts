@@ -1,0 +1,291 @@
+/** An at-most-once subscription and its overflow strategies. */
+
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { BoundedQueue } from '../../base/core/bounded-queue.ts'
+import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/overflow.ts'
+import type { QueueLimits } from '../../base/core/watermarks.ts'
+import { PendingReads } from '../../base/pending-reads.ts'
+import type {
+  RedirectTarget,
+  SubscribeOptions,
+  Subscription,
+  SubscriptionOverflow,
+  SubscriptionStats
+} from '../common/types.ts'
+import type { Backpressure, PressureSource } from './backpressure.ts'
+import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
+import type { OrderedSubscription } from './ordered-subscription.ts'
+import { type Publication, SubscriptionSpill } from './subscription-spill.ts'
+
+export interface SubscriptionComponents extends MessageFilterComponents {
+  pressure: Backpressure
+  closed(subscription: LocalSubscription): void
+  overflow: SubscriptionOverflow
+  /** Whether the node is stopping, in which case spilled messages are kept for its next run. */
+  stopping(): boolean
+}
+
+/** `message` is set if the filter has already decoded the bytes. */
+interface Queued extends Publication {
+  message: Message | undefined
+}
+
+let serial = 0
+
+/** A byte limit alone would not bound the overhead of small messages. */
+const MAX_PARKED = 65_536
+
+/**
+ * Messages that were in flight when backpressure began are parked beside the queue. Link credit bounds them, so
+ * `reject` loses nothing while publishers can be slowed.
+ *
+ * Invariants: loops wait only while the queue is empty, and messages are parked only while it is full.
+ */
+export class LocalSubscription implements Subscription, PressureSource, OrderedSubscription {
+  readonly pattern: string
+  readonly owner: string
+  readonly selective: boolean
+  readonly overflow: NonNullable<SubscribeOptions['overflow']>
+  readonly #rules: OverflowRules
+  readonly #id = ++serial
+  readonly #messageFilter: MessageFilter
+  readonly #queue: BoundedQueue<Queued>
+  readonly #parked: BoundedQueue<Queued>
+  readonly #components: SubscriptionComponents
+  readonly #redirect: RedirectTarget | undefined
+  readonly #spill: SubscriptionSpill | undefined
+  readonly #aborter = new AbortController()
+  readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
+  /** The part of a batch from disk that did not fit in the queue. */
+  #restored: Queued[] = []
+  readonly #waiting = new PendingReads<Message, AsyncIterator<Message>>()
+  #overrun = false
+  #closed = false
+  ready: Promise<void> = Promise.resolve()
+  onCapacity: (() => void) | undefined
+  readonly throwsOnGap = false
+  /** Only log-based subscriptions have a position. */
+  readonly position = undefined
+
+  constructor(
+    pattern: string,
+    options: SubscribeOptions,
+    limits: QueueLimits,
+    owner: string,
+    components: SubscriptionComponents
+  ) {
+    this.pattern = pattern
+    this.owner = owner
+    this.selective = options.filter !== undefined
+    this.overflow = options.overflow ?? 'drop-oldest'
+    this.#components = components
+    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
+    const parked = { ...limits, maxQueue: { messages: MAX_PARKED, bytes: limits.maxQueue.bytes } }
+    this.#parked = new BoundedQueue(parked, 'reject', () => {})
+    this.#rules = OVERFLOW_RULES[this.overflow]
+    this.#queue = new BoundedQueue(limits, this.#rules.queue, (_item, bytes) => this.#drop('queue-full', bytes))
+    this.#redirect = options.redirect
+    if (this.#rules.divertTo === 'disk') this.#spill = this.#openSpill()
+  }
+
+  /** Whether it is applying backpressure. */
+  get pressing(): boolean {
+    return this.#rules.backpressure && this.#queue.pressed && !this.#overrun
+  }
+
+  /** Aborted when the subscription is closed. */
+  get signal(): AbortSignal {
+    return this.#aborter.signal
+  }
+
+  get paced(): boolean {
+    return this.#rules.backpressure
+  }
+
+  get full(): boolean {
+    return this.#queue.pressed
+  }
+
+  /** Queues a message from a group's log. The reader paces itself, so no backpressure is needed. */
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
+    if (this.#closed) return false
+    this.#stats.received++
+    this.#receive({ publisher, topic, bytes }, false)
+    return false
+  }
+
+  /** The unread messages in memory. */
+  buffered(): Iterable<Publication> {
+    return [...this.#queue, ...this.#parked, ...this.#restored]
+  }
+
+  gapOrdered(): void {}
+
+  /** Queues a message. `bytes` are shared and immutable. `pressing` says whether the publisher can be slowed. */
+  offer(publisher: string, topic: string, bytes: Uint8Array, pressing = true): void {
+    if (this.#closed) return
+    this.#stats.received++
+    const publication = { publisher, topic, bytes }
+    if (!this.#messageFilter.refuses(publication)) this.#receive(publication, pressing)
+  }
+
+  #receive(publication: Publication, pressing: boolean): void {
+    const { publisher, topic, bytes } = publication
+    const message = this.#messageFilter.admit(publication)
+    if (message === false) return
+    const item = { publisher, topic, bytes, message }
+    if (this.#waiting.first !== undefined && !this.#spill?.active) {
+      const next = this.#read(item)
+      if (next !== undefined) this.#waiting.answer(next)
+      return
+    }
+    if (this.#rules.backpressure) this.#admit(publisher, item, pressing)
+    else if (this.#spill?.active || !this.#queue.push(item, bytes.length)) this.#exceed(item)
+  }
+
+  /** Spills or redirects a message that did not fit. */
+  #exceed(item: Queued): void {
+    const { length } = item.bytes
+    if (this.#rules.divertTo === undefined) return
+    const dealtWith = this.#spill === undefined ? this.#sendOn(item) : this.#spill.push(item)
+    if (!dealtWith) {
+      this.#drop('rejected', length)
+      return
+    }
+    if (this.#spill !== undefined) this.#components.overflow.spilled()
+    this.#report('queue-full', length)
+  }
+
+  #sendOn(item: Queued): boolean {
+    const message = item.message ?? this.#messageFilter.decode(item)
+    const { overflow } = this.#components
+    return message !== undefined && overflow.redirect(this.owner, item.topic, message, this.#redirect!)
+  }
+
+  #openSpill(): SubscriptionSpill {
+    const { overflow } = this.#components
+    return new SubscriptionSpill({
+      open: (host) => overflow.openSpill(this.owner, this.pattern, host),
+      close: (queue, discard) => overflow.closeSpill(queue, discard),
+      lost: (bytes) => this.#drop('spill-failed', bytes),
+      restored: (publications) => {
+        for (const one of publications) {
+          const item = { ...one, message: undefined }
+          if (this.#restored.length > 0 || !this.#queue.push(item, item.bytes.length)) this.#restored.push(item)
+        }
+        this.#serve()
+      }
+    })
+  }
+
+  /** Wakes the loops that were waiting for a disk read. */
+  #serve(): void {
+    while (this.#waiting.first !== undefined) {
+      const next = this.#take()
+      if (next === undefined) return
+      this.#waiting.answer(next)
+    }
+  }
+
+  #admit(publisher: string, item: Queued, pressing: boolean): void {
+    const { length } = item.bytes
+    const taken = this.#parked.length === 0 && this.#queue.push(item, length)
+    if (!taken && (this.#overrun || !this.#parked.push(item, length))) this.#drop('rejected', length)
+    if (pressing && this.pressing) this.#components.pressure.press(publisher, this)
+  }
+
+  #drop(reason: string, bytes: number): void {
+    this.#stats.dropped++
+    this.#components.overflow.dropped(1)
+    this.#report(reason, bytes)
+  }
+
+  #report(reason: string, bytes: number): void {
+    const { owner, pattern, overflow } = this
+    this.#components.coalescer.note(`overflow ${this.#id} ${reason}`, bytes, (messages, total) =>
+      this.#components.emit({ kind: 'overflow', owner, pattern, overflow, reason, messages, bytes: total })
+    )
+  }
+
+  overrun(): boolean {
+    this.#overrun = true
+    return true
+  }
+
+  #read(item: Queued): Message | undefined {
+    const message = this.#messageFilter.read(item, item.message)
+    if (message !== undefined) this.#stats.delivered++
+    return message
+  }
+
+  #take(): Message | undefined {
+    for (let item = this.#next(); item !== undefined; item = this.#next()) {
+      if (this.#rules.backpressure) this.#relieve()
+      const message = this.#read(item)
+      if (message !== undefined) return message
+    }
+    return undefined
+  }
+
+  #next(): Queued | undefined {
+    const item = this.#queue.shift() ?? this.#restored.shift()
+    if (this.#spill !== undefined && this.#restored.length === 0 && !this.#queue.pressed) this.#spill.refill()
+    return item
+  }
+
+  #relieve(): void {
+    while (this.#parked.length > 0 && this.#queue.push(this.#parked.peek()!, this.#parked.peek()!.bytes.length))
+      this.#parked.shift()
+    if (this.#queue.pressed) return
+    this.#overrun = false
+    this.#components.pressure.release(this)
+    this.onCapacity?.()
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<Message> {
+    const iterator: AsyncIterator<Message> = {
+      next: () => {
+        const message = this.#closed ? undefined : this.#take()
+        if (message !== undefined) return Promise.resolve({ done: false, value: message })
+        if (this.#closed) return Promise.resolve({ done: true, value: undefined })
+        return this.#waiting.wait(iterator)
+      },
+      return: () => {
+        this.#waiting.leave(iterator)
+        return Promise.resolve({ done: true, value: undefined })
+      }
+    }
+    return iterator
+  }
+
+  close(): Promise<void> {
+    if (this.#closed) return Promise.resolve()
+    this.#closed = true
+    this.#components.closed(this)
+    this.#components.pressure.release(this)
+    this.#spill?.close(!this.#components.stopping())
+    this.#queue.clear()
+    this.#parked.clear()
+    this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
+    this.#waiting.end()
+    return Promise.resolve()
+  }
+
+  unsubscribe(): Promise<void> {
+    return this.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  stats(): SubscriptionStats {
+    return {
+      ...this.#stats,
+      ...this.#messageFilter.counts,
+      queued: this.#queue.length + this.#parked.length + this.#restored.length + (this.#spill?.length ?? 0),
+      queuedBytes: this.#queue.bytes + this.#parked.bytes
+    }
+  }
+}
