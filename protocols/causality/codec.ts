@@ -55,7 +55,7 @@ function encodeNumbers(numbers: readonly number[]): Uint8Array {
 
 function readWay(cursor: Cursor): DeliveryPath {
   const way = cursor.varint()
-  if (way > DeliveryPath.wide) throw new MeshError('ERR_MALFORMED', `unknown delivery path ${way}`)
+  if (way > DeliveryPath.broadcast) throw new MeshError('ERR_MALFORMED', `unknown delivery path ${way}`)
   return way as DeliveryPath
 }
 

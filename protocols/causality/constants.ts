@@ -10,39 +10,55 @@ export const DestinationKind = {
   /** The at-most-once subscriptions to a topic, over links. */
   topic: 1,
   /** The at-least-once subscriptions to a topic. They have separate streams, which other copies may overtake. */
-  assured: 2,
+  reliable: 2,
   /** The at-most-once subscriptions to a topic, by broadcast. The sender does not know the receivers. */
-  wide: 3,
-  /** `topic` and `assured` together. */
+  broadcast: 3,
+  /** `topic` and `reliable` together. */
   both: 4,
-  /** `wide` and `assured` together. */
+  /** `broadcast` and `reliable` together. */
+  broadcastBoth: 5,
+  /** @deprecated Use `reliable`. */
+  assured: 2,
+  /** @deprecated Use `broadcast`. */
+  wide: 3,
+  /** @deprecated Use `broadcastBoth`. */
   wideBoth: 5
 } as const
 export type DestinationKind = (typeof DestinationKind)[keyof typeof DestinationKind]
 
 /** Link, reliable stream or broadcast. A receiver tracks a producer's progress separately for each path. */
-export const DeliveryPath = { link: 0, assured: 1, wide: 2 } as const
+export const DeliveryPath = {
+  link: 0,
+  reliable: 1,
+  broadcast: 2,
+  /** @deprecated Use `reliable`. */
+  assured: 1,
+  /** @deprecated Use `broadcast`. */
+  wide: 2
+} as const
 export type DeliveryPath = (typeof DeliveryPath)[keyof typeof DeliveryPath]
 
 /** Returns the delivery path. For a publication with two paths, returns the at-most-once one. */
 export function deliveryPathOf(kind: DestinationKind): DeliveryPath {
-  if (kind === DestinationKind.assured) return DeliveryPath.assured
-  return kind === DestinationKind.wide || kind === DestinationKind.wideBoth ? DeliveryPath.wide : DeliveryPath.link
+  if (kind === DestinationKind.reliable) return DeliveryPath.reliable
+  return kind === DestinationKind.broadcast || kind === DestinationKind.broadcastBoth
+    ? DeliveryPath.broadcast
+    : DeliveryPath.link
 }
 
 /** Whether a publication takes both an at-most-once and an at-least-once path. */
-export function isTwofold(kind: DestinationKind): boolean {
+export function isDualPath(kind: DestinationKind): boolean {
   return kind >= DestinationKind.both
 }
 
 /**
- * Returns a publication's kind. `wide` selects broadcast or links, or is undefined without at-most-once subscribers.
- * `assured` is true if there are at-least-once subscribers.
+ * Returns a publication's kind. `broadcast` selects broadcast or links, or is undefined without at-most-once subscribers.
+ * `reliable` is true if there are at-least-once subscribers.
  */
-export function publicationKind(wide: boolean | undefined, assured: boolean): DestinationKind {
-  if (wide === undefined) return DestinationKind.assured
-  if (assured) return wide ? DestinationKind.wideBoth : DestinationKind.both
-  return wide ? DestinationKind.wide : DestinationKind.topic
+export function publicationKind(broadcast: boolean | undefined, reliable: boolean): DestinationKind {
+  if (broadcast === undefined) return DestinationKind.reliable
+  if (reliable) return broadcast ? DestinationKind.broadcastBoth : DestinationKind.both
+  return broadcast ? DestinationKind.broadcast : DestinationKind.topic
 }
 
 /** Maximum dependencies of one message. */

@@ -17,7 +17,9 @@ export {
   /** @deprecated Use `DeliveryPath`. */
   DeliveryPath as Way,
   /** @deprecated Use `deliveryPathOf`. */
-  deliveryPathOf as wayOf
+  deliveryPathOf as wayOf,
+  /** @deprecated Use `isDualPath`. */
+  isDualPath as isTwofold
 } from './constants.ts'
 export {
   /** @deprecated Use `ReceivedDependency`. */

@@ -225,7 +225,7 @@ export class WireMessage implements Message {
   /** The verified security properties. Only the delegation is taken from the sender, because it is signed itself. */
   get security(): SecurityContext | undefined {
     if (this.#security !== undefined) return this.#security
-    const delegation = this.said?.delegation
+    const delegation = this.declaredSecurity?.delegation
     if (this.proven === undefined) return delegation === undefined ? undefined : { delegation }
     this.#security = this.proven.of(this)
     if (delegation !== undefined) this.#security.delegation = delegation
@@ -233,8 +233,13 @@ export class WireMessage implements Message {
   }
 
   /** The unverified security properties that the sender declared. */
-  get said(): SecurityContext | undefined {
+  get declaredSecurity(): SecurityContext | undefined {
     return (this.extra?.['security'] as SecurityContext | undefined) ?? this.attributes.security
+  }
+
+  /** @deprecated Use `declaredSecurity`. */
+  get said(): SecurityContext | undefined {
+    return this.declaredSecurity
   }
 
   /** Replaces the attributes with those of the original sender, for whom a trusted node has sent the message. */

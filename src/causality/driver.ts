@@ -99,7 +99,7 @@ export class CausalDriver implements LinkHandler {
 
   /** Whether any of the peer's at-least-once publications is held. */
   holdsReliable(peer: string): boolean {
-    return this.#order.arrivals.holds(peer, DeliveryPath.assured)
+    return this.#order.arrivals.holds(peer, DeliveryPath.reliable)
   }
 
   /** True while the history is too large for one stamp. Reading true requests an `onCapacity` call. */
@@ -124,7 +124,7 @@ export class CausalDriver implements LinkHandler {
 
   #target(link: StreamLink): Destination {
     let target = link.order as Destination | undefined
-    if (target === undefined || target.over) {
+    if (target === undefined || target.ended) {
       target = this.#host(link.peer)
       link.order = target
     }
@@ -204,7 +204,7 @@ export class CausalDriver implements LinkHandler {
   /** Delivers a datagram now, or reports it as late. Datagrams are never held. */
   arriveDatagram(stamp: IncomingStamp, peer: string, message: OrderedMessage): void {
     if (this.#order.arrivals.admitUnsequenced(stamp, peer, this.#components.links.turn.monotonic)) {
-      this.#out.hand(message, undefined, true)
+      this.#out.deliver(message, undefined, true)
     } else this.#out.late(message)
     if (this.#timer === undefined) this.#arm()
   }
@@ -221,7 +221,7 @@ export class CausalDriver implements LinkHandler {
 
   #admitted(goes: boolean, message: OrderedMessage, now: number): void {
     if (goes) {
-      this.#out.hand(message, undefined, true)
+      this.#out.deliver(message, undefined, true)
       if (this.#order.arrivals.releasable) this.#order.release(now, this.#sink)
     }
     if (this.#timer === undefined) this.#arm()
@@ -271,8 +271,8 @@ export class CausalDriver implements LinkHandler {
 
   #perform(effect: CausalEffect<OrderedMessage>): void {
     switch (effect.kind) {
-      case 'hand':
-        this.#out.hand(effect.item, effect.waited, false)
+      case 'deliver':
+        this.#out.deliver(effect.item, effect.waited, false)
         break
       case 'late':
         this.#out.late(effect.item)

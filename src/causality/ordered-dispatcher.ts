@@ -1,7 +1,7 @@
 import type { Clock } from '../base/ports.ts'
 import type { OrderedMessage } from './ordered-message.ts'
 
-type Waited = Parameters<OrderedMessage['hand']>[0]
+type Waited = Parameters<OrderedMessage['deliver']>[0]
 
 interface Deferred {
   readonly item: OrderedMessage
@@ -42,8 +42,8 @@ export class OrderedDispatcher {
   }
 
   /** `fresh` means that the message has just arrived and must retain its bytes if it is deferred. */
-  hand(item: OrderedMessage, waited: Waited, fresh: boolean): void {
-    if (this.#deferred.length === 0 && this.#admit(item, fresh)) item.hand(waited)
+  deliver(item: OrderedMessage, waited: Waited, fresh: boolean): void {
+    if (this.#deferred.length === 0 && this.#admit(item, fresh)) item.deliver(waited)
     else this.#defer({ item, waited, late: false }, fresh)
   }
 
@@ -102,5 +102,5 @@ export class OrderedDispatcher {
 
 function deliver({ item, waited, late }: Deferred): void {
   if (late) item.late()
-  else item.hand(waited)
+  else item.deliver(waited)
 }

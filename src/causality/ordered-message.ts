@@ -5,7 +5,7 @@ export interface OrderedMessage {
   /** The number of publications that it stands for. Default 1. */
   readonly length?: number
   /** Delivers the message. `waited` gives the sequence numbers that it waited for by producer, if it was held. */
-  hand(waited: Readonly<Record<string, number>> | undefined): void
+  deliver(waited: Readonly<Record<string, number>> | undefined): void
   /** Called instead if its successors were already delivered. */
   late(): void
   /** Called when the message is held. `crowded` asks for backpressure on its sender. */

@@ -180,8 +180,8 @@ export class Association implements PathOwner, AssociationPort {
     try {
       this.#components.carry(content)
       if (mark === undefined) return
-      this.calls.changedOver(mark)
-      this.deliveries.changedOver(mark)
+      this.calls.fellBack(mark)
+      this.deliveries.fellBack(mark)
     } catch (error) {
       if (mark === undefined) return
       this.calls.reject(mark, error)
@@ -260,7 +260,7 @@ export class Association implements PathOwner, AssociationPort {
 
   /** Delivers the message just decoded. A causally ordered message that arrives after a newer one is late. */
   #deliver(arrived: DatagramInbound, datagram: number): void {
-    if (!this.#decoder.stamped) arrived.hand()
+    if (!this.#decoder.stamped) arrived.deliver()
     else if (datagram < this.#newest) arrived.late()
     else {
       this.#newest = datagram

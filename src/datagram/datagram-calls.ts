@@ -67,7 +67,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
   }
 
   /** Records that a request fell back to the link. */
-  changedOver(number: number): void {
+  fellBack(number: number): void {
     const record = this.#pending.get(number)?.record
     if (record !== undefined) record.way = this.#port.link.transport
   }

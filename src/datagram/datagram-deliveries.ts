@@ -90,7 +90,7 @@ export class DatagramDeliveries implements AckSender {
   }
 
   /** Records that a message fell back to the link. */
-  changedOver(number: number): void {
+  fellBack(number: number): void {
     const awaited = this.#sent.get(number)
     if (awaited !== undefined) awaited.entry.way = this.#port.link.transport
   }

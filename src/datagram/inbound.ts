@@ -49,7 +49,7 @@ export class DatagramInbound implements Inbound, OrderedMessage {
     return false
   }
 
-  hand(): void {
+  deliver(): void {
     this.to.deliver(this)
   }
 
@@ -106,7 +106,7 @@ export class AcknowledgedMessage extends DatagramInbound implements Due, HasId {
   /** Delivered despite being late, because the sender would only retry it. */
   override late(): void {
     this.to.late(this.peer, false)
-    this.hand()
+    this.deliver()
   }
 
   override done(): void {

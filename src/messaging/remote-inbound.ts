@@ -125,7 +125,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     this.#reported = false
   }
 
-  hand(waited: Readonly<Record<string, number>> | undefined): void {
+  deliver(waited: Readonly<Record<string, number>> | undefined): void {
     if (waited !== undefined) this.message.waited = waited
     this.onward!.deliver(this)
   }

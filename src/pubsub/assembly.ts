@@ -292,7 +292,7 @@ export class PubSubAssembly {
 
   #connectOrder(order: CausalDriver): void {
     order.wants = (kind, topic) =>
-      (kind === DestinationKind.assured ? this.#reliableLocal : this.#local).matching(topic).length > 0
+      (kind === DestinationKind.reliable ? this.#reliableLocal : this.#local).matching(topic).length > 0
     order.retained = (peer) => this.#reliablePublisher.retains(peer)
     order.unreceived = (peer) => this.#reliablePublisher.unreceived(peer)
     order.onCapacity = () => this.publisher.pump()

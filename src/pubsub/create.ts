@@ -47,7 +47,7 @@ interface Components extends FeatureContext<PubSubEvent | StorageEvent> {
 /** Creates publish-subscribe with its codec, access checks, total order and overflow handling. */
 export function createPublishSubscribe(config: Config, components: Components): PubSub {
   const { host, clock, rng, counters, emit, broadcast, links, membership, order, router, spills } = components
-  const { delivery: atMostOnce, consensus: groups } = components
+  const { delivery, consensus: groups } = components
   const { lineage } = components.messageBuilder
   const { limits } = config
   const codec = publicationCodec(limits, host.peer)
@@ -78,7 +78,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
       clock,
       counters,
       spills,
-      atMostOnce,
+      delivery,
       protect: protectBy(components.policy),
       unsealing: components.unsealing,
       knows: (agent) => router.has(agent)

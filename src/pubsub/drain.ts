@@ -124,12 +124,12 @@ export class Drain {
 
       resolve()
     }
-    const heard = (peer: string): void => {
+    const onAcknowledged = (peer: string): void => {
       pending.delete(peer)
       if (pending.size === 0) finish()
     }
 
-    const token = acknowledgements.askFor(SYNC_TIMEOUT_MS, pending, heard, finish)
+    const token = acknowledgements.askFor(SYNC_TIMEOUT_MS, pending, onAcknowledged, finish)
     outbound.send([...pending], FRAME.sync, encodeSync({ token, channel, number }))
     return Promise.race([promise, this.#stopped])
   }

@@ -37,7 +37,7 @@ export class PendingPublish implements IntrusiveSetMember {
     this.#evaluate()
   }
 
-  heard(peer: string, subscribers: number, left: number): void {
+  onAcknowledged(peer: string, subscribers: number, left: number): void {
     this.#left = left
     if (subscribers > 0) this.#add(peer, subscribers)
     this.#evaluate()

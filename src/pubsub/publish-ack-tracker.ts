@@ -112,7 +112,7 @@ export class PublishAckTracker {
     const interested = [...view.table.match(topic), ...view.reliableOf(topic)].map(({ peer }) => peer)
     const peers = new Set([self, ...interested])
     let left = peers.size
-    const token = acknowledgements.ask(peers, (peer, many) => reach.heard(peer, many, --left))
+    const token = acknowledgements.ask(peers, (peer, many) => reach.onAcknowledged(peer, many, --left))
     try {
       reach.late = 'ERR_NO_QUORUM'
       const committed = ordered!.publish(message, publication, token, { ...options, timeout: ms })
@@ -133,18 +133,21 @@ export class PublishAckTracker {
     const once = view.table.match(topic).map(({ peer }) => peer)
     const reliable = view.reliableOf(topic).map(({ peer }) => peer)
     let left = once.length + reliable.length
-    const heard = (peer: string, subscribers: number) => reach.heard(peer, subscribers, --left)
-    const tokens = { once: acknowledgements.ask(once, heard), reliable: acknowledgements.ask(reliable, heard) }
+    const onAcknowledged = (peer: string, subscribers: number) => reach.onAcknowledged(peer, subscribers, --left)
+    const tokens = {
+      once: acknowledgements.ask(once, onAcknowledged),
+      reliable: acknowledgements.ask(reliable, onAcknowledged)
+    }
     let unwatch: (() => void) | undefined
     try {
-      const handed = await Promise.race([
+      const dispatched = await Promise.race([
         publisher.submit(publication, tokens, { ...options, timeout: ms }),
         reach.settled.promise
       ])
-      if (!('local' in handed)) return
-      const { readers, begin } = logs.watch(topic, handed.sequence, (peer) => heard(peer, 1))
+      if (!('local' in dispatched)) return
+      const { readers, begin } = logs.watch(topic, dispatched.sequence, (peer) => onAcknowledged(peer, 1))
       left += readers
-      reach.sent(self, handed.local + handed.groups, handed.path, left)
+      reach.sent(self, dispatched.local + dispatched.groups, dispatched.path, left)
       unwatch = begin()
       await reach.settled.promise
     } finally {

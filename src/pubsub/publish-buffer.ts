@@ -6,7 +6,7 @@ export interface BufferedPublish {
   topic: string
   size: number
   /** Dispatches the message. */
-  go(): void
+  resume(): void
   fail(error: unknown): void
   /** Set once it is cancelled or dispatched. */
   cancelled: boolean
@@ -60,7 +60,7 @@ export class PublishBuffer {
           if (!open(topic)) break
           this.#bytes -= waiting.size
           waiting.cancelled = true
-          waiting.go()
+          waiting.resume()
         }
         gone++
       }

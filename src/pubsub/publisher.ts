@@ -58,7 +58,7 @@ export interface Publication {
 }
 
 /** The result of dispatching a publication. */
-export interface Handed {
+export interface Dispatched {
   path: PublishResult['path']
   /** The number of local subscriptions reached. */
   local: number
@@ -149,12 +149,12 @@ export class Publisher {
   /** Dispatches the message. Returns a promise only if backpressure delays it. */
   publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
     const publication = this.encode(message)
-    const handed = this.submit(publication, undefined, options)
-    if (handed instanceof Promise) return handed.then((later) => this.#result(message, publication, later))
-    return this.#result(message, publication, handed)
+    const dispatched = this.submit(publication, undefined, options)
+    if (dispatched instanceof Promise) return dispatched.then((later) => this.#result(message, publication, later))
+    return this.#result(message, publication, dispatched)
   }
 
-  #result({ id }: Message, { topic }: Publication, { path, local, remote, groups }: Handed): PublishResult {
+  #result({ id }: Message, { topic }: Publication, { path, local, remote, groups }: Dispatched): PublishResult {
     return {
       id,
       topic,
@@ -166,7 +166,11 @@ export class Publisher {
   }
 
   /** `tokens` requests acknowledgements. */
-  submit(publication: Publication, tokens: Tokens | undefined, options: PublishOptions): Handed | Promise<Handed> {
+  submit(
+    publication: Publication,
+    tokens: Tokens | undefined,
+    options: PublishOptions
+  ): Dispatched | Promise<Dispatched> {
     const { topic } = publication
     if (!this.#buffer.holds(topic) && this.#canSend(topic)) return this.#dispatch(publication, tokens)
     if (options.timeout === 0)
@@ -177,13 +181,13 @@ export class Publisher {
     return this.#wait(publication, tokens, options)
   }
 
-  #wait(publication: Publication, tokens: Tokens | undefined, options: PublishOptions): Promise<Handed> {
+  #wait(publication: Publication, tokens: Tokens | undefined, options: PublishOptions): Promise<Dispatched> {
     const { topic, bytes } = publication
-    const { promise, resolve, reject } = Promise.withResolvers<Handed>()
+    const { promise, resolve, reject } = Promise.withResolvers<Dispatched>()
     // The members of a queue group may never read their backlog.
     const { signal, timeout = this.#c.queues.blocked(topic) ? this.#c.limits.queue.retention : undefined } = options
-    const go = () => resolve(this.#dispatch(publication, tokens))
-    const waiting = { topic, size: bytes.length + WAITING_OVERHEAD, cancelled: false, go, fail: reject }
+    const resume = () => resolve(this.#dispatch(publication, tokens))
+    const waiting = { topic, size: bytes.length + WAITING_OVERHEAD, cancelled: false, resume, fail: reject }
     this.#buffer.enter(waiting)
     const cancel = (error: MeshError) => {
       this.#buffer.cancel(waiting)
@@ -218,8 +222,8 @@ export class Publisher {
     if (this.#c.order?.full === true) return false
     if (this.#fenced.size > 0 && this.#fenced.has(topic)) return false
     if (this.#c.logs.log.full || this.#c.queues.blocked(topic)) return false
-    if (route.wide && !this.#c.window.open) return false
-    if (this.#c.local.matching(topic).some((subscription) => subscription.pressing)) return false
+    if (route.broadcast && !this.#c.window.open) return false
+    if (this.#c.local.matching(topic).some((subscription) => subscription.appliesBackpressure)) return false
     return this.#c.outbound.ready(route.linked.peers) && this.#canSendReliable(topic)
   }
 
@@ -227,23 +231,26 @@ export class Publisher {
   #canSendReliable(topic: string): boolean {
     const { reliable, reliableLocal } = this.#c
     if (reliable.active && !reliable.open(topic)) return false
-    return reliableLocal.size === 0 || !reliableLocal.matching(topic).some((subscription) => subscription.pressing)
+    return (
+      reliableLocal.size === 0 ||
+      !reliableLocal.matching(topic).some((subscription) => subscription.appliesBackpressure)
+    )
   }
 
-  #dispatch(publication: Publication, tokens: Tokens | undefined): Handed {
+  #dispatch(publication: Publication, tokens: Tokens | undefined): Dispatched {
     const { routes, stats, local, self, reliable, reliableLocal, order } = this.#c
     const { topic, bytes, ordered } = publication
     const route = routes.of(topic)
     stats.published++
     const sequence = this.#c.logs.log.append(topic, bytes)
     const reliableRoute = reliable.active ? reliable.route(topic) : undefined
-    const kept = reliableRoute !== undefined && reliableRoute.peers.length > 0 ? reliableRoute : undefined
-    const mayShareStamp = ordered && !route.wide && kept === undefined && tokens === undefined
+    const streams = reliableRoute !== undefined && reliableRoute.peers.length > 0 ? reliableRoute : undefined
+    const mayShareStamp = ordered && !route.broadcast && streams === undefined && tokens === undefined
     if (!mayShareStamp || !this.#direct.extendRun(route.linked, topic, bytes, order!.version)) {
-      this.#send(publication, route, kept, sequence, tokens)
+      this.#send(publication, route, streams, sequence, tokens)
       if (mayShareStamp && route.interested.length > 0) this.#direct.beginRun(topic, order!.version)
     }
-    const remote = route.subscribers + (kept?.subscribers ?? 0)
+    const remote = route.subscribers + (streams?.subscribers ?? 0)
     const path = pathOf(route, remote)
     let reached = local.deliver(self, topic, bytes, false)
     if (reliableLocal.size > 0) reached += reliableLocal.deliver(self, topic, bytes, false)
@@ -256,29 +263,30 @@ export class Publisher {
   #send(
     { topic, bytes, ordered }: Publication,
     route: Route,
-    kept: ReliableRoute | undefined,
+    streams: ReliableRoute | undefined,
     sequence: number,
     tokens: Tokens | undefined
   ): void {
     const { routes, broadcastPublisher, reliable, order } = this.#c
-    const once = route.interested.length > 0 || route.wide
-    const keeps = kept !== undefined
-    if (!once && !keeps) return
-    const kind = ordered ? publicationKind(once ? route.wide : undefined, keeps) : undefined
+    const once = route.interested.length > 0 || route.broadcast
+    const isReliable = streams !== undefined
+    if (!once && !isReliable) return
+    const kind = ordered ? publicationKind(once ? route.broadcast : undefined, isReliable) : undefined
     // All copies share one causal stamp, because a peer with both kinds of subscription may get either first.
     const outgoing = kind === undefined ? undefined : order!.stampPublication()
     const stamp = outgoing === undefined ? undefined : encodeStamp(kind!, outgoing)
     if (once) {
       routes.used(topic)
-      if (route.wide) broadcastPublisher.add(route, topic, bytes, stamp, tokens?.once)
+      if (route.broadcast) broadcastPublisher.add(route, topic, bytes, stamp, tokens?.once)
       else this.#direct.add(route.linked, topic, bytes, stamp, tokens?.once)
     }
-    if (keeps) reliable.add(kept, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.reliable)
-    if (kind !== undefined) order!.published(kind, topic, once ? route.linked.peers : NO_PEERS, kept?.peers ?? NO_PEERS)
+    if (isReliable) reliable.add(streams, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.reliable)
+    if (kind !== undefined)
+      order!.published(kind, topic, once ? route.linked.peers : NO_PEERS, streams?.peers ?? NO_PEERS)
     this.#schedule()
   }
 
-  #pathWithQueues(path: Handed['path'], topic: string): Handed['path'] {
+  #pathWithQueues(path: Dispatched['path'], topic: string): Dispatched['path'] {
     return path === 'local' && this.#c.queues.hasRemote(topic) ? 'direct' : path
   }
 
@@ -309,14 +317,14 @@ export class Publisher {
     stats.fences++
     this.#fenced.add(topic)
     this.flush()
-    const last = before.wide ? broadcastPublisher.last(before.channel) : { number: 0, sent: Promise.resolve() }
+    const last = before.broadcast ? broadcastPublisher.last(before.channel) : { number: 0, sent: Promise.resolve() }
     void last.sent.then(() => {
       const done = () => {
         this.#fenced.delete(topic)
         this.pump()
       }
-      const heard = (_peer: string, _subscribers: number, left: number) => left === 0 && done()
-      const token = acknowledgements.askFor(limits.stall, peers, heard, done)
+      const onAcknowledged = (_peer: string, _subscribers: number, left: number) => left === 0 && done()
+      const token = acknowledgements.askFor(limits.stall, peers, onAcknowledged, done)
       outbound.send(peers, FRAME.sync, encodeSync({ token, channel: before.channel, number: last.number }))
     })
   }
@@ -330,6 +338,6 @@ export class Publisher {
 const NO_PEERS: readonly string[] = []
 
 function pathOf(route: Route, remote: number): PublishResult['path'] {
-  if (route.wide) return 'gossip'
+  if (route.broadcast) return 'gossip'
   return route.interested.length > 0 || remote > 0 ? 'direct' : 'local'
 }

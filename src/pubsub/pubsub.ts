@@ -58,16 +58,16 @@ class MeshPubSub implements PubSub {
     const isLogged = options.durable === true && !isOrdered(message)
     if (isLogged) logs.checkDurable()
     const result = this.#publish(message, options)
-    const evidence = result instanceof Promise ? await result : result
+    const outcome = result instanceof Promise ? await result : result
     if (isLogged) await logs.log.synced()
-    this.#components.published?.(message, evidence)
-    return evidence
+    this.#components.published?.(message, outcome)
+    return outcome
   }
 
   #publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
-    const { ackTracker: evidence, ordered, publisher } = this.#assembly
+    const { ackTracker, ordered, publisher } = this.#assembly
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
-    if (wanted > 0) return evidence.publish(message, wanted, options)
+    if (wanted > 0) return ackTracker.publish(message, wanted, options)
     if (!isOrdered(message)) return publisher.publish(message, options)
     if (ordered === undefined) throw new MeshError('ERR_NO_CONSENSUS', 'Total ordering requires a consensus group.')
     return ordered.publish(message, options)

@@ -123,12 +123,12 @@ export class PubSubReceiver implements LinkHandler {
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
-    const { acknowledgements, broadcastPublisher: wide, reliablePublisher } = this.#c
+    const { acknowledgements, broadcastPublisher, reliablePublisher } = this.#c
     if (kind === FRAME.acknowledgement) {
       const { token, subscribers } = decodeAcknowledgement(body)
       acknowledgements.answer(link.peer, token, subscribers)
     } else if (kind === FRAME.repair) {
-      wide.repair(link.peer, decodeRepair(body))
+      broadcastPublisher.repair(link.peer, decodeRepair(body))
     } else if (kind === FRAME.taken) {
       reliablePublisher.acknowledged(link.peer, decodeStreamAck(body))
     } else if (kind === FRAME.report) {
@@ -238,7 +238,7 @@ export class PubSubReceiver implements LinkHandler {
     const { publisher, ask, batch } = packet
     let reached = 0
     try {
-      reached = this.#batch(DeliveryPath.wide, publisher, batch) + this.#deliverFromUnknown(publisher, batch)
+      reached = this.#batch(DeliveryPath.broadcast, publisher, batch) + this.#deliverFromUnknown(publisher, batch)
     } catch {
       this.#c.incidents.refused(publisher, 'malformed')
     }

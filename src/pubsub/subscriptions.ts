@@ -108,7 +108,7 @@ export class Subscriptions {
   }
 
   #join(queue: string, ...[pattern, options, limits, owner, closed]: SubscriptionComponents): Subscription {
-    const { queueMembers, ordered, ackTracker: evidence } = this.#components
+    const { queueMembers, ordered, ackTracker } = this.#components
     const { subscription, announce } = queueMembers.open(pattern, { ...options, queue }, limits, owner, (member) => {
       void ordered?.leave(member)
       closed(member)
@@ -116,7 +116,7 @@ export class Subscriptions {
     subscription.ready = ordered?.join(subscription, options, announce) ?? announce()
     // Awaiting `ready` is optional.
     subscription.ready.catch(() => {})
-    evidence.changed()
+    ackTracker.changed()
     return subscription
   }
 

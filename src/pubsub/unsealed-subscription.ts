@@ -120,16 +120,16 @@ export class UnsealedSubscription implements Subscription {
       reading?.ended()
       return inner.next().then(opened)
     }
-    const handed = (result: IteratorResult<Message>) => {
+    const deliver = (result: IteratorResult<Message>) => {
       reading?.started(result.value)
       return result
     }
     const opened = (result: IteratorResult<Message>) => {
       if (result.done === true && this.#failure !== undefined) throw this.#failure
       if (result.done === true) return result
-      if (!this.#components.unsealing.concerns(result.value)) return handed(result)
+      if (!this.#components.unsealing.concerns(result.value)) return deliver(result)
       return this.#open(result.value as WireMessage, inner).then((isFor) => {
-        if (isFor) return handed(result)
+        if (isFor) return deliver(result)
         inner.decline?.()
         return next()
       })
@@ -173,7 +173,7 @@ export class UnsealedSubscription implements Subscription {
     const { unsealing } = this.#components
     let refusal: MeshError | undefined
     do refusal = await unsealing.open(message, this.#reader, author)
-    while (refusal?.code === 'ERR_PEER_UNREACHABLE' && !postponement.over)
+    while (refusal?.code === 'ERR_PEER_UNREACHABLE' && !postponement.closed)
     postponement.end()
   }
 

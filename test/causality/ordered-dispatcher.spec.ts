@@ -9,7 +9,7 @@ describe('OrderedDispatcher', () => {
     const told: string[] = []
     const item = (name: string, published = false): OrderedMessage => ({
       published,
-      hand: () => void told.push(name),
+      deliver: () => void told.push(name),
       late: () => void told.push(`${name}, late`),
       wait: () => void told.push(`${name} keeps its bytes`)
     })
@@ -21,10 +21,10 @@ describe('OrderedDispatcher', () => {
 
   it('defers messages that follow a publication in the same turn, in order', () => {
     const { out, told, item, turn } = setUp()
-    out.hand(item('first'), undefined, true)
-    out.hand(item('news', true), undefined, true)
-    out.hand(item('second'), undefined, true)
-    out.hand(item('more', true), undefined, false)
+    out.deliver(item('first'), undefined, true)
+    out.deliver(item('news', true), undefined, true)
+    out.deliver(item('second'), undefined, true)
+    out.deliver(item('more', true), undefined, false)
     assert.deepEqual(told, ['first', 'news', 'second keeps its bytes'])
     turn()
     assert.deepEqual(told.slice(3), ['second', 'more'])
@@ -34,8 +34,14 @@ describe('OrderedDispatcher', () => {
     const ends: (() => void)[] = []
     const out = new OrderedDispatcher({ endOfTurn: (end) => void ends.push(end) })
     const steps = [0]
-    const run = { published: true, length: 100, hand: () => void steps.push(steps.pop()! + 100), late() {}, wait() {} }
-    for (let i = 0; i < 50; i++) out.hand(run, undefined, false)
+    const run = {
+      published: true,
+      length: 100,
+      deliver: () => void steps.push(steps.pop()! + 100),
+      late() {},
+      wait() {}
+    }
+    for (let i = 0; i < 50; i++) out.deliver(run, undefined, false)
     for (const end of ends.splice(0)) {
       steps.push(0)
       end()
@@ -45,9 +51,9 @@ describe('OrderedDispatcher', () => {
 
   it('does not let a late duplicate overtake the original', () => {
     const { out, told, item, turn } = setUp()
-    out.hand(item('news', true), undefined, true)
-    out.hand(item('one'), undefined, false)
-    out.hand(item('two'), undefined, false)
+    out.deliver(item('news', true), undefined, true)
+    out.deliver(item('one'), undefined, false)
+    out.deliver(item('two'), undefined, false)
     out.late(item('two'))
     assert.deepEqual(told, ['news', 'two keeps its bytes'])
     turn()
@@ -58,8 +64,8 @@ describe('OrderedDispatcher', () => {
 
   it('delivers all deferred messages when stopped', () => {
     const { out, told, item } = setUp()
-    out.hand(item('news', true), undefined, true)
-    out.hand(item('one'), undefined, false)
+    out.deliver(item('news', true), undefined, true)
+    out.deliver(item('one'), undefined, false)
     out.late(item('two'))
     out.stop()
     assert.deepEqual(told.slice(2), ['one', 'two, late'])

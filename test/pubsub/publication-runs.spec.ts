@@ -80,7 +80,7 @@ describe('runs of publications', () => {
   it('are held as a whole, without the messages that the rules refuse', () => {
     const { held, delivered } = receive([STAMP, SAME_STAMP, SAME_STAMP, STAMP].map((stamp) => ['a', stamp]))
     assert.deepEqual([held.map(({ bytes }) => bytes), delivered], [[4, 2], []])
-    held[0]!.run.hand(undefined)
+    held[0]!.run.deliver(undefined)
     assert.deepEqual(delivered, [0, 2])
   })
 

@@ -202,7 +202,7 @@ export const groups: readonly Target[] = [
     name: 'causality missing',
     read: causality.decodeMissing,
     write: causality.encodeMissing,
-    values: [{ epoch: 3, way: DeliveryPath.wide, passed: 4, number: 6 }]
+    values: [{ epoch: 3, way: DeliveryPath.broadcast, passed: 4, number: 6 }]
   }),
   target({
     name: 'causality coming',
@@ -214,6 +214,6 @@ export const groups: readonly Target[] = [
     name: 'causality fill',
     read: causality.decodeFill,
     write: causality.encodeFill,
-    values: [{ epoch: 3, way: DeliveryPath.assured, previous: 4, number: 6, dependencies: [dependency] }]
+    values: [{ epoch: 3, way: DeliveryPath.reliable, previous: 4, number: 6, dependencies: [dependency] }]
   })
 ]

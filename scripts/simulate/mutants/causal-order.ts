@@ -31,8 +31,8 @@ export const causalOrder: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/causality/core/transitive-dependencies.ts',
-    find: 'for (let i = 0; i < count; i++) {\n      const heard',
-    replace: 'for (let i = 1; i < count; i++) {\n      const heard'
+    find: 'for (let i = 0; i < count; i++) {\n      const dependency = changes[i]!\n      const source',
+    replace: 'for (let i = 1; i < count; i++) {\n      const dependency = changes[i]!\n      const source'
   },
   {
     name: 'the dependencies of an immediately delivered message are not inherited',
@@ -88,7 +88,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/transitive-dependencies.ts',
-    find: 'if (heard.role === Role.twofold && (this.#neededToo(heard)?.passed ?? heard.number) < heard.number) return false',
+    find: 'if (reliable !== undefined && reliable.passed < dependency.number) return false',
     replace: ''
   },
   {
@@ -96,8 +96,8 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/pubsub/publisher.ts',
-    find: 'publicationKind(once ? route.wide : undefined, keeps)',
-    replace: 'publicationKind(once ? route.wide : undefined, keeps && !once)'
+    find: 'publicationKind(once ? route.broadcast : undefined, isReliable)',
+    replace: 'publicationKind(once ? route.broadcast : undefined, isReliable && !once)'
   },
   {
     name: 'a run of publications continues after another message',

@@ -11,7 +11,7 @@ import type { CausalEffect, CausalLimits } from './types.ts'
 /** Maximum producers tracked. It exceeds any real mesh, so only forged names reach it. The oldest is evicted. */
 const MAX_SOURCES = 16_384
 const MAX_ENDED = 1_024
-const DELIVERY_PATHS = [DeliveryPath.link, DeliveryPath.assured, DeliveryPath.wide]
+const DELIVERY_PATHS = [DeliveryPath.link, DeliveryPath.reliable, DeliveryPath.broadcast]
 
 /** Delivers a message once all its causal predecessors addressed to this host have been delivered. */
 export class CausalBuffer<T> {
@@ -91,7 +91,7 @@ export class CausalBuffer<T> {
    */
   admit(stamp: IncomingStamp, peer: string, way: DeliveryPath, now: number): 'pass' | 'late' | 'wait' {
     let source = stamp.source as CausalSource | undefined
-    if (source === undefined || source.over) {
+    if (source === undefined || source.ended) {
       source = this.source(peer, stamp.epoch, way, true)
       if (source === undefined) return 'late'
       stamp.source = source
@@ -130,7 +130,7 @@ export class CausalBuffer<T> {
   /** Holds a message for which `admit` returned `wait`. */
   hold(stamp: IncomingStamp, item: T, bytes: number, now: number): void {
     const source = stamp.source as CausalSource
-    const told = stamp.changes.slice(0, stamp.count).map((heard) => ({ ...heard, entry: undefined }))
+    const told = stamp.changes.slice(0, stamp.count).map((dependency) => ({ ...dependency, entry: undefined }))
     const { number, previous } = stamp
     this.#waiting++
     this.#bytes += bytes
@@ -193,12 +193,14 @@ export class CausalBuffer<T> {
     }
     if (what.kind === 'void') return
     source.held.delete(what)
-    if (source.over && source.waiting.size > 0) this.#advanced.push(source)
+    if (source.ended && source.waiting.size > 0) this.#advanced.push(source)
     this.#waiting--
     this.#bytes -= what.bytes
     this.#transitive.inherit(what.told, what.told.length, now)
     sink.push(
-      late ? { kind: 'late', item: what.item as T } : { kind: 'hand', item: what.item as T, waited: waitedFor(needs) }
+      late
+        ? { kind: 'late', item: what.item as T }
+        : { kind: 'deliver', item: what.item as T, waited: waitedFor(needs) }
     )
   }
 

@@ -61,10 +61,10 @@ export class CausalHistory {
   hold(entry: Entry, number: number, now: number): void {
     if (entry.target.released > now && entry === entry.target.own) return
     this.#raise(entry, number, now)
-    if (entry.place < 0) {
+    if (entry.historyIndex < 0) {
       this.#unexposed++
       if (isTopic(entry)) this.#topics++
-      entry.place = this.entries.push(entry) - 1
+      entry.historyIndex = this.entries.push(entry) - 1
       entry.since = now
     }
   }
@@ -78,7 +78,8 @@ export class CausalHistory {
   /** Finds or creates the inherited entry for a dependency, without adding it to `entries`. */
   find({ producer, epoch }: Dependency, target: Destination): Entry {
     const { found } = target
-    if (found !== undefined && found.place >= 0 && found.epoch === epoch && found.producer === producer) return found
+    if (found !== undefined && found.historyIndex >= 0 && found.epoch === epoch && found.producer === producer)
+      return found
     const key = keyOf(target.kind, target.name, producer, epoch)
     let entry = this.#known.get(key)
     if (entry === undefined) {
@@ -95,7 +96,7 @@ export class CausalHistory {
 
   /** Merges a dependency from a received message. */
   inherit(entry: Entry, number: number, now: number): void {
-    if (entry.place >= 0) {
+    if (entry.historyIndex >= 0) {
       if (number > entry.number) this.#raise(entry, number, now)
       return
     }
@@ -115,14 +116,14 @@ export class CausalHistory {
   }
 
   drop(entry: Entry, own: boolean): void {
-    const { place, slot } = entry
-    if (place < 0) return
-    entry.place = -1
+    const { historyIndex, slot } = entry
+    if (historyIndex < 0) return
+    entry.historyIndex = -1
     if (isTopic(entry)) this.#topics--
     const last = this.entries.pop()!
     if (last !== entry) {
-      this.entries[place] = last
-      last.place = place
+      this.entries[historyIndex] = last
+      last.historyIndex = historyIndex
     }
     if (slot >= 0) this.#free.push(slot)
     else this.#unexposed--

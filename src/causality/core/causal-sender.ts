@@ -4,7 +4,7 @@ import {
   DeliveryPath,
   DestinationKind,
   deliveryPathOf,
-  isTwofold,
+  isDualPath,
   MAX_ENTRIES
 } from '../../../protocols/causality/constants.ts'
 import type {
@@ -111,7 +111,7 @@ export class CausalSender {
    */
   stampUnsequenced(target: Destination): OutgoingStamp | undefined {
     this.past.settle()
-    return target.own.place >= 0 || target.inherited > 0 ? undefined : this.stamp(target)
+    return target.own.historyIndex >= 0 || target.inherited > 0 ? undefined : this.stamp(target)
   }
 
   #expose(stamp: Stamp): void {
@@ -178,7 +178,7 @@ export class CausalSender {
     own.reliable = reliable
     const way = deliveryPathOf(topic.kind)
     if (way === DeliveryPath.link) for (const receiver of linked) receiver.last = number
-    else if (way === DeliveryPath.wide) this.#broadcastLog.note(number, now)
+    else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
     this.past.hold(own, number, now)
   }
 
@@ -191,7 +191,7 @@ export class CausalSender {
     for (let i = past.entries.length - 1; i >= 0; i--) {
       const entry = past.entries[i]!
       if (entry.target !== target || entry === target.own) continue
-      if (isTwofold(entry.kind) && this.#awaits(entry)) continue
+      if (isDualPath(entry.kind) && this.#awaits(entry)) continue
       if (only !== undefined) only.cover(number, entry)
       else for (const receiver of all) receiver.cover(number, entry)
       past.drop(entry, false)
@@ -209,7 +209,7 @@ export class CausalSender {
     if (number <= target.confirmed) return
     target.confirmed = number
     const { own } = target
-    if (own.place >= 0 && own.number <= number) this.past.drop(own, true)
+    if (own.historyIndex >= 0 && own.number <= number) this.past.drop(own, true)
   }
 
   /** Records that a link to the host closed, so messages in flight may be lost. */
@@ -226,12 +226,12 @@ export class CausalSender {
     now: number
   ): Runs {
     if (way === DeliveryPath.link) return fillFor(this.#hosts.get(peer), passed, number, this.#last)
-    const wide = way === DeliveryPath.wide && number > this.expired(now)
+    const isBroadcast = way === DeliveryPath.broadcast && number > this.expired(now)
     // A received but unconsumed publication is not missing: it may be held there, waiting for this answer.
-    const awaited = wide || (way === DeliveryPath.assured && unreceived <= number)
+    const awaited = isBroadcast || (way === DeliveryPath.reliable && unreceived <= number)
     return {
       runs: awaited || number > this.#last ? [] : [passed, number],
-      coming: wide || (way === DeliveryPath.assured && retained)
+      coming: isBroadcast || (way === DeliveryPath.reliable && retained)
     }
   }
 
@@ -245,7 +245,7 @@ export class CausalSender {
     const target = this.#hosts.get(peer)
     if (target === undefined) return
     this.#hosts.delete(peer)
-    target.over = true
+    target.ended = true
     for (const entry of [...this.past.entries]) if (entry.target === target) this.past.drop(entry, entry === target.own)
     for (const topic of this.#topics.values()) {
       const { own } = topic
@@ -259,7 +259,7 @@ export class CausalSender {
     if (this.#topics.size < MANY_TOPICS) return
     this.#recentTopic = undefined
     for (const [key, { own, inherited }] of this.#topics) {
-      if (own.place < 0 && inherited === 0) this.#topics.delete(key)
+      if (own.historyIndex < 0 && inherited === 0) this.#topics.delete(key)
     }
   }
 }

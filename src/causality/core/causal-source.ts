@@ -28,7 +28,7 @@ export class CausalSource {
    * The producer has restarted or departed. Only its held messages are still awaited, and cached references are
    * invalid.
    */
-  over = false
+  ended = false
   /** The messages held when the source ended, in order. Those before `#left` have been delivered. */
   #ending: readonly Held[] = []
   #left = 0
@@ -46,13 +46,13 @@ export class CausalSource {
 
   /** Ends the source. Its held messages keep their order, and their dependants still wait for them. */
   end(): void {
-    this.over = true
+    this.ended = true
     this.#ending = [...this.held].sort((a, b) => a.number - b.number)
   }
 
   /** Sequence numbers up to this one no longer block anything. */
   get reached(): number {
-    if (!this.over) return this.passed
+    if (!this.ended) return this.passed
     while (this.#left < this.#ending.length && !this.held.has(this.#ending[this.#left]!)) this.#left++
     const next = this.#ending[this.#left]
     return next === undefined ? Number.POSITIVE_INFINITY : Math.max(this.passed, next.number - 1)

@@ -77,11 +77,11 @@ export class ConfirmationTracker {
         past.drop(entry, entry === entry.target.own)
         continue
       }
-      if (deliveryPathOf(entry.kind) === DeliveryPath.wide && entry !== entry.target.own) {
+      if (deliveryPathOf(entry.kind) === DeliveryPath.broadcast && entry !== entry.target.own) {
         // Broadcasts expire by time. Their publisher knows no more than we do, and every subscriber would dial it to
         // ask.
         if (now - entry.stillSince < BROADCAST_LIFETIME_MS) continue
-        if (entry.kind === DestinationKind.wide) {
+        if (entry.kind === DestinationKind.broadcast) {
           past.drop(entry, false)
           continue
         }
@@ -135,7 +135,7 @@ export class ConfirmationTracker {
   #isDelivered({ kind, linked, reliable, number: last }: Entry, number: number, now: number): boolean {
     if (reliable.some(({ name }) => this.#retained(name))) return false
     const upTo = Math.min(number, last)
-    if (deliveryPathOf(kind) === DeliveryPath.wide) return upTo <= this.#sending.expired(now)
+    if (deliveryPathOf(kind) === DeliveryPath.broadcast) return upTo <= this.#sending.expired(now)
     return linked.every(({ confirmed, unorderedUntil }) => confirmed >= upTo || unorderedUntil > now)
   }
 

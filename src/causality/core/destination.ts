@@ -5,7 +5,7 @@ import type { Dependency, HeldDependency } from '../../../protocols/causality/me
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
 
 /**
- * A dependency in the causal history. `place` ≥ 0 while it is in the history, and `slot` ≥ 0 once a message has carried
+ * A dependency in the causal history. `historyIndex` ≥ 0 while it is in the history, and `slot` ≥ 0 once a message has carried
  * it.
  */
 export class Entry implements HeldDependency {
@@ -14,7 +14,7 @@ export class Entry implements HeldDependency {
   readonly epoch: number
   number = 0
   slot = -1
-  place = -1
+  historyIndex = -1
   changed = -1
   /** When the entry was added and when its number last changed, in monotonic ms. */
   since = 0
@@ -102,7 +102,7 @@ export class Destination {
    */
   released = Number.NEGATIVE_INFINITY
   /** The host has departed. If it returns, it gets a new object. */
-  over = false
+  ended = false
   /** Messages that may still be retried. */
   readonly unsettled = new IntrusiveSet<Mark>()
   #covered: Covered[] = []

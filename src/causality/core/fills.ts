@@ -22,9 +22,9 @@ export function fillFor(target: Destination | undefined, passed: number, number:
   let covered = passed
   // Messages sent to the host's previous incarnation will not come again, and neither will confirmed ones. A host that
   // considered us dead has forgotten that it received them.
-  const over = Math.max(target.first, target.confirmed)
-  if (passed < over) {
-    covered = Math.min(number, over)
+  const settledThrough = Math.max(target.first, target.confirmed)
+  if (passed < settledThrough) {
+    covered = Math.min(number, settledThrough)
     runs.push(passed, covered)
     if (covered === number) return { runs, coming: false }
   }

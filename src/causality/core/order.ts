@@ -194,7 +194,7 @@ export class CausalOrder<T> {
   #inherit(dependency: Dependency & { entry?: unknown }, now: number): void {
     const { past } = this.sending
     let entry = dependency.entry as Entry | undefined
-    if (entry === undefined || entry.place < 0) {
+    if (entry === undefined || entry.historyIndex < 0) {
       const { kind, destination, producer } = dependency
       if (!this.#host.alive(kind === DestinationKind.host ? destination : producer)) return
       if (past.entries.length >= MAX_HISTORY_ENTRIES) {
@@ -224,8 +224,8 @@ export class CausalOrder<T> {
     const { sending } = this
     const { epoch, way } = missing
     if (epoch !== sending.epoch) return
-    const kept = { retained: this.#host.retained(peer), unreceived: this.#host.unreceived(peer) }
-    const { runs, coming } = sending.fill(peer, missing, kept, now)
+    const stream = { retained: this.#host.retained(peer), unreceived: this.#host.unreceived(peer) }
+    const { runs, coming } = sending.fill(peer, missing, stream, now)
     const target: Destination | undefined = sending.host(peer)
     for (let i = 0; i < runs.length; i += 2) {
       const cuts = target?.cut(runs[i]!, runs[i + 1]!) ?? [runs[i]!, runs[i + 1]!]
@@ -266,7 +266,7 @@ export class CausalOrder<T> {
       const promisedAt = now - source.promisedAt < gapTimeout
       if (stalled >= gapTimeout * (promisedAt ? COMING_TIMEOUT_FACTOR : 1)) this.#force(source, 'timeout', now, sink)
       else if (
-        !source.over &&
+        !source.ended &&
         now - Math.max(source.stalled, source.askedAt) >=
           backoff(ASK_DELAY_MS, Math.min(source.asked, MAX_ASK_DOUBLINGS))
       ) {

@@ -3,12 +3,12 @@
  * causal history.
  */
 
-import { DeliveryPath, DestinationKind, deliveryPathOf, isTwofold } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath, DestinationKind, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeardDependency, IncomingStamp, Keeper } from '../../../protocols/causality/messages.ts'
 import type { CausalSource, Need } from './causal-source.ts'
 
 /** How a dependency relates to this host. Computed once per stream slot. */
-const Role = { unknown: 0, host: 1, topic: 2, others: 3, ours: 4, twofold: 5 } as const
+const Role = { unknown: 0, host: 1, topic: 2, others: 3, ours: 4, dualPath: 5 } as const
 
 /** Adds a publication to its own stamp, because later messages must follow it at its other subscribers too. */
 export function publicationStamp(
@@ -98,18 +98,19 @@ export class TransitiveDependencies implements Keeper {
   /** Whether all dependencies addressed to this host have been delivered. */
   met(changes: readonly CachedDependency[], count: number): boolean {
     for (let i = 0; i < count; i++) {
-      const heard = changes[i]!
-      const source = this.#needed(heard)
-      if (source !== undefined && source.passed < heard.number) return false
-      if (heard.role === Role.twofold && (this.#neededToo(heard)?.passed ?? heard.number) < heard.number) return false
+      const dependency = changes[i]!
+      const source = this.#needed(dependency)
+      if (source !== undefined && source.passed < dependency.number) return false
+      const reliable = dependency.role === Role.dualPath ? this.#reliableSource(dependency) : undefined
+      if (reliable !== undefined && reliable.passed < dependency.number) return false
     }
     return true
   }
 
   /** For a dual-path publication, returns the reliable-stream source if this host has an at-least-once subscription. */
-  #neededToo({ destination, producer, epoch }: CachedDependency): CausalSource | undefined {
-    if (!this.#host.wants(DestinationKind.assured, destination) || !this.#host.alive(producer)) return undefined
-    return this.#source(producer, epoch, DeliveryPath.assured)
+  #reliableSource({ destination, producer, epoch }: CachedDependency): CausalSource | undefined {
+    if (!this.#host.wants(DestinationKind.reliable, destination) || !this.#host.alive(producer)) return undefined
+    return this.#source(producer, epoch, DeliveryPath.reliable)
   }
 
   /** Whether the other copy of a dual-path publication is still expected here. */
@@ -123,7 +124,7 @@ export class TransitiveDependencies implements Keeper {
     if (told.role === Role.others || told.role === Role.ours) return undefined
     if (told.role !== Role.host && !this.#host.wants(told.kind, told.destination)) return undefined
     let source = told.source as CausalSource | undefined
-    if (source === undefined || source.over) {
+    if (source === undefined || source.ended) {
       if (!this.#host.alive(told.producer)) return undefined
       source = this.#source(told.producer, told.epoch, deliveryPathOf(told.kind))
       told.source = source
@@ -133,7 +134,7 @@ export class TransitiveDependencies implements Keeper {
 
   #roleOf({ kind, destination, producer }: Dependency): number {
     if (producer === this.#host.self) return Role.ours
-    if (kind !== DestinationKind.host) return isTwofold(kind) ? Role.twofold : Role.topic
+    if (kind !== DestinationKind.host) return isDualPath(kind) ? Role.dualPath : Role.topic
     return destination === this.#host.self ? Role.host : Role.others
   }
 
@@ -156,8 +157,8 @@ export class TransitiveDependencies implements Keeper {
     for (const dependency of told as CachedDependency[]) {
       const needed = this.#needed(dependency)
       if (needed !== undefined) needs.push({ source: needed, number: dependency.number })
-      const too = dependency.role === Role.twofold ? this.#neededToo(dependency) : undefined
-      if (too !== undefined) needs.push({ source: too, number: dependency.number })
+      const reliable = dependency.role === Role.dualPath ? this.#reliableSource(dependency) : undefined
+      if (reliable !== undefined) needs.push({ source: reliable, number: dependency.number })
     }
     return needs
   }

@@ -17,7 +17,7 @@ export const DEFAULT_CAUSAL_LIMITS: CausalLimits = { gapTimeout: 5_000, waiting:
 /** `T` is a message for this host's agents or subscriptions. */
 export type CausalEffect<T> =
   /** Deliver the message. `waited` gives the sequence numbers that it waited for, by producer. */
-  | { kind: 'hand'; item: T; waited: Readonly<Record<string, number>> | undefined }
+  | { kind: 'deliver'; item: T; waited: Readonly<Record<string, number>> | undefined }
   /** The message is held. `crowded` asks for backpressure on its sender. */
   | { kind: 'wait'; item: T; crowded: boolean }
   /** The message arrived after its position was passed. */

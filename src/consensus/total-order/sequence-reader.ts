@@ -53,7 +53,7 @@ export interface ReaderComponents {
   open(): boolean
   /** Reports the start index before any other callback. */
   begins(next: number): void
-  hand(sequenced: Sequenced): void
+  deliver(sequenced: Sequenced): void
   /** `index` belongs to the entry or snapshot that revealed the gap. */
   missing(missing: Missing, index: number): void
   /** Reports that everything before `next` was delivered or reported as missing. */
@@ -184,7 +184,7 @@ export class SequenceReader {
     if (passed === false) return
     if (passed.missing !== undefined) this.#components.missing(passed.missing, index)
     const publication = publicationOf(data)
-    if (publication !== undefined) this.#components.hand({ sequence, number, index, publication })
+    if (publication !== undefined) this.#components.deliver({ sequence, number, index, publication })
   }
 
   async #opened(): Promise<void> {

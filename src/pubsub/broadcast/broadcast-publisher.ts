@@ -162,7 +162,7 @@ export class BroadcastPublisher {
   async #send(channel: number, number: number, sealed: Uint8Array, draft: Draft): Promise<void> {
     const { broadcast, outbound, stats } = this.#c
     const name = channelName(channel)
-    this.#history.keep({ channel, number, order: ++this.#packets, sealed, intended: draft.routes })
+    this.#history.retain({ channel, number, order: ++this.#packets, sealed, intended: draft.routes })
     const fitsBroadcast = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
     const all = (route: Route) => route.interested.map(({ peer }) => peer)
     const linked = fitsBroadcast ? (route: Route) => route.linked.peers : all
@@ -206,11 +206,11 @@ export class BroadcastPublisher {
     const before = this.#before.get(peer) ?? 0
     let lost = 0
     for (let number = repair.from; number <= repair.to; number++) {
-      const kept = this.#history.get(repair.channel, number)
-      if (kept === undefined) lost++
-      else if (kept.order > before && concerns(kept.intended, peer)) {
+      const retained = this.#history.get(repair.channel, number)
+      if (retained === undefined) lost++
+      else if (retained.order > before && concerns(retained.intended, peer)) {
         stats.repaired++
-        outbound.send([peer], FRAME.packet, kept.sealed)
+        outbound.send([peer], FRAME.packet, retained.sealed)
       }
     }
     outbound.send([peer], FRAME.skip, encodeSkip({ ...repair, lost }))

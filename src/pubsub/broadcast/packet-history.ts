@@ -22,9 +22,9 @@ export class PacketHistory {
     this.#limits = limits
   }
 
-  keep(kept: RetainedPacket): void {
-    this.#packets.set(`${kept.channel}/${kept.number}`, kept)
-    this.#bytes += kept.sealed.length
+  retain(retained: RetainedPacket): void {
+    this.#packets.set(`${retained.channel}/${retained.number}`, retained)
+    this.#bytes += retained.sealed.length
     for (const [key, oldest] of this.#packets) {
       if (this.#packets.size <= this.#limits.packets && this.#bytes <= this.#limits.bytes) break
       this.#packets.delete(key)

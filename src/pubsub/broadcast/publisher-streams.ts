@@ -63,12 +63,12 @@ export class PublisherStreams {
   }
 
   /** Handles an authenticated packet. */
-  packet(packet: SignedPacket, whole: boolean): void {
+  packet(packet: SignedPacket, joined: boolean): void {
     const { publisher, epoch, channel, number, time } = packet
     const slot = this.#slot(publisher, epoch, channel, time)
     if (slot === undefined) return
     const bytes = packet.signed.length
-    this.#handle(publisher, epoch, channel, slot, { kind: 'packet', number, bytes, packet, whole })
+    this.#handle(publisher, epoch, channel, slot, { kind: 'packet', number, bytes, packet, joined })
   }
 
   /** Requests a validly signed but possibly replayed packet from its publisher. */

@@ -6,7 +6,7 @@ import type { Clock, Timer } from '../../base/ports.ts'
 interface Awaited extends HasId {
   /** The peers that have not answered. */
   readonly peers: Set<string>
-  readonly heard: (peer: string, subscribers: number, left: number) => void
+  readonly onAcknowledged: (peer: string, subscribers: number, left: number) => void
   readonly timer: Timer | undefined
 }
 
@@ -21,23 +21,28 @@ export class Acknowledgements {
     this.#clock = clock
   }
 
-  /** Returns a new token. Calls `heard` once for each peer that answers before `forget`. */
-  ask(peers: Iterable<string>, heard: Awaited['heard']): number {
-    return this.#ask(++this.#serial, peers, heard, undefined)
+  /** Returns a new token. Calls `onAcknowledged` once for each peer that answers before `forget`. */
+  ask(peers: Iterable<string>, onAcknowledged: Awaited['onAcknowledged']): number {
+    return this.#ask(++this.#serial, peers, onAcknowledged, undefined)
   }
 
   /** Like `ask`, but calls `expired` and forgets the token unless all peers answer within `ms`. */
-  askFor(ms: number, peers: Iterable<string>, heard: Awaited['heard'], expired: () => void): number {
+  askFor(ms: number, peers: Iterable<string>, onAcknowledged: Awaited['onAcknowledged'], expired: () => void): number {
     const token = ++this.#serial
     const timer = this.#clock.after(ms, () => {
       this.#awaited.delete(token)
       expired()
     })
-    return this.#ask(token, peers, heard, timer)
+    return this.#ask(token, peers, onAcknowledged, timer)
   }
 
-  #ask(token: number, peers: Iterable<string>, heard: Awaited['heard'], timer: Timer | undefined): number {
-    this.#awaited.add({ number: token, peers: new Set(peers), heard, timer })
+  #ask(
+    token: number,
+    peers: Iterable<string>,
+    onAcknowledged: Awaited['onAcknowledged'],
+    timer: Timer | undefined
+  ): number {
+    this.#awaited.add({ number: token, peers: new Set(peers), onAcknowledged, timer })
     return token
   }
 
@@ -47,7 +52,7 @@ export class Acknowledgements {
     if (!awaited?.peers.delete(peer)) return
     const left = awaited.peers.size
     if (left === 0) this.forget(token)
-    awaited.heard(peer, subscribers, left)
+    awaited.onAcknowledged(peer, subscribers, left)
   }
 
   /** Treats a departed peer as having answered with no subscribers. */

@@ -26,8 +26,8 @@ export function topicAuthorizer(
       if (refusal === undefined) return true
       // Trust the claimed key for now. The subscription verifies the signature and then checks the rules again.
       const key = claimedKey(message)
-      const said = key && authority.check('publish', { ...from, key }, topic, message.type, delegation)
-      if (said && said.refusal === undefined) return true
+      const decision = key && authority.check('publish', { ...from, key }, topic, message.type, delegation)
+      if (decision && decision.refusal === undefined) return true
       authority.report(refusal)
       return false
     },
@@ -52,9 +52,9 @@ function read(codec: Pick<MessageCodec, 'header'>, bytes: Uint8Array, publisher:
   }
 }
 
-function claimedKey({ said }: WireMessage): string | undefined {
+function claimedKey({ declaredSecurity: security }: WireMessage): string | undefined {
   try {
-    return said?.proof && decodeProtection(said.proof).signature?.key
+    return security?.proof && decodeProtection(security.proof).signature?.key
   } catch {
     return undefined
   }

@@ -7,7 +7,7 @@ export interface PubSubLimits {
   /** The most peers that a topic is sent to over links before it is broadcast. Default 32. */
   directFanout: number
   /** The fraction of `directFanout` at which a topic returns to links. Default 0.75. */
-  calm: number
+  hysteresis: number
   /**
    * Maximum encoded message size (`ERR_MESSAGE_TOO_LARGE`). Default 16 MiB minus 4 KiB of framing. Links may have a
    * lower limit.
@@ -59,7 +59,7 @@ export interface LogLimits {
   /** Unwritten bytes that trigger a write. Default 256 KiB. */
   group: number
   /** Maximum delay before a write, in ms. Default 100. */
-  linger: number
+  writeDelay: number
   /** Silence after which a reader repeats its request, in ms. Default 5,000. */
   poll: number
   /**
@@ -78,7 +78,7 @@ export interface LogLimits {
 
 export const DEFAULT_LIMITS: PubSubLimits = {
   directFanout: 32,
-  calm: 0.75,
+  hysteresis: 0.75,
   messageBytes: 16 * 2 ** 20 - 4_096,
   waitingBytes: 8 * 2 ** 20,
   windowBytes: 2 ** 20,
@@ -102,7 +102,7 @@ export const DEFAULT_LIMITS: PubSubLimits = {
     retention: { messages: 10_000_000, bytes: 64 * 2 ** 20, age: 7 * 24 * 3_600_000 },
     unwritten: 8 * 2 ** 20,
     group: 262_144,
-    linger: 100,
+    writeDelay: 100,
     poll: 5_000,
     replica: { messages: 1_024, bytes: 2 ** 20 },
     readers: 10_000,

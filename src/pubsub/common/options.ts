@@ -113,8 +113,8 @@ function checkFrom(from: SubscribeOptions['from']): void {
     throw optionError('from.after', 'must be an array of subscription.position values')
 }
 
-function isOffset(place: unknown): boolean {
-  const { publisher, epoch, sequence } = Object(place) as Partial<LogOffset>
+function isOffset(offset: unknown): boolean {
+  const { publisher, epoch, sequence } = Object(offset) as Partial<LogOffset>
   return isPeer(publisher) && Number.isSafeInteger(epoch) && Number.isSafeInteger(sequence) && sequence! >= 0
 }
 

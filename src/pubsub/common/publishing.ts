@@ -54,7 +54,7 @@ export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedB
     decode: (bytes, publisher) => {
       const message = header(bytes, publisher)
       // A protected message needs its original bytes for verification.
-      if (message.said !== undefined) return message
+      if (message.declaredSecurity !== undefined) return message
       void message.data
       // Queued messages stay in their compressed form.
       return message.compressed ? message.detach() : message

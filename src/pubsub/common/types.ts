@@ -55,7 +55,7 @@ export interface PubSubComponents {
   ordering?: PublicationOrdering | undefined
   emit(event: PubSubEvent): void
   /** Called after each successful publication. */
-  published?: ((message: Message, evidence: PublishResult) => void) | undefined
+  published?: ((message: Message, result: PublishResult) => void) | undefined
   overflow: SubscriptionOverflow
   /** Stores an encoded publication that a queue group gave up on. Never rejects. */
   deadLetter?: ((queue: string, bytes: Uint8Array, error: MeshError, attempts: number) => Promise<void>) | undefined

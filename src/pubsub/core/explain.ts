@@ -39,7 +39,7 @@ export function explainRoute(
       return { peer, subscribers, delivery: 'at-least-once', path: 'direct', reason }
     })
   ]
-  if (route.wide) {
+  if (route.broadcast) {
     const why = partial
       ? 'would miss subscribers that this node does not know'
       : `would send a copy to each of ${hostsOf(served)}`
@@ -70,17 +70,17 @@ function broadcastReason(
   { channel }: Route,
   served: number,
   partial: boolean,
-  { directFanout, calm }: RouteLimits
+  { directFanout, hysteresis }: RouteLimits
 ): string {
   if (partial) return `on channel ${channel}: the membership view is partial, so there may be unknown subscribers`
   const many = `on channel ${channel}, which serves ${hostsOf(served)}`
   if (served > directFanout) return `${many}: more than ${directFanout}`
-  return `${many}: the count was above ${directFanout}, and must fall to ${Math.floor(directFanout * calm)} to return to links`
+  return `${many}: the count was above ${directFanout}, and must fall to ${Math.floor(directFanout * hysteresis)} to return to links`
 }
 
-function readerOf({ wide, channel }: Route, { peer, subscribers, linked, channels }: PeerInterest): Reader {
+function readerOf({ broadcast, channel }: Route, { peer, subscribers, linked, channels }: PeerInterest): Reader {
   const reader = { peer, subscribers, delivery: 'at-most-once' } as const
-  if (!wide) return { ...reader, path: 'direct', reason: 'one copy over its link' }
+  if (!broadcast) return { ...reader, path: 'direct', reason: 'one copy over its link' }
   if (linked)
     return { ...reader, path: 'direct', reason: 'over its link, because a subscription there applies backpressure' }
   if (channels.has(channel)) return { ...reader, path: 'gossip', reason: `it has joined channel ${channel}` }

@@ -156,10 +156,10 @@ export class LogTail {
   /** Removes the entries above `last`, after a failed write. */
   truncate(last: number): void {
     for (let block = this.#blocks.at(-1); block !== undefined; block = this.#blocks.at(-1)) {
-      const kept = block.behind(last)
-      this.#messages -= block.length - kept
-      block.length = kept
-      if (kept > 0) break
+      const remaining = block.behind(last)
+      this.#messages -= block.length - remaining
+      block.length = remaining
+      if (remaining > 0) break
       this.#blocks.pop()
       this.#bytes -= block.capacity
     }

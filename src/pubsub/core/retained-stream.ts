@@ -31,7 +31,7 @@ interface Retained {
   interest: number
   batch: Uint8Array
   /** The causal sequence number of the first causally ordered message, or 0. */
-  place: number
+  causalNumber: number
 }
 
 const NO_BYTES = new Uint8Array(0)
@@ -46,7 +46,7 @@ const EMPTY_SPAN: Span = { before: 0, last: 0, numbers: NO_BYTES }
  */
 export class RetainedStream {
   readonly #limits: RetentionLimits
-  readonly #kept: Retained[] = []
+  readonly #batches: Retained[] = []
   #lowest = 1
   /** The next batch number to send. */
   #next = 1
@@ -67,37 +67,37 @@ export class RetainedStream {
 
   /** The number of batches that a reachable receiver has yet to confirm. */
   get unconfirmed(): number {
-    return this.away ? 0 : Math.min(this.#kept.length, this.#lowest + this.#kept.length - 1 - this.#received)
+    return this.away ? 0 : Math.min(this.#batches.length, this.#lowest + this.#batches.length - 1 - this.#received)
   }
 
   /** Whether any batch is unconsumed. */
   get pending(): boolean {
-    return this.#kept.length > 0
+    return this.#batches.length > 0
   }
 
-  /** `place` is the batch's first causal sequence number, or 0. Non-zero values never decrease. */
-  push(batch: Uint8Array, token: number, place = 0, span: Span = EMPTY_SPAN, interest = 0): void {
-    this.#kept.push({ token, batch, place, span, interest })
+  /** `causalNumber` is the batch's first causal sequence number, or 0. Non-zero values never decrease. */
+  push(batch: Uint8Array, token: number, causalNumber = 0, span: Span = EMPTY_SPAN, interest = 0): void {
+    this.#batches.push({ token, batch, causalNumber, span, interest })
     this.#bytes += batch.length
     if (this.away) this.#bound()
   }
 
   /** The lowest causal sequence number not yet received, or Infinity. */
   get unreceived(): number {
-    for (let i = Math.max(0, this.#received + 1 - this.#lowest); i < this.#kept.length; i++) {
-      const { place } = this.#kept[i]!
-      if (place > 0) return place
+    for (let i = Math.max(0, this.#received + 1 - this.#lowest); i < this.#batches.length; i++) {
+      const { causalNumber } = this.#batches[i]!
+      if (causalNumber > 0) return causalNumber
     }
     return Number.POSITIVE_INFINITY
   }
 
   #bound(): void {
     const { packets, bytes } = this.#limits.history
-    while (this.#kept.length > packets || (this.#bytes > bytes && this.#kept.length > 1)) this.#drop()
+    while (this.#batches.length > packets || (this.#bytes > bytes && this.#batches.length > 1)) this.#drop()
   }
 
   #drop(): void {
-    const { length } = this.#kept.shift()!.batch
+    const { length } = this.#batches.shift()!.batch
     this.#bytes -= length
     if (this.#next > this.#lowest) this.#flight -= length
     else this.#next++
@@ -106,7 +106,7 @@ export class RetainedStream {
 
   /** Returns the next batch if the window allows it. Call `sent` to advance. */
   peek(): Numbered | undefined {
-    const retained = this.#kept[this.#next - this.#lowest]
+    const retained = this.#batches[this.#next - this.#lowest]
     if (retained === undefined || this.away || this.#flight >= this.#limits.window) return undefined
     const { token, span, interest, batch } = retained
     const { before, last, numbers } = span
@@ -114,17 +114,17 @@ export class RetainedStream {
   }
 
   sent(): void {
-    this.#flight += this.#kept[this.#next - this.#lowest]!.batch.length
+    this.#flight += this.#batches[this.#next - this.#lowest]!.batch.length
     this.#next++
   }
 
   /** Returns whether the receiver made progress. */
   acknowledge(received: number, taken: number): boolean {
-    const end = this.#lowest + this.#kept.length
+    const end = this.#lowest + this.#batches.length
     const before = this.#received + this.#lowest
     // The value may decrease, because the receiver may have evicted the stream.
     this.#received = Math.min(received, end - 1)
-    while (this.#lowest <= taken && this.#kept.length > 0) this.#drop()
+    while (this.#lowest <= taken && this.#batches.length > 0) this.#drop()
     return this.#received + this.#lowest > before
   }
 
@@ -132,7 +132,7 @@ export class RetainedStream {
   rewind(): void {
     while (this.#next > this.#lowest && this.#next > this.#received + 1) {
       this.#next--
-      this.#flight -= this.#kept[this.#next - this.#lowest]!.batch.length
+      this.#flight -= this.#batches[this.#next - this.#lowest]!.batch.length
     }
   }
 
@@ -141,9 +141,9 @@ export class RetainedStream {
    * position. `end` is the last log sequence number pushed, and `known` the peer's latest announcement number.
    */
   probe(end = 0, known = 0): Numbered {
-    const { span, interest } = this.#kept[0] ?? { span: { before: end }, interest: known }
+    const { span, interest } = this.#batches[0] ?? { span: { before: end }, interest: known }
     const { before } = span
-    const place = { before, last: before, numbers: NO_BYTES, interest }
-    return { number: this.#lowest - 1, lowest: this.#lowest, token: 0, ...place, batch: NO_BYTES }
+    const position = { before, last: before, numbers: NO_BYTES, interest }
+    return { number: this.#lowest - 1, lowest: this.#lowest, token: 0, ...position, batch: NO_BYTES }
   }
 }

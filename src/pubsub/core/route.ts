@@ -2,9 +2,9 @@
 
 import type { PeerInterest } from './interest.ts'
 
-/** The route of a topic. `wide` is true if it uses a broadcast channel. */
+/** The route of a topic. `broadcast` is true if it uses a broadcast channel. */
 export interface Route {
-  wide: boolean
+  broadcast: boolean
   channel: number
   /** All subscribed peers. */
   interested: readonly PeerInterest[]
@@ -24,7 +24,7 @@ export interface RouteLimits {
   /** The maximum number of peers served over links before a topic is broadcast. */
   directFanout: number
   /** Hysteresis: a topic returns to links only at this fraction of `directFanout`. */
-  calm: number
+  hysteresis: number
 }
 
 /**
@@ -40,15 +40,15 @@ export function chooseRoute(
   intern: (peers: string[]) => Targets
 ): Route {
   const served = servedByChannel(interested, channel)
-  const bound = before ? limits.directFanout * limits.calm : limits.directFanout
-  const wide = partial || served.length > bound
-  const linked = wide ? interested.filter((peer) => peer.linked || !peer.channels.has(channel)) : interested
+  const bound = before ? limits.directFanout * limits.hysteresis : limits.directFanout
+  const broadcast = partial || served.length > bound
+  const linked = broadcast ? interested.filter((peer) => peer.linked || !peer.channels.has(channel)) : interested
   return {
-    wide,
+    broadcast,
     channel,
     interested,
     linked: intern(linked.map((peer) => peer.peer)),
-    gossiped: wide ? served.map((peer) => peer.peer) : [],
+    gossiped: broadcast ? served.map((peer) => peer.peer) : [],
     subscribers: interested.reduce((total, peer) => total + peer.subscribers, 0)
   }
 }

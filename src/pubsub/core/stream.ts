@@ -6,8 +6,8 @@ import { backoff } from '../../base/core/retry.ts'
  * publisher; those that it cannot supply are counted as lost and skipped.
  */
 export type StreamInput<P> =
-  /** `whole` is true if this node has joined the channel. Otherwise gaps are packets that were not meant for it. */
-  | { kind: 'packet'; number: number; bytes: number; packet: P; whole: boolean }
+  /** `joined` is true if this node has joined the channel. Otherwise gaps are packets that were not meant for it. */
+  | { kind: 'packet'; number: number; bytes: number; packet: P; joined: boolean }
   /** The publisher has finished a repair and will send nothing more in this range. */
   | { kind: 'skip'; from: number; to: number; lost: number }
   /** A relay showed that the packet exists, but it may be a replay. It is requested from the publisher. */
@@ -92,8 +92,8 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
       sink.push({ kind: 'duplicate', packet, number })
       return
     }
-    if (this.#next === 0) this.#begin(number, input.whole)
-    if (!input.whole && number > this.#next) this.#skipTo(number, 0, sink)
+    if (this.#next === 0) this.#begin(number, input.joined)
+    if (!input.joined && number > this.#next) this.#skipTo(number, 0, sink)
     if (number === this.#next) {
       sink.push({ kind: 'deliver', packet, number })
       this.#next = number + 1
@@ -103,9 +103,9 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     this.#hold(number, packet, bytes, sink)
   }
 
-  #begin(number: number, whole: boolean): void {
-    this.#opening = whole
-    this.#next = whole ? Math.max(1, number - this.#limits.repair) : number
+  #begin(number: number, joined: boolean): void {
+    this.#opening = joined
+    this.#next = joined ? Math.max(1, number - this.#limits.repair) : number
   }
 
   #observe(number: number, sink: Sink<StreamEffect<P>>): void {

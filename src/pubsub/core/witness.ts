@@ -7,6 +7,6 @@ const CLOCK_SKEW_MS = 60_000
  * Whether a member started at `began` can have overlapped with a publisher last seen at `lived` (both wall-clock ms).
  * In a long-running mesh most members start later and need not be asked.
  */
-export function mayHaveHeard(began: number, lived: number): boolean {
+export function mayHaveReceived(began: number, lived: number): boolean {
   return began <= lived + CLOCK_SKEW_MS
 }

@@ -38,11 +38,11 @@ export class TopicRoutes {
     const known = this.#cache.get(topic, generation)
     if (known !== undefined) return known.route
     const before = this.#cache.stale(topic)
-    const wide = before?.route.wide ?? false
+    const broadcast = before?.route.broadcast ?? false
     const route = this.next(topic)
     const used = before?.used ?? Number.NEGATIVE_INFINITY
     this.#cache.set(topic, generation, { route, used })
-    if (before !== undefined && wide !== route.wide && this.#clock.monotonic() - used < IDLE_MS) {
+    if (before !== undefined && broadcast !== route.broadcast && this.#clock.monotonic() - used < IDLE_MS) {
       this.onSwitch(topic, before.route, route)
     }
     return route
@@ -52,9 +52,9 @@ export class TopicRoutes {
   next(topic: string): Route {
     validateTopic(topic)
     const interested = this.#view.table.match(topic)
-    const wide = this.#cache.stale(topic)?.route.wide ?? false
+    const broadcast = this.#cache.stale(topic)?.route.broadcast ?? false
     const intern = (peers: string[]) => this.#intern(peers)
-    return chooseRoute(interested, channelOf(topic), wide, this.#view.partial, this.#limits, intern)
+    return chooseRoute(interested, channelOf(topic), broadcast, this.#view.partial, this.#limits, intern)
   }
 
   used(topic: string): void {

@@ -61,7 +61,7 @@ export class CursorStore {
   }
 
   /** Builds the record of a new subscription. */
-  made({ pattern, created, from }: Omit<StoredCursor, 'positions'>): Change {
+  creation({ pattern, created, from }: Omit<StoredCursor, 'positions'>): Change {
     const writer = new ByteWriter(64).text(pattern).number(created)
     writer.number(KINDS.indexOf(from.kind)).number(from.value)
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }

@@ -5,7 +5,7 @@ import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { FetchCapacity, FetchResult, LogPosition, LogReader } from '../core/log-reader.ts'
 import type { LogTailLimits } from '../core/log-tail.ts'
-import { mayHaveHeard } from '../core/witness.ts'
+import { mayHaveReceived } from '../core/witness.ts'
 import { LogReplica } from './log-replica.ts'
 
 export interface FollowedLogComponents {
@@ -55,7 +55,7 @@ export class FollowedLog {
   hasEntries = false
   /** The peer being read. */
   #source: string | undefined
-  #heard = false
+  #hasAnswered = false
   #tries = 0
   /** The number of unsuccessful searches, and the polls left until the next. */
   #searches = 0
@@ -118,7 +118,7 @@ export class FollowedLog {
 
   /** Searches for replicas. With `began`, does so only if a peer started at that wall-clock time could have one. */
   seek(began = 0): void {
-    if (this.#source === undefined && mayHaveHeard(began, this.#livedAt)) this.#restartSearch()
+    if (this.#source === undefined && mayHaveReceived(began, this.#livedAt)) this.#restartSearch()
   }
 
   #restartSearch(): void {
@@ -204,7 +204,7 @@ export class FollowedLog {
     if (fetched === undefined) return
     if (this.origin?.epoch !== frame.epoch) this.origin = { epoch: frame.epoch, sequence: frame.after }
     this.hasEntries ||= frame.entries.length > 0
-    this.#heard = true
+    this.#hasAnswered = true
     this.#tries = 0
     this.replica?.extend(frame.epoch, frame.after, frame.to, frame.entries)
     if (this.replica !== undefined && this.reader.history.length > 0) this.replica.history = this.reader.history
@@ -220,8 +220,8 @@ export class FollowedLog {
 
   /** Repeats the request or search if nothing has arrived since the last poll. */
   poll(): void {
-    const quiet = !this.#heard
-    this.#heard = false
+    const quiet = !this.#hasAnswered
+    this.#hasAnswered = false
     if (!quiet || this.#timer !== undefined) return
     if (this.#source !== undefined) this.#renew(this.#source)
     else if (this.#searches < MAX_SEARCHES && --this.#pollsUntilSearch <= 0) {

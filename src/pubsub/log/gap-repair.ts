@@ -130,9 +130,10 @@ export class GapRepair {
     }
     this.#missing(Math.min(after, to))
     for (const { sequence, time, topic, bytes } of entries) {
-      const place = { publisher, epoch, sequence, time }
+      const offset = { publisher, epoch, sequence, time }
       const wanted = sequence <= to && (subscription.created <= known || time >= subscription.created)
-      if (!wanted || !subscription.offerLogged(publisher, topic, bytes, place, this)) this.settled(place, bytes.length)
+      if (!wanted || !subscription.offerLogged(publisher, topic, bytes, offset, this))
+        this.settled(offset, bytes.length)
     }
     this.at = Math.min(this.log.reader.received!.sequence, to)
     if (this.at >= (gap.to ?? this.log.replicaEnd)) this.#end()

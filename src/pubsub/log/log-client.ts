@@ -123,7 +123,7 @@ export class LogClient {
     }
     return {
       ready,
-      settled: (place, bytes) => feed.settled(place, bytes),
+      settled: (offset, bytes) => feed.settled(offset, bytes),
       offsets: () => [...feed.logs].flatMap(progressOf),
       unfetched: () => feed.unfetched(),
       close,

@@ -10,7 +10,7 @@ import type { LogOffset, PubSubEvent } from '../common/types.ts'
 import { CursorExpiry } from '../core/cursor-expiry.ts'
 import { runOf } from '../core/log-history.ts'
 import { type FetchCapacity, type FetchResult, type LogCheckpoint, LogReader } from '../core/log-reader.ts'
-import { mayHaveHeard } from '../core/witness.ts'
+import { mayHaveReceived } from '../core/witness.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { CursorStore } from './cursor-store.ts'
 import { FollowedLog, type FollowedLogComponents } from './followed-log.ts'
@@ -129,7 +129,7 @@ export class LogFeed {
     const remembered = await cursors.load()
     if (this.#closed) return
     if (remembered === undefined) {
-      await cursors.write([cursors.made({ pattern, created: this.#created, from: this.#from })])
+      await cursors.write([cursors.creation({ pattern, created: this.#created, from: this.#from })])
       return
     }
     if (remembered.pattern !== pattern) {
@@ -165,7 +165,7 @@ export class LogFeed {
   /** Divides the capacity among live publishers. Departed ones supply too little to need a share. */
   #creditShare(): FetchCapacity {
     const { messages, bytes } = this.#c.capacity
-    const share = (whole: number) => Math.max(1, Math.floor(whole / Math.max(1, this.#live.size)))
+    const share = (total: number) => Math.max(1, Math.floor(total / Math.max(1, this.#live.size)))
     return { messages: share(messages), bytes: share(bytes) }
   }
 
@@ -184,7 +184,7 @@ export class LogFeed {
   /** Asks a peer, running since `began`, for publishers that came and went while this subscription was closed. */
   #discover(peer: string, began = 0): void {
     const { kind } = this.#from
-    if (this.#resumedAt === undefined || !mayHaveHeard(began, this.#resumedAt) || kind === 'sequence') return
+    if (this.#resumedAt === undefined || !mayHaveReceived(began, this.#resumedAt) || kind === 'sequence') return
     const since = kind === 'time' ? this.#from.value : this.#created
     this.#asked.add(peer)
     this.#c.ask(peer, { ...this.#logs.get(peer)!.reader.digest(), publisher: ANY_PUBLISHER, value: since })
@@ -251,9 +251,9 @@ export class LogFeed {
       subscription.missed({ publisher, epoch, sequence: after, time: 0 }, missing)
     }
     for (const { sequence, time, topic, bytes } of entries) {
-      const place = { publisher, epoch, sequence, time, run: runOf(reader.history, sequence) }
-      const taken = !reader.wasProcessed(sequence) && subscription.offerLogged(publisher, topic, bytes, place)
-      if (!taken) this.settled(place, bytes.length)
+      const offset = { publisher, epoch, sequence, time, run: runOf(reader.history, sequence) }
+      const taken = !reader.wasProcessed(sequence) && subscription.offerLogged(publisher, topic, bytes, offset)
+      if (!taken) this.settled(offset, bytes.length)
     }
     this.#cursorWriter?.changed(publisher)
   }

@@ -40,7 +40,7 @@ interface Reader {
   /** The last sequence number covered by an encoded frame. */
   sentThrough: number
   /** The last sequence number passed to the link. */
-  handed: number
+  written: number
   granted: { messages: number; bytes: number }
   sent: { messages: number; bytes: number }
   /** A response is due even if no entry matches. */
@@ -119,7 +119,7 @@ export class LogServer {
       log,
       at,
       sentThrough: at,
-      handed: at,
+      written: at,
       scan: log.scan(at),
       granted: { messages, bytes },
       sent: { messages: 0, bytes: 0 },
@@ -149,7 +149,7 @@ export class LogServer {
       if (reader.gone) return
       reader.scan.close()
       reader.scan = reader.log.scan(at)
-      reader.at = reader.sentThrough = reader.handed = at
+      reader.at = reader.sentThrough = reader.written = at
       this.#serve(reader)
     })
   }
@@ -221,9 +221,9 @@ export class LogServer {
       sent.messages++
       sent.bytes += entry.bytes.length
     }
-    const whole = count === entries.length
-    reader.ahead = whole ? undefined : { to, entries: entries.slice(count) }
-    reader.at = whole ? to : entries[count]!.sequence - 1
+    const allFit = count === entries.length
+    reader.ahead = allFit ? undefined : { to, entries: entries.slice(count) }
+    reader.at = allFit ? to : entries[count]!.sequence - 1
     if (writer.length > 0 || reader.owed || reader.at - reader.sentThrough >= MAX_SKIPPED_ENTRIES)
       this.#queueFrame(reader, writer, reader.at)
   }
@@ -249,9 +249,9 @@ export class LogServer {
   #flush(reader: Reader): boolean {
     if (reader.frame === undefined) return true
     if (!this.#c.send(reader.peer, reader.marked ? FRAME.markedEntries : FRAME.entries, reader.frame.body)) return false
-    reader.handed = reader.frame.to
+    reader.written = reader.frame.to
     reader.frame = undefined
-    this.#watches.handed(reader)
+    this.#watches.written(reader)
     return true
   }
 
@@ -264,7 +264,7 @@ export class LogServer {
   /** For each reader of this node's log that is behind `newest`: its peer and the entries still to send. */
   behind(newest: number): { peer: string; entries: number }[] {
     return this.#ownReaders()
-      .map(({ peer, at, handed, frame }) => ({ peer, entries: newest - (frame === undefined ? at : handed) }))
+      .map(({ peer, at, written, frame }) => ({ peer, entries: newest - (frame === undefined ? at : written) }))
       .filter(({ entries }) => entries > 0)
   }
 

@@ -136,7 +136,7 @@ export class PublicationLog implements ReadableLog {
     this.#unwritten += size
     if (this.#retention.add(sequence, time, size)) this.#trim()
     if (this.eager || this.#unwritten >= this.#c.limits.group) this.#schedule()
-    else this.#timer ??= this.#c.clock.after(this.#c.limits.linger, () => this.#write())
+    else this.#timer ??= this.#c.clock.after(this.#c.limits.writeDelay, () => this.#write())
     return sequence
   }
 

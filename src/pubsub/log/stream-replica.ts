@@ -6,7 +6,7 @@ import type { LogEntry, NumberedBatch } from '../../../protocols/publish-subscri
 import type { LogTailLimits } from '../core/log-tail.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
-interface Kept {
+interface ReplicaBatch {
   readonly numbered: NumberedBatch
   /** Arrival time in wall-clock ms. */
   readonly time: number
@@ -16,8 +16,8 @@ interface Kept {
  * Derives an epoch that no real log uses. Streamed sequence numbers are valid for one incarnation only, because a crash
  * may lose the latest entries.
  */
-export function epochOfIncarnation(life: number): number {
-  return 2 * life + 1
+export function epochOfIncarnation(incarnation: number): number {
+  return 2 * incarnation + 1
 }
 
 /**
@@ -28,16 +28,16 @@ export function epochOfIncarnation(life: number): number {
 export class StreamReplica {
   readonly epoch: number
   readonly #limits: LogTailLimits
-  readonly #batches: Kept[] = []
+  readonly #batches: ReplicaBatch[] = []
   /** For each announcement number, the sequence number from which the publisher honoured it. */
   readonly #interests: { interest: number; base: number }[] = []
   bytes = 0
   base: number
   last: number
 
-  constructor(limits: LogTailLimits, life: number, base: number) {
+  constructor(limits: LogTailLimits, incarnation: number, base: number) {
     this.#limits = limits
-    this.epoch = epochOfIncarnation(life)
+    this.epoch = epochOfIncarnation(incarnation)
     this.base = this.last = base
   }
 

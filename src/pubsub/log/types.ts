@@ -42,7 +42,7 @@ export interface Feed {
   /** The number of entries known to be in publishers' logs and not yet fetched. */
   unfetched(): number
   offsets(): LogProgress[]
-  settled(place: LogOffset, bytes: number | undefined): void
+  settled(offset: LogOffset, bytes: number | undefined): void
   close(): Promise<void>
   /**
    * Deletes the stored cursors after `closed`, reserving the name until then. Rejects with `ERR_STORAGE`, or

@@ -3,7 +3,7 @@
 export interface Watched {
   readonly peer: string
   /** The last sequence number passed to the link. */
-  readonly handed: number
+  readonly written: number
 }
 
 interface Watch<Reader> {
@@ -24,11 +24,11 @@ export class Watches<Reader extends Watched> {
   }
 
   /** Called after the reader was sent more entries. */
-  handed(reader: Reader): void {
+  written(reader: Reader): void {
     for (const watch of this.#watches) this.#check(watch, reader)
   }
 
   #check(watch: Watch<Reader>, reader: Reader): void {
-    if (reader.handed >= watch.sequence && watch.left.delete(reader)) watch.reached(reader.peer)
+    if (reader.written >= watch.sequence && watch.left.delete(reader)) watch.reached(reader.peer)
   }
 }

@@ -72,7 +72,7 @@ export class QueueLetters {
     const outgoing = message.outgoing()
     const deadline = outgoing.extra?.deadline
     if (deadline === undefined) return encodeStandalone(outgoing)
-    if (message.said?.proof === undefined) {
+    if (message.declaredSecurity?.proof === undefined) {
       return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline: undefined } })
     }
     if (this.#c.clock.now() <= deadline) return encodeStandalone(outgoing)

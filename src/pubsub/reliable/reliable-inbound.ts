@@ -8,7 +8,7 @@ import type { ReliableSubscription } from '../subscription/reliable-subscription
 /** The log position up to which all subscribed messages have arrived. */
 export interface Reached {
   /** The publisher's incarnation. */
-  life: number
+  epoch: number
   log: number
   sequence: number
   /** Wall-clock time in ms. */
@@ -25,7 +25,7 @@ export interface ReliableInbound {
   /** The link of the latest frame. Cleared on close so that the connection's buffers can be collected. */
   link: Link | undefined
   /** Everything before `next` was received, repaired from a log or reported as lost. */
-  whole: boolean
+  complete: boolean
   /** Undefined until the first in-order frame. */
   reached: Reached | undefined
   /**
@@ -34,5 +34,5 @@ export interface ReliableInbound {
    */
   ahead: Map<ReliableSubscription, number> | undefined
   /** Recent batches, kept for other subscribers. */
-  kept: StreamReplica | undefined
+  replica: StreamReplica | undefined
 }

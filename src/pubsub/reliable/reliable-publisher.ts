@@ -47,8 +47,8 @@ export class ReliablePublisher {
   readonly #c: ReliablePublisherComponents
   readonly #routes: TopicCache<ReliableRoute>
   readonly #streams = new Map<string, ReliableStream>()
-  /** The batch being built. `place` is its first causal sequence number, or 0. */
-  #batch: { route: ReliableRoute; writer: BatchWriter; place: number; span: BatchSpan } | undefined
+  /** The batch being built. `causalNumber` is its first causal sequence number, or 0. */
+  #batch: { route: ReliableRoute; writer: BatchWriter; causalNumber: number; span: BatchSpan } | undefined
   #serial = 0
   /** Called when a receiver's window reopens. */
   onOpen: () => void = () => {}
@@ -91,12 +91,12 @@ export class ReliablePublisher {
   /** The lowest causal sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number {
     const known = this.#streams.get(peer)?.unreceived ?? Number.POSITIVE_INFINITY
-    const { route, place } = this.#batch ?? { route: undefined, place: 0 }
-    return place > 0 && route?.peers.includes(peer) ? Math.min(known, place) : known
+    const { route, causalNumber } = this.#batch ?? { route: undefined, causalNumber: 0 }
+    return causalNumber > 0 && route?.peers.includes(peer) ? Math.min(known, causalNumber) : known
   }
 
   /**
-   * `place` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the message
+   * `causalNumber` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the message
    * gets its own batch, which receivers acknowledge.
    */
   add(
@@ -104,7 +104,7 @@ export class ReliablePublisher {
     topic: string,
     bytes: Uint8Array,
     stamp: Uint8Array | undefined,
-    place: number,
+    causalNumber: number,
     sequence: number,
     token: number | undefined
   ): void {
@@ -112,10 +112,10 @@ export class ReliablePublisher {
     const batch = this.#batch
     const full = batch !== undefined && batch.writer.length + bytes.length > MAX_BATCH_BYTES
     if (full || token !== undefined || batch?.route.key !== route.key) this.flush()
-    this.#batch ??= { route, writer: new BatchWriter(), place: 0, span: new BatchSpan(sequence - 1) }
+    this.#batch ??= { route, writer: new BatchWriter(), causalNumber: 0, span: new BatchSpan(sequence - 1) }
     const { writer, span } = this.#batch
     span.add(sequence)
-    if (this.#batch.place === 0) this.#batch.place = place
+    if (this.#batch.causalNumber === 0) this.#batch.causalNumber = causalNumber
     writer.add(topic, bytes, stamp)
     if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
   }
@@ -128,7 +128,7 @@ export class ReliablePublisher {
     const span = batch.span.finish()
     for (const peer of batch.route.peers) {
       if (!this.#c.view.reliable.has(peer)) continue
-      this.#stream(peer).push(body, token, batch.place, span)
+      this.#stream(peer).push(body, token, batch.causalNumber, span)
     }
   }
 

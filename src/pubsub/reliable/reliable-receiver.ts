@@ -98,27 +98,27 @@ export class ReliableReceiver {
     const { peer } = link
     let known = this.#inbound.get(peer)
     const incarnation = this.#c.view.incarnationOf(peer)
-    const { currentEpoch: life } = known ?? { currentEpoch: new PublisherEpoch() }
-    if (life.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
-    life.accept(epoch, incarnation)
+    const { currentEpoch } = known ?? { currentEpoch: new PublisherEpoch() }
+    if (currentEpoch.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
+    currentEpoch.accept(epoch, incarnation)
     if (known === undefined || known.epoch !== epoch || known.stream !== stream) {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
       if (known !== undefined) this.#setReplica(known, undefined)
       known = {
-        currentEpoch: life,
+        currentEpoch,
         epoch,
         stream,
         next: lowest,
         taken: lowest - 1,
         link,
-        whole: false,
+        complete: false,
         reached,
         ahead,
-        kept: undefined
+        replica: undefined
       }
     } else if (lowest > known.next) {
       known.next = lowest
-      known.whole = false
+      known.complete = false
     }
     known.link = link
     this.#inbound.delete(peer)
@@ -132,16 +132,16 @@ export class ReliableReceiver {
     const { number, before, last, interest, epoch } = numbered
     if (number > inbound.next || this.repair.busy(publisher)) return false
     if (number < inbound.next - 1) return true
-    if (!inbound.whole) {
+    if (!inbound.complete) {
       if (inbound.reached === undefined) this.#begin(inbound, numbered)
-      else if (!this.repair.whole(publisher, inbound, numbered, before)) return false
+      else if (!this.repair.ensureComplete(publisher, inbound, numbered, before)) return false
       this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, before))
     }
-    inbound.kept?.knows(interest, before)
+    inbound.replica?.knows(interest, before)
     if (number < inbound.next) return true
     if (inbound.ahead !== undefined && Math.max(...inbound.ahead.values()) > before) {
       // Some subscriptions have part of this batch from replicas, so each reads its own remainder from the log.
-      if (!this.repair.whole(publisher, inbound, numbered, last)) return false
+      if (!this.repair.ensureComplete(publisher, inbound, numbered, last)) return false
       inbound.next++
       this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, last))
       return true
@@ -151,50 +151,50 @@ export class ReliableReceiver {
   }
 
   #begin(inbound: ReliableInbound, { epoch, log, before }: NumberedBatch): void {
-    inbound.whole = true
-    inbound.reached = { life: epoch, log, sequence: before, time: this.#c.clock.now() }
+    inbound.complete = true
+    inbound.reached = { epoch, log, sequence: before, time: this.#c.clock.now() }
   }
 
-  #reach({ reached, kept }: ReliableInbound, numbered: NumberedBatch): void {
+  #reach({ reached, replica }: ReliableInbound, numbered: NumberedBatch): void {
     const time = this.#c.clock.now()
-    reached!.life = numbered.epoch
+    reached!.epoch = numbered.epoch
     reached!.log = numbered.log
     reached!.sequence = numbered.last
     reached!.time = time
-    if (kept === undefined) return
-    const before = kept.bytes
-    kept.extend(numbered, time)
-    this.#replicaBytes += kept.bytes - before
+    if (replica === undefined) return
+    const before = replica.bytes
+    replica.extend(numbered, time)
+    this.#replicaBytes += replica.bytes - before
     if (this.#replicaBytes > MAX_REPLICA_BYTES) this.#trimReplicas()
   }
 
-  #setReplica(inbound: ReliableInbound, kept: StreamReplica | undefined): void {
-    this.#replicaBytes -= inbound.kept?.bytes ?? 0
-    inbound.kept = kept
+  #setReplica(inbound: ReliableInbound, replica: StreamReplica | undefined): void {
+    this.#replicaBytes -= inbound.replica?.bytes ?? 0
+    inbound.replica = replica
   }
 
   /** Trims replicas, starting with the least recently heard publisher. */
   #trimReplicas(): void {
-    for (const { kept } of this.#inbound.values()) {
-      while (kept !== undefined && kept.bytes > 0 && this.#replicaBytes > MAX_REPLICA_BYTES) {
-        const before = kept.bytes
-        kept.drop()
-        this.#replicaBytes += kept.bytes - before
+    for (const { replica } of this.#inbound.values()) {
+      while (replica !== undefined && replica.bytes > 0 && this.#replicaBytes > MAX_REPLICA_BYTES) {
+        const before = replica.bytes
+        replica.drop()
+        this.#replicaBytes += replica.bytes - before
       }
     }
   }
 
   /** Returns the replica of that epoch if it is complete for the pattern. */
   replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined {
-    const kept = this.#inbound.get(publisher)?.kept
-    if (kept?.epoch !== epoch) return undefined
+    const replica = this.#inbound.get(publisher)?.replica
+    if (replica?.epoch !== epoch) return undefined
     const interests = this.#c.local.all().filter((one) => one.interest > 0 && covers(one.pattern, pattern))
-    return interests.length === 0 ? undefined : kept.read(Math.min(...interests.map((one) => one.interest)))
+    return interests.length === 0 ? undefined : replica.read(Math.min(...interests.map((one) => one.interest)))
   }
 
   #deliver(publisher: string, inbound: ReliableInbound, batch: Uint8Array): number {
     inbound.next++
-    return this.#c.arrivals.batch(DeliveryPath.assured, publisher, batch, this.#c.local)
+    return this.#c.arrivals.batch(DeliveryPath.reliable, publisher, batch, this.#c.local)
   }
 
   /** Counts the subscriptions for a retransmitted batch, whose acknowledgement may have been lost. */

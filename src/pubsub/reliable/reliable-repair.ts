@@ -3,7 +3,7 @@
 import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import { mayHaveHeard } from '../core/witness.ts'
+import { mayHaveReceived } from '../core/witness.ts'
 import type { LogGap } from '../log/gap-repair.ts'
 import { epochOfIncarnation } from '../log/stream-replica.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
@@ -51,17 +51,22 @@ export class ReliableRepair {
   }
 
   /** Whether every subscription has the log up to `to`. If not, starts a repair. */
-  whole(publisher: string, inbound: ReliableInbound, { epoch, log, began }: NumberedBatch, to: number): boolean {
+  ensureComplete(
+    publisher: string,
+    inbound: ReliableInbound,
+    { epoch, log, began }: NumberedBatch,
+    to: number
+  ): boolean {
     const reached = inbound.reached!
     const { ahead } = inbound
-    const life = { life: epoch, log, sequence: to, time: this.#c.clock.now() }
+    const target = { epoch, log, sequence: to, time: this.#c.clock.now() }
     const has = (one: ReliableSubscription) => Math.max(reached.sequence, ahead?.get(one) ?? 0)
-    const after = (one: ReliableSubscription) => repairStart(reached, has(one), life, began)
+    const after = (one: ReliableSubscription) => repairStart(reached, has(one), target, began)
     const lacking = this.#c.local.all().filter((one) => after(one) < to)
     const done = () => {
-      inbound.whole = true
-      inbound.reached = life
-      const more = reached.life === epoch && Math.max(0, ...(ahead?.values() ?? [])) > to
+      inbound.complete = true
+      inbound.reached = target
+      const more = reached.epoch === epoch && Math.max(0, ...(ahead?.values() ?? [])) > to
       if (!more) inbound.ahead = undefined
     }
     // The guarantee does not cover a publisher that lost its log, so this emits an event and fails no loop.
@@ -71,7 +76,7 @@ export class ReliableRepair {
       done()
       return true
     }
-    inbound.whole = false
+    inbound.complete = false
     const known = reached.time
     void this.#work(publisher, async () => {
       // Only replicas still have entries of the previous log.
@@ -84,14 +89,19 @@ export class ReliableRepair {
         return
       }
       // The publisher left again during the repair.
-      inbound.reached = { ...life, sequence: repairStart(reached, reached.sequence, life, began), time: known }
+      inbound.reached = { ...target, sequence: repairStart(reached, reached.sequence, target, began), time: known }
       inbound.ahead = new Map(this.#c.local.all().map((one) => [one, ends[lacking.indexOf(one)] ?? after(one)]))
     })
     return false
   }
 
-  #readReplicas(one: ReliableSubscription, publisher: string, { life, time }: Reached, after: number): Promise<number> {
-    return this.#c.repair(one, { publisher, epoch: epochOfIncarnation(life), after, to: undefined, known: time })
+  #readReplicas(
+    one: ReliableSubscription,
+    publisher: string,
+    { epoch, time }: Reached,
+    after: number
+  ): Promise<number> {
+    return this.#c.repair(one, { publisher, epoch: epochOfIncarnation(epoch), after, to: undefined, known: time })
   }
 
   async #work(publisher: string, work: () => Promise<void>): Promise<void> {
@@ -114,7 +124,7 @@ export class ReliableRepair {
   up(peer: string, began: number): void {
     this.#forget(peer)
     for (const [publisher, gone] of this.#gone) {
-      if (!mayHaveHeard(began, gone.lived)) continue
+      if (!mayHaveReceived(began, gone.lived)) continue
       gone.tries = 0
       this.#seek(publisher)
     }
@@ -159,7 +169,7 @@ export class ReliableRepair {
  * Returns the sequence number after which a repair starts. Numbers above `began` from an earlier run never reached the
  * disk and have been reused.
  */
-function repairStart(before: Reached, sequence: number, { life, log }: Reached, began: number): number {
+function repairStart(before: Reached, sequence: number, { epoch, log }: Reached, began: number): number {
   if (before.log !== log) return 0
-  return before.life === life ? sequence : Math.min(sequence, began)
+  return before.epoch === epoch ? sequence : Math.min(sequence, began)
 }

@@ -72,8 +72,8 @@ export class ReliableStream {
   }
 
   /** See `RetainedStream.push`. */
-  push(body: Uint8Array, token: number, place: number, span: Span): void {
-    this.#stream.push(body, token, place, span, this.#interest)
+  push(body: Uint8Array, token: number, causalNumber: number, span: Span): void {
+    this.#stream.push(body, token, causalNumber, span, this.#interest)
     this.send()
   }
 

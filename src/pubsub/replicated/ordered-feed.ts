@@ -81,7 +81,7 @@ export class OrderedFeed implements Settling {
         this.#progress.set(group, new CompletionCursor(next))
         this.#cursorWriter?.changed(group)
       },
-      hand: (sequenced) => {
+      deliver: (sequenced) => {
         if (cursors !== undefined) this.#marks.set(group, markOf(sequenced))
         this.#deliver(group, sequenced)
       },
@@ -101,10 +101,10 @@ export class OrderedFeed implements Settling {
     const { subscription, ordering } = this.#c
     const { topic, bytes, publisher } = publication
     if (!matches(subscription.pattern, topic) || !ordering.admission.mayDeliver(publisher, topic, bytes)) return
-    const place = placeOf(group, index)
-    this.#progress.get(group)!.handed(index)
-    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), place, this)
-    if (!wanted) this.settled(place)
+    const offset = offsetOf(group, index)
+    this.#progress.get(group)!.delivered(index)
+    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), offset, this)
+    if (!wanted) this.settled(offset)
   }
 
   #missing(group: string, missing: Missing, index: number): void {
@@ -115,8 +115,8 @@ export class OrderedFeed implements Settling {
     emit(gapEvent(group, missing, owner, pattern))
     if (!subscription.throwsOnGap) return
     // The gap holds the cursor back until the application has seen it.
-    this.#progress.get(group)!.handed(index)
-    subscription.gapOrdered(() => gapError(group, missing), placeOf(group, index), this)
+    this.#progress.get(group)!.delivered(index)
+    subscription.gapOrdered(() => gapError(group, missing), offsetOf(group, index), this)
   }
 
   settled({ publisher: group, sequence: index }: LogOffset): void {
@@ -139,6 +139,6 @@ export class OrderedFeed implements Settling {
   }
 }
 
-function placeOf(group: string, index: number): LogOffset {
+function offsetOf(group: string, index: number): LogOffset {
   return { publisher: group, epoch: 0, sequence: index, time: 0 }
 }

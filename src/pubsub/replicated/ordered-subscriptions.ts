@@ -111,7 +111,7 @@ export class OrderedSubscriptions {
       awaited,
       open: () => true,
       begins: () => {},
-      hand: (sequenced) => this.#hand(sequenced),
+      deliver: (sequenced) => this.#deliver(sequenced),
       missing: (missing) => {
         const topic = topicOf(missing.sequence)
         const concerned = (topic === undefined ? local.all() : local.matching(topic)).some(({ paced }) => !paced)
@@ -128,7 +128,7 @@ export class OrderedSubscriptions {
     this.#shared.clear()
   }
 
-  #hand({ number, publication }: Sequenced): void {
+  #deliver({ number, publication }: Sequenced): void {
     const { local, ordering, stats, count, acknowledge } = this.#c
     const { topic, publisher, token, bytes } = publication
     if (!isTopic(topic) || !ordering.admission.mayDeliver(publisher, topic, bytes)) return

@@ -48,9 +48,9 @@ export class Backpressure {
     }
     if (press.publishers.has(publisher)) return
     press.publishers.add(publisher)
-    const pressing = this.#byPublisher.get(publisher)
-    if (pressing === undefined) this.#byPublisher.set(publisher, new Set([subscription]))
-    else pressing.add(subscription)
+    const congested = this.#byPublisher.get(publisher)
+    if (congested === undefined) this.#byPublisher.set(publisher, new Set([subscription]))
+    else congested.add(subscription)
     this.#report(publisher, subscription, false)
   }
 
@@ -74,9 +74,9 @@ export class Backpressure {
     press.timer.cancel()
     this.#presses.delete(subscription)
     for (const publisher of press.publishers) {
-      const pressing = this.#byPublisher.get(publisher)
-      pressing?.delete(subscription)
-      if (pressing === undefined || pressing.size > 0) continue
+      const congested = this.#byPublisher.get(publisher)
+      congested?.delete(subscription)
+      if (congested === undefined || congested.size > 0) continue
       this.#byPublisher.delete(publisher)
       const owed = this.#owed.get(publisher) ?? []
       this.#owed.delete(publisher)

@@ -7,7 +7,7 @@ import { RunCopier } from './run-copier.ts'
 interface Offered {
   readonly pattern: string
   /** Whether it is applying backpressure. */
-  readonly pressing: boolean
+  readonly appliesBackpressure: boolean
   /** Whether it has a filter. */
   readonly selective: boolean
   offer(publisher: string, topic: string, bytes: Uint8Array): void

@@ -12,11 +12,11 @@ export interface OrderedSubscription {
   /** Called when the subscription is no longer full. */
   onCapacity: (() => void) | undefined
   /** Returns true if the subscription will report the message to `feed` once it is settled. */
-  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed: Settling): boolean
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed: Settling): boolean
   /** Whether a gap fails its loops in addition to emitting an event. */
   readonly throwsOnGap: boolean
 
-  gapOrdered(gap: () => MeshError, place: LogOffset, feed: Settling): void
+  gapOrdered(gap: () => MeshError, offset: LogOffset, feed: Settling): void
 }
 
 export type Settling = Pick<Feed, 'settled'>

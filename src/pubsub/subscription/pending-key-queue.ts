@@ -12,7 +12,7 @@ import type { Shed } from '../core/shedding.ts'
 /** Holds back a publisher's messages until `end` is called. */
 export interface Postponement {
   /** Whether the subscription has closed. */
-  readonly over: boolean
+  readonly closed: boolean
   end(): void
 }
 
@@ -27,7 +27,7 @@ export interface ReliableIterator extends AsyncIterator<Message> {
 interface Item {
   readonly publisher?: string
   /** Set if the item came from a log. */
-  readonly place: unknown
+  readonly offset: unknown
   readonly feed?: unknown
 }
 
@@ -70,7 +70,7 @@ export class PendingKeyQueue<T extends Item> {
     this.takes(lease)
     const { signal } = this.#reader
     return {
-      get over() {
+      get closed() {
         return signal.aborted
       },
       end: () => {
@@ -87,7 +87,7 @@ export class PendingKeyQueue<T extends Item> {
     const publisher = this.#postponed.idle ? undefined : this.#publisherOf(lease)
     if (publisher === undefined || !this.#postponed.has(publisher)) return false
     // Log entries are already bounded by credit.
-    if (lease.item.place !== undefined || this.#postponed.fits(lease)) {
+    if (lease.item.offset !== undefined || this.#postponed.fits(lease)) {
       this.#postponed.add(publisher, lease)
       this.#components.relieved()
     } else this.#components.lost(lease, publisher, this.#postponed.shed.add(publisher))

@@ -1,7 +1,7 @@
 /** Unpacks incoming batches and delivers their publications to local subscriptions. */
 
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
-import { DeliveryPath, deliveryPathOf, isTwofold } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { isSameStamp, readBatch, type Visit } from '../../../protocols/publish-subscribe/codec.ts'
@@ -53,7 +53,7 @@ class OrderedRun implements OrderedMessage {
     this.bytes += bytes.length
   }
 
-  hand(): void {
+  deliver(): void {
     const { producer, topic } = this.source
     for (const bytes of this.#messages)
       this.#stats.delivered += this.#audience.deliver(producer, topic, bytes, this.#view)
@@ -62,7 +62,7 @@ class OrderedRun implements OrderedMessage {
 
   /** Still delivered: the subscription may be newer than the publication, in which case nothing waited for it. */
   late(): void {
-    this.hand()
+    this.deliver()
   }
 
   wait(): void {
@@ -105,20 +105,20 @@ export class PublicationDispatcher {
       const continues = isSameStamp(stamp)
       if (!continues) endRun()
       const { length } = audience.matching(topic)
-      const heard = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes)
+      const isAllowed = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes)
       if (stamp.length === 0 || this.#order === undefined) {
-        const delivered = heard ? audience.deliver(publisher, topic, bytes, true) : 0
+        const delivered = isAllowed ? audience.deliver(publisher, topic, bytes, true) : 0
         this.#stats.delivered += delivered
         reached += delivered
         return
       }
       // Messages for this node never wait for a broadcast topic that it does not subscribe to.
-      if (length === 0 && way === DeliveryPath.wide) return
+      if (length === 0 && way === DeliveryPath.broadcast) return
       if (!continues) run = this.#beginRun(way, publisher, topic, stamp, audience)
       else if (run?.source.topic !== topic || way !== DeliveryPath.link)
         throw new MeshError('ERR_MALFORMED', 'A publication shares the stamp of a message that has none for it.')
       // A refused message still advances the causal order, because others may depend on it.
-      if (!heard) return
+      if (!isAllowed) return
       reached += length
       run.add(bytes)
     }
@@ -132,7 +132,7 @@ export class PublicationDispatcher {
 
   #beginRun(way: DeliveryPath, producer: string, topic: string, block: Uint8Array, audience: Audience): OrderedRun {
     const { kind, stamp } = decodeStamp(block)
-    if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.assured && isTwofold(kind))) {
+    if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.reliable && isDualPath(kind))) {
       throw new MeshError(
         'ERR_MALFORMED',
         `A publication with destination kind ${kind} arrived on delivery path ${way}.`

@@ -26,9 +26,9 @@ export interface ReliableSubscriptionComponents extends MessageFilterComponents 
   forgotten?: ((subscription: ReliableSubscription) => Promise<void>) | undefined
 }
 
-/** An encoded message, decoded afresh for each attempt, or a gap notice. `place` is set if it came from a log. */
+/** An encoded message, decoded afresh for each attempt, or a gap notice. `offset` is set if it came from a log. */
 type Item = (Publication | { gap: () => MeshError }) & {
-  place: LogOffset | undefined
+  offset: LogOffset | undefined
   /** Notified when the item is settled. */
   feed?: Settling | undefined
 }
@@ -100,7 +100,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     })
   }
 
-  get pressing(): boolean {
+  get appliesBackpressure(): boolean {
     return this.#queue.pressed && !this.#shedding.active
   }
 
@@ -110,39 +110,40 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /**
-   * Queues a message, or returns false. `bytes` are shared and immutable. A message with a `place` was fetched on
+   * Queues a message, or returns false. `bytes` are shared and immutable. A message with a `offset` was fetched on
    * credit, so it causes no backpressure.
    */
   offer(
     publisher: string,
     topic: string,
     bytes: Uint8Array,
-    place?: LogOffset,
+    offset?: LogOffset,
     feed: Settling | undefined = this.feed
   ): boolean {
     if (this.#closed) return false
     this.#stats.received++
     const publication = { publisher, topic, bytes }
-    return !this.#messageFilter.refuses(publication) && this.#receive(publication, place, feed)
+    return !this.#messageFilter.refuses(publication) && this.#receive(publication, offset, feed)
   }
 
-  #receive(publication: Publication, place: LogOffset | undefined, feed: Settling | undefined): boolean {
+  #receive(publication: Publication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
     const { publisher, topic, bytes } = publication
     if (this.#messageFilter.admit(publication) === false) return false
-    if (place === undefined && this.#shedding.active) {
+    if (offset === undefined && this.#shedding.active) {
       this.#drop(publisher, this.#shedding.drop(publisher))
       return false
     }
-    this.#queue.push({ publisher, topic, bytes, place, feed }, bytes.length)
+    this.#queue.push({ publisher, topic, bytes, offset, feed }, bytes.length)
     this.#serve()
-    if (place === undefined && this.#queue.pressed) this.#components.pressure.press(publisher, this)
+    if (offset === undefined && this.#queue.pressed) this.#components.pressure.press(publisher, this)
     return true
   }
 
   /** Like `offer`, with the access check that log entries need. */
-  offerLogged(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed?: Settling): boolean {
+  offerLogged(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed?: Settling): boolean {
     return (
-      this.#components.admission.mayDeliver(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
+      this.#components.admission.mayDeliver(publisher, topic, bytes) &&
+      this.offer(publisher, topic, bytes, offset, feed)
     )
   }
 
@@ -160,24 +161,24 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /** Queues a message from a consensus group's log. */
-  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed: Settling): boolean {
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed: Settling): boolean {
     if (this.#closed) return false
     this.#stats.received++
-    return this.#receive({ publisher, topic, bytes }, place, feed)
+    return this.#receive({ publisher, topic, bytes }, offset, feed)
   }
 
-  gapOrdered(gap: () => MeshError, place: LogOffset, feed: Settling | undefined): void {
+  gapOrdered(gap: () => MeshError, offset: LogOffset, feed: Settling | undefined): void {
     if (this.#closed) return
-    this.#queue.push({ gap, place, feed }, 0)
+    this.#queue.push({ gap, offset, feed }, 0)
     this.#serve()
   }
 
-  /** Queues a gap notice for unavailable entries up to `place`. Some may not have matched the pattern. */
-  missed(place: LogOffset, messages: number, feed: Settling | undefined = this.feed): void {
-    const { publisher, sequence } = place
+  /** Queues a gap notice for unavailable entries up to `offset`. Some may not have matched the pattern. */
+  missed(offset: LogOffset, messages: number, feed: Settling | undefined = this.feed): void {
+    const { publisher, sequence } = offset
     this.gapOrdered(
       () => missing(publisher, `${messages} log entries before sequence number ${sequence + 1}`, { messages }),
-      place,
+      offset,
       feed
     )
   }
@@ -191,7 +192,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     this.#stats.dropped++
     if (shed === undefined) return
     const gap = () => missing(publisher, `${shed.messages} did not fit in the queue`, { messages: shed.messages })
-    this.#queue.push({ gap, place: undefined }, 0)
+    this.#queue.push({ gap, offset: undefined }, 0)
   }
 
   #serve(): void {
@@ -213,7 +214,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       if (next === undefined || next instanceof MeshError) this.#settle(lease)
       else {
         loop.held = lease
-        if (item.feed === this.feed) this.position = item.place
+        if (item.feed === this.feed) this.position = item.offset
         if (attempts > 1) this.#stats.redelivered++
         else this.#stats.delivered++
       }
@@ -232,7 +233,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #settle(lease: Lease<Item>): void {
     this.#queue.acknowledge(lease)
     const { item } = lease
-    if (item.place !== undefined) item.feed?.settled(item.place, 'gap' in item ? undefined : item.bytes.length)
+    if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? undefined : item.bytes.length)
     this.#shedding.settled()
     this.#relieve()
   }

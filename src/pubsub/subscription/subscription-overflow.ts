@@ -24,7 +24,7 @@ export interface SubscriptionOverflowComponents {
   /** Returns undefined if the node has no data folder. */
   spills: () => SpillFolders | undefined
   knows: (agent: string) => boolean
-  atMostOnce: Pick<AtMostOnce, 'post'>
+  delivery: Pick<AtMostOnce, 'post'>
   protect: Protect
   unsealing: () => Pick<Unsealer, 'concerns' | 'open'>
 }
@@ -33,7 +33,7 @@ export interface SubscriptionOverflowComponents {
 const MAX_CACHED_AGENTS = 1_024
 
 export function subscriptionOverflow(components: SubscriptionOverflowComponents): SubscriptionOverflow {
-  const { self, lineage, limits, clock, counters, spills, knows, atMostOnce, protect, unsealing } = components
+  const { self, lineage, limits, clock, counters, spills, knows, delivery, protect, unsealing } = components
   const templates = new Map<string, Templates>()
   const templatesOf = (owner: string): Templates => {
     let own = templates.get(owner)
@@ -54,7 +54,7 @@ export function subscriptionOverflow(components: SubscriptionOverflowComponents)
       const options = { type: message.type, subject: topic, delivery: 'at-most-once' } as const
       // Keep the protection that the publication had.
       const template = templatesOf(owner).for(target, { ...options, ...optionsFor(message.security ?? {}) })
-      atMostOnce.post(template, message.data, redirectOverrides(message, template.peer, clock.now())).catch(dropped)
+      delivery.post(template, message.data, redirectOverrides(message, template.peer, clock.now())).catch(dropped)
     }
     if (unsealing().concerns(message)) {
       const opened = unsealing().open(message as WireMessage, owner, authorOf(message.source))

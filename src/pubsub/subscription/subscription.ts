@@ -90,7 +90,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   /** Whether it is applying backpressure. */
-  get pressing(): boolean {
+  get appliesBackpressure(): boolean {
     return this.#rules.backpressure && this.#queue.pressed && !this.#overrun
   }
 
@@ -122,15 +122,15 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
 
   gapOrdered(): void {}
 
-  /** Queues a message. `bytes` are shared and immutable. `pressing` says whether the publisher can be slowed. */
-  offer(publisher: string, topic: string, bytes: Uint8Array, pressing = true): void {
+  /** Queues a message. `bytes` are shared and immutable. `isRemote` says whether link credit can slow the publisher. */
+  offer(publisher: string, topic: string, bytes: Uint8Array, isRemote = true): void {
     if (this.#closed) return
     this.#stats.received++
     const publication = { publisher, topic, bytes }
-    if (!this.#messageFilter.refuses(publication)) this.#receive(publication, pressing)
+    if (!this.#messageFilter.refuses(publication)) this.#receive(publication, isRemote)
   }
 
-  #receive(publication: Publication, pressing: boolean): void {
+  #receive(publication: Publication, isRemote: boolean): void {
     const { publisher, topic, bytes } = publication
     const message = this.#messageFilter.admit(publication)
     if (message === false) return
@@ -140,7 +140,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
       if (next !== undefined) this.#waiting.answer(next)
       return
     }
-    if (this.#rules.backpressure) this.#admit(publisher, item, pressing)
+    if (this.#rules.backpressure) this.#admit(publisher, item, isRemote)
     else if (this.#spill?.active || !this.#queue.push(item, bytes.length)) this.#exceed(item)
   }
 
@@ -188,11 +188,11 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     }
   }
 
-  #admit(publisher: string, item: Queued, pressing: boolean): void {
+  #admit(publisher: string, item: Queued, isRemote: boolean): void {
     const { length } = item.bytes
     const taken = this.#parked.length === 0 && this.#queue.push(item, length)
     if (!taken && (this.#overrun || !this.#parked.push(item, length))) this.#drop('rejected', length)
-    if (pressing && this.pressing) this.#components.pressure.press(publisher, this)
+    if (isRemote && this.appliesBackpressure) this.#components.pressure.press(publisher, this)
   }
 
   #drop(reason: string, bytes: number): void {

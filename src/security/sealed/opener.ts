@@ -53,7 +53,7 @@ export class Opener {
    */
   async open(message: WireMessage, reader: string, author: Author): Promise<void> {
     const said = statedBy(message)
-    const { time, signature, seal } = decodeProtection(message.said?.proof ?? EMPTY)
+    const { time, signature, seal } = decodeProtection(message.declaredSecurity?.proof ?? EMPTY)
     const certificate = signature && (await this.#verify(said, signature, time, author))
     if (seal !== undefined) await this.#unseal(message, said, seal, time, reader, author)
     const isHidden = seal !== undefined && seal.tag === undefined
@@ -75,7 +75,7 @@ export class Opener {
 
   /** Decrypts in place a message that this host has encrypted. Any other message is left as it is. */
   reveal(message: WireMessage, { peer, agent }: Author): void {
-    const proof = message.said?.proof
+    const proof = message.declaredSecurity?.proof
     if (proof === undefined) return
     const { time, seal } = decodeProtection(proof)
     if (seal === undefined || seal.tag !== undefined) return

@@ -30,7 +30,10 @@ export class Unsealer {
 
   /** Whether the message needs opening or a policy check. */
   concerns(message: Message): boolean {
-    return !this.#components.policy.empty || (message instanceof WireMessage && message.said?.proof !== undefined)
+    return (
+      !this.#components.policy.empty ||
+      (message instanceof WireMessage && message.declaredSecurity?.proof !== undefined)
+    )
   }
 
   /** Decrypts one of this node's own publications in place, for its dead letter. */
@@ -42,7 +45,7 @@ export class Unsealer {
   prefetch(peer: string, unread: Iterable<[reader: string, message: Message]>): Promise<unknown> {
     const pending = [...this.#opening].flatMap(([opening, publisher]) => (publisher === peer ? [opening] : []))
     for (const [reader, message] of unread) {
-      if (!(message instanceof WireMessage) || message.said?.proof === undefined) continue
+      if (!(message instanceof WireMessage) || message.declaredSecurity?.proof === undefined) continue
       pending.push(this.#open(message, reader, { peer, agent: agentOf(message.source) }))
     }
     return Promise.allSettled(pending)
@@ -60,7 +63,7 @@ export class Unsealer {
   async open(message: WireMessage, reader: string, author: Author): Promise<MeshError | undefined> {
     const { policy, refused } = this.#components
     try {
-      if (message.said?.proof !== undefined) await this.#open(message, reader, author)
+      if (message.declaredSecurity?.proof !== undefined) await this.#open(message, reader, author)
       const lacks = policy.demands(message.type, message.routing?.topic ?? '') & ~(message.proven?.protection ?? 0)
       if (lacks === 0) return undefined
       throw new MeshError(

@@ -26,7 +26,7 @@ class Host {
   readonly #sink = {
     push: (effect: CausalEffect<string>) => {
       this.effects.push(effect)
-      if (effect.kind === 'hand') this.handed.push(effect.item)
+      if (effect.kind === 'deliver') this.handed.push(effect.item)
     }
   }
 
@@ -113,7 +113,7 @@ describe('causal order', () => {
     assert.deepEqual([c.handed, c.order.arrivals.waiting], [[], 1])
     c.get('a', toC, 'before')
     assert.deepEqual(c.handed, ['before', 'after'])
-    assert.deepEqual(c.said('hand')[0]!.waited, { a: 1 })
+    assert.deepEqual(c.said('deliver')[0]!.waited, { a: 1 })
   })
 
   it('reports a gap and resumes sending when hosts do not confirm', () => {
@@ -183,15 +183,15 @@ describe('causal order', () => {
     const after = b.send('c')
     const [once, atLeast, both] = [
       wanting(DestinationKind.topic, DestinationKind.both),
-      wanting(DestinationKind.assured),
-      wanting(DestinationKind.topic, DestinationKind.both, DestinationKind.assured)
+      wanting(DestinationKind.reliable),
+      wanting(DestinationKind.topic, DestinationKind.both, DestinationKind.reliable)
     ]
     for (const c of [once, atLeast, both]) c.get('b', after, 'after')
     once.getPublication('a', 'news', news, 'linked')
     assert.deepEqual(once.handed, ['linked', 'after'])
-    atLeast.getPublication('a', 'news', news, 'assured', DeliveryPath.assured)
+    atLeast.getPublication('a', 'news', news, 'assured', DeliveryPath.reliable)
     assert.deepEqual(atLeast.handed, ['assured', 'after'])
-    both.getPublication('a', 'news', news, 'assured', DeliveryPath.assured)
+    both.getPublication('a', 'news', news, 'assured', DeliveryPath.reliable)
     assert.deepEqual(both.handed, ['assured'])
     both.getPublication('a', 'news', news, 'linked')
     assert.deepEqual(both.handed, ['assured', 'linked', 'after'])
@@ -205,7 +205,7 @@ describe('causal order', () => {
     d.get('b', b.send('d'), 'to d')
     const told = b.order.sending.past.entries.map(({ producer }) => producer)
     assert.deepEqual(told.sort(), ['a', 'b', 'b'])
-    b.getPublication('a', 'news', news, 'news', DeliveryPath.assured)
+    b.getPublication('a', 'news', news, 'news', DeliveryPath.reliable)
     b.publish('news', ['d'], ['d'])
     assert.ok(!b.order.sending.past.entries.some(({ producer }) => producer === 'a'))
   })
@@ -239,9 +239,9 @@ describe('causal order', () => {
     const [b, c] = [new Host('b'), new Host('c')]
     let unreceived = 1
     const a = new Host('a', { retained: () => true, unreceived: () => unreceived })
-    b.getPublication('a', 'news', a.publish('news', [], ['b']), 'news', DeliveryPath.assured)
+    b.getPublication('a', 'news', a.publish('news', [], ['b']), 'news', DeliveryPath.reliable)
     a.publish('sport', [], ['c'])
-    c.getPublication('b', 'sport', b.publish('sport', [], ['c']), 'after', DeliveryPath.assured)
+    c.getPublication('b', 'sport', b.publish('sport', [], ['c']), 'after', DeliveryPath.reliable)
     c.pass(100)
     const { missing } = c.said('missing')[0]!
     a.handle({ kind: 'missing', peer: 'c', missing })
@@ -261,11 +261,11 @@ describe('causal order', () => {
     const free = [a.publish('sport', [], ['c']), a.publish('sport', [], ['c'])]
     assert.equal(decodeStamp(free[0]!).stamp.count, 0)
     for (const [i, stamp] of [...waiting, free[0]!].entries()) {
-      c.getPublication('a', 'sport', stamp, `${i + 1}`, DeliveryPath.assured)
+      c.getPublication('a', 'sport', stamp, `${i + 1}`, DeliveryPath.reliable)
     }
     assert.deepEqual(c.handed, [])
     c.getPublication('b', 'news', awaited, 'awaited')
-    c.getPublication('a', 'sport', free[1]!, '4', DeliveryPath.assured)
+    c.getPublication('a', 'sport', free[1]!, '4', DeliveryPath.reliable)
     assert.deepEqual([c.handed, c.said('late')], [['awaited', '1', '2', '3', '4'], []])
   })
 
@@ -277,7 +277,7 @@ describe('causal order', () => {
     for (const peer of ['b', 'c']) a.handle({ kind: 'gone', peer })
     const free = a.publish('sport', [], ['c'])
     const last = a.publish('sport', [], ['c'])
-    for (const stamp of [waiting, last, free]) c.getPublication('a', 'sport', stamp, 'held', DeliveryPath.assured)
+    for (const stamp of [waiting, last, free]) c.getPublication('a', 'sport', stamp, 'held', DeliveryPath.reliable)
     assert.deepEqual([c.handed, c.order.arrivals.waiting], [[], 3])
   })
 

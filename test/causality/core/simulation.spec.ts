@@ -5,9 +5,9 @@ import { World } from './world.ts'
 
 function anyKind(random: () => number, wide: number): DestinationKind {
   const rng = random()
-  if (rng < wide) return rng < wide / 2 ? DestinationKind.wideBoth : DestinationKind.wide
+  if (rng < wide) return rng < wide / 2 ? DestinationKind.broadcastBoth : DestinationKind.broadcast
   if (random() < 0.3) return DestinationKind.both
-  return random() < 0.4 ? DestinationKind.assured : DestinationKind.topic
+  return random() < 0.4 ? DestinationKind.reliable : DestinationKind.topic
 }
 
 function traffic(world: World, random: () => number, messages: number, pace: number, wide: number): void {

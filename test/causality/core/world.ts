@@ -7,7 +7,7 @@ import {
   DeliveryPath,
   DestinationKind,
   deliveryPathOf,
-  isTwofold,
+  isDualPath,
   MAX_ENTRIES
 } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../../protocols/causality/messages.ts'
@@ -118,7 +118,7 @@ export class World {
         order: new CausalOrder<Packet>({
           self: name,
           epoch: 1,
-          wants: (kind, topic) => (kind === DestinationKind.assured ? host.reliable : host.topics).has(topic),
+          wants: (kind, topic) => (kind === DestinationKind.reliable ? host.reliable : host.topics).has(topic),
           alive: (peer) => !this.#byName.get(peer)!.down,
           retained: (peer) => (host.untaken.get(peer) ?? 0) > 0,
           unreceived: (peer) => host.unreceived.get(peer)?.[0] ?? Number.POSITIVE_INFINITY
@@ -238,16 +238,16 @@ export class World {
       if (from.down) return
       const { sending } = from.order
       const others = this.hosts.filter((host) => host !== from && !host.down)
-      const reliable = kind === DestinationKind.assured || isTwofold(kind)
+      const reliable = kind === DestinationKind.reliable || isDualPath(kind)
       const ways = new Map<DeliveryPath, Host[]>()
-      if (kind !== DestinationKind.assured)
+      if (kind !== DestinationKind.reliable)
         ways.set(
           deliveryPathOf(kind),
           others.filter(({ topics }) => topics.has(topic))
         )
       if (reliable)
         ways.set(
-          DeliveryPath.assured,
+          DeliveryPath.reliable,
           others.filter((host) => host.reliable.has(topic))
         )
       const event = this.#record(from, [from.name, ...[...ways.values()].flat().map(({ name }) => name)], true)
@@ -257,8 +257,8 @@ export class World {
       this.#count(block.length)
       const by = (way: DeliveryPath) =>
         (ways.get(way) ?? []).map(({ name }) => sending.destination(DestinationKind.host, name))
-      const once = kind === DestinationKind.assured ? [] : by(deliveryPathOf(kind))
-      sending.published(sending.destination(kind, topic), once, by(DeliveryPath.assured), this.#now)
+      const once = kind === DestinationKind.reliable ? [] : by(deliveryPathOf(kind))
+      sending.published(sending.destination(kind, topic), once, by(DeliveryPath.reliable), this.#now)
       for (const [way, hosts] of ways) {
         for (const to of hosts) this.#copy(from, to, way, { kind, way, topic, producer: from.name }, event, block)
       }
@@ -267,7 +267,7 @@ export class World {
 
   /** Gossip reorders and loses messages. The reliable stream repairs its losses slowly. */
   #copy(from: Host, to: Host, way: DeliveryPath, source: PublicationSource, event: Event, block: Uint8Array): void {
-    const reliable = way === DeliveryPath.assured
+    const reliable = way === DeliveryPath.reliable
     if (reliable) from.untaken.set(to.name, (from.untaken.get(to.name) ?? 0) + 1)
     const take = (): void => void from.untaken.set(to.name, from.untaken.get(to.name)! - 1)
     const packet = { event, way, to: to.name, acknowledge: reliable ? take : undefined }
@@ -338,7 +338,7 @@ export class World {
 
   #perform(host: Host, effect: CausalEffect<Packet>): void {
     switch (effect.kind) {
-      case 'hand':
+      case 'deliver':
         this.stats.waited++
         this.#hand(host, effect.item)
         break

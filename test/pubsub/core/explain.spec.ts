@@ -4,7 +4,7 @@ import type { PeerInterest } from '../../../src/pubsub/core/interest.ts'
 import { chooseRoute } from '../../../src/pubsub/core/route.ts'
 
 const CHANNEL = 7
-const LIMITS = { directFanout: 4, calm: 0.5 }
+const LIMITS = { directFanout: 4, hysteresis: 0.5 }
 
 const peer = (name: string, channels: number[] = [CHANNEL], linked = false): PeerInterest => ({
   peer: name,

@@ -84,15 +84,15 @@ describe('route', () => {
       linked,
       channels: new Set(settled ? [3] : [])
     }))
-  const limits = { directFanout: 10, calm: 0.5 }
+  const limits = { directFanout: 10, hysteresis: 0.5 }
   const choose = (interested: ReturnType<typeof peers>, before = false, partial = false) =>
     chooseRoute(interested, 3, before, partial, limits, intern)
 
   it('switches to broadcast above the fanout, with hysteresis', () => {
-    assert.equal(choose(peers(10, true)).wide, false)
-    assert.equal(choose(peers(11, true)).wide, true)
-    assert.equal(choose(peers(6, true), true).wide, true)
-    assert.equal(choose(peers(5, true), true).wide, false)
+    assert.equal(choose(peers(10, true)).broadcast, false)
+    assert.equal(choose(peers(11, true)).broadcast, true)
+    assert.equal(choose(peers(6, true), true).broadcast, true)
+    assert.equal(choose(peers(5, true), true).broadcast, false)
   })
 
   it('uses links for peers that the channel does not serve', () => {
@@ -108,8 +108,8 @@ describe('route', () => {
   })
 
   it('uses links until subscribers join the channel, and broadcasts with a partial view', () => {
-    assert.equal(choose(peers(40, false)).wide, false)
-    assert.equal(choose(peers(2, false), false, true).wide, true)
+    assert.equal(choose(peers(40, false)).broadcast, false)
+    assert.equal(choose(peers(2, false), false, true).broadcast, true)
   })
 })
 

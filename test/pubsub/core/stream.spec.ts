@@ -38,8 +38,8 @@ class Bench {
     }
   }
 
-  packet(number: number, whole = true): void {
-    this.give({ kind: 'packet', number, bytes: 100, packet: `packet ${number}`, whole })
+  packet(number: number, joined = true): void {
+    this.give({ kind: 'packet', number, bytes: 100, packet: `packet ${number}`, joined })
   }
 
   fire(): void {

@@ -13,7 +13,7 @@ export class CompletionCursor {
   }
 
   /** Records a delivery. Indexes must not decrease. */
-  handed(index: number): void {
+  delivered(index: number): void {
     this.#open.push({ index, done: false })
   }
 

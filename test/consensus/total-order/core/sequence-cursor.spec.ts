@@ -101,7 +101,7 @@ describe('a completion cursor', () => {
   it('tracks the settled prefix under any completion order', () => {
     const progress = new CompletionCursor(5)
     assert.equal(progress.position, 4)
-    for (const index of [5, 7, 7, 9]) progress.handed(index)
+    for (const index of [5, 7, 7, 9]) progress.delivered(index)
     progress.passed(12)
     progress.settled(7)
     progress.settled(9)
