@@ -8,13 +8,13 @@ import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
-import type { SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
+import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
 import type { QueueInterest } from '../core/interest.ts'
 import type { Settled } from '../core/queue-backlog.ts'
 import type { QueueDropReason, QueueGroupLimits } from '../core/queue-group.ts'
 import { QueueWorker, type QueueWorkerPorts, type Task } from '../core/queue-worker.ts'
 import { MessageFilter, type MessageFilterComponents } from '../subscription/message-filter.ts'
-import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
+import type { OrderedSubscription, Settling } from '../subscription/ordered-subscription.ts'
 import type { Publication } from '../subscription/subscription-spill.ts'
 
 export interface QueueSubscriptionComponents extends MessageFilterComponents, QueueWorkerPorts {
@@ -53,7 +53,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly owner: string
   readonly position = undefined
   readonly paced = true
-  readonly throwsOnGap = false
+  /** True for an at-least-once member. */
+  readonly throwsOnGap: boolean
   ready: Promise<void> = Promise.resolve()
   onCapacity: (() => void) | undefined
   readonly #c: QueueSubscriptionComponents
@@ -64,6 +65,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly #redelivers: boolean
   readonly #idle = new PendingReads<Message, Loop>()
   readonly #running = new Map<Loop, Run>()
+  /** Gaps that no loop has been failed with yet. Each function returns the error. */
+  readonly #gaps: (() => MeshError)[] = []
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** Set by `finish`. Resolves when the subscription has closed. */
@@ -83,7 +86,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.owner = owner
     this.#c = components
     this.#capacity = limits.maxQueue
-    this.#redelivers = delivery === 'at-least-once'
+    this.#redelivers = this.throwsOnGap = delivery === 'at-least-once'
     this.#worker = new QueueWorker(
       member,
       components.self,
@@ -156,7 +159,15 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     return false
   }
 
-  gapOrdered(): void {}
+  /** Fails one loop of an at-least-once member with the error, and then settles `offset` with `feed`. */
+  gapOrdered(gap: () => MeshError, offset?: LogOffset, feed?: Settling): void {
+    if (!this.throwsOnGap || this.signal.aborted) return
+    this.#gaps.push(() => {
+      if (offset !== undefined) feed?.settled(offset, undefined)
+      return gap()
+    })
+    this.#serve()
+  }
 
   unlinked(peer: string): void {
     this.#worker.unlinked(peer)
@@ -230,6 +241,10 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     for (let loop = this.#idle.first; loop !== undefined; loop = this.#idle.first) {
       // A loop that called `next()` twice has acknowledged the first result in advance.
       this.#settle(loop, 'done')
+      if (this.#gaps.length > 0) {
+        this.#idle.answer(this.#gaps.shift()!())
+        continue
+      }
       const task = this.#worker.start(now)
       if (task === undefined) break
       const message = this.#read(task)
