@@ -6,8 +6,9 @@ import { ByteReader, type ByteWriter } from '../envelope/bytes.ts'
 import { definitionOf } from '../envelope/header-encoder.ts'
 import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
 import type { Extra } from '../envelope/outgoing.ts'
+import { malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS } from './constants.ts'
-import { malformed, readCode, readDataOf, readMap, writeValue } from './fields.ts'
+import { readCode, readDataOf, writeValue } from './fields.ts'
 import type { Batch, Submission } from './messages.ts'
 
 const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16 } as const

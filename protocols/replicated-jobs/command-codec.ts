@@ -2,9 +2,10 @@
 
 import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { EMPTY, errorOf, isCount, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
-import { EMPTY, errorOf, isCount, malformed, readCode, readDataOf, readMap, writeValue } from './fields.ts'
+import { readCode, readDataOf, writeValue } from './fields.ts'
 import { type Command, type CommandLimits, type Section, type Setbacks, UPDATE_KINDS, type Update } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 

@@ -1,5 +1,7 @@
 /** Identifiers and limits of replicated jobs. README.md specifies the formats. */
 
+export { MAX_TEXT_BYTES } from '../paged-groups/constants.ts'
+
 export const REPLICATED_JOBS = '/phoenix/replicated-jobs/1.0.0'
 
 /** The entry of `Hello.features` by which a worker announces that it reports its runs. */
@@ -8,30 +10,14 @@ export const REPLICATED_JOBS_FEATURE = 'replicated-jobs'
 /** The name of the Raft group. */
 export const JOBS_GROUP = 'jobs'
 
-/** Frame kinds. Both use credit. */
-export const Kind = { call: 0x10, reply: 0x11 } as const
-
-/** The most bytes of a call or reply in one frame. It fits the smallest configurable frame. */
-export const FRAME_BYTES = 60_000
-
-/** The first byte of a log entry says which part of a command it holds. */
-export const Fragment = { whole: 0, first: 1, middle: 2, last: 3 } as const
-
 export const COMMAND_VERSION = 1
 
-/** Bytes of an agent name, owner, peer ID, job id or key. */
-export const MAX_TEXT_BYTES = 16_384
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
 /** The combinations of agent, type and priority that may have jobs at one time. */
 export const MAX_FLOWS = 10_000
 /** How long the leader holds a poll that has no news. */
 export const POLL_MS = 5_000
-/** Pages that one call may ask for. */
-export const MAX_PAGES = 256
-/** Characters of an error's name, code or message. The rest is cut off. */
-export const MAX_ERROR_CHARS = 4_096
-
 /** What a job, result or part of progress is charged in addition to its bytes. It bounds their number. */
 export const RECORD_OVERHEAD = 1_024
 /** The charged size of the progress of one attempt. */

@@ -253,8 +253,3 @@ export interface ListReply {
   /** Undefined at the end. */
   readonly before: readonly [row: number, sequence: number] | undefined
 }
-
-/** `leader` is a hint that comes with `ERR_NOT_LEADER`. */
-export type Reply =
-  | { readonly value: unknown }
-  | { readonly error: RemoteErrorShape; readonly leader?: string | undefined }

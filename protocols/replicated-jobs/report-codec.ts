@@ -3,8 +3,9 @@
 import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
+import { EMPTY, errorOf, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
-import { EMPTY, errorOf, malformed, readMap, readValue, writeValue } from './fields.ts'
+import { readValue, writeValue } from './fields.ts'
 import type { RunOutcome, RunReport, Value } from './messages.ts'
 
 const PHASES = ['queued', 'claiming', 'running', 'ended'] as const

@@ -1,8 +1,10 @@
 /** Builds replicated jobs: every node can submit and run them, and the control plane's members keep them. */
 
 import type { DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
-import { MeshError } from '../../protocols/errors.ts'
+import type { MeshError } from '../../protocols/errors.ts'
+import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
 import { JOBS_GROUP } from '../../protocols/replicated-jobs/constants.ts'
+import type { Call } from '../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../agent/active-handlers.ts'
 import type { JobSubmissions } from '../agent/agent-port.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
@@ -10,7 +12,7 @@ import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Clock } from '../base/ports.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
-import type { ReplicaOptions } from '../consensus/replica/types.ts'
+import { PagedClient } from '../consensus/paged/paged-client.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendingComponents, SendOverrides } from '../delivery/sender/send-policy.ts'
 import { sourceOf } from '../messaging/source.ts'
@@ -19,9 +21,7 @@ import type { Receipt } from '../messaging/types.ts'
 import { protectBy } from '../security/protection-gate.ts'
 import type { Store } from '../storage/types.ts'
 import { JobAccess, type JobAccessComponents, SCHEDULE_AGENT } from './access.ts'
-import { CallChannel, type ServeCall } from './call-channel.ts'
 import { JobsApi, type JobsApiComponents } from './client/jobs-api.ts'
-import { LeaderClient } from './client/leader-client.ts'
 import { Submitter } from './client/submitter.ts'
 import type { JobEvent } from './events.ts'
 import type { JobReplica } from './replica/job-replica.ts'
@@ -40,12 +40,6 @@ interface Components extends Omit<JobAccessComponents, 'self'> {
   emit(event: JobEvent): void
 }
 
-/** The log is in memory and holds the payloads, so it is kept shorter than that of other groups. */
-const REPLICA_OPTIONS: Partial<ReplicaOptions> = {
-  snapshotBytes: 28 * 2 ** 20,
-  snapshotFactor: 1,
-  trailingBytes: 4 * 2 ** 20
-}
 /** How long a stopping node waits for the leader to commit its last outcomes. */
 const LAST_REPORT_MS = 1_000
 const IDLE_POLL_MS = 5
@@ -54,15 +48,13 @@ const MAX_TARGETS = 1_024
 
 export class ReplicatedJobs implements JobSubmissions {
   readonly #clock: Clock
-  readonly #client: LeaderClient
+  readonly #group: PagedClient<Call, JobReplica>
   readonly #submitter: Submitter
   readonly #worker: JobWorker
   readonly #apiComponents: JobsApiComponents
   readonly #api: JobsApi
   readonly #targets = new BoundedMap<string, Template>(MAX_TARGETS)
   #lastTemplate: Template | undefined
-  #replica: JobReplica | undefined
-  #stopped = false
 
   constructor({ limits }: { limits: Limits }, components: Components) {
     const { sending, consensus, registry, handling, decoding, store, emit } = components
@@ -76,23 +68,23 @@ export class ReplicatedJobs implements JobSubmissions {
     }
     const { authority, policy, zoneOf } = components
     const access = new JobAccess({ self, authority, policy, zoneOf })
-    const open = async (): Promise<JobReplica> => {
-      const onLeader = (peer: string): void => client.follow(peer)
-      const parts = { sending, channel, locator, decoding, commandLimits, emit, onLeader }
-      const Replica = components.jobReplica ?? (await import('./replica/job-replica.ts')).JobReplica
-      this.#replica = new Replica({ ...parts, store: store(), access })
-      if (this.#stopped) this.#replica.stop()
-      return this.#replica
-    }
-    const companion = consensus.addCompanion({ name: JOBS_GROUP, options: REPLICA_OPTIONS, open })
-    const locator = { ...companion, admits: (peer: string): boolean => access.mayVote(peer) && companion.admits(peer) }
-    const serve: ServeCall = async (peer, call, body, isWanted) => {
-      if (call.op === 'resync') return locator.admits(peer) ? this.#worker.resync(peer, call.epoch) : undefined
-      if (this.#replica !== undefined) return this.#replica.serve(peer, call, body, isWanted)
-      throw new MeshError('ERR_NOT_LEADER', 'This node keeps no replicated jobs.')
-    }
-    const channel = new CallChannel({ self, clock, links, limits, serve })
-    const client = (this.#client = new LeaderClient({ clock, channel, locator }))
+    this.#group = new PagedClient<Call, JobReplica>({
+      name: JOBS_GROUP,
+      protocol: JOB_CALLS,
+      self,
+      clock,
+      links,
+      limits,
+      consensus,
+      store,
+      mayVote: (peer) => access.mayVote(peer),
+      openMember: async (member) => {
+        const Replica = components.jobReplica ?? (await import('./replica/job-replica.ts')).JobReplica
+        return new Replica({ sending, channel: this.#group.channel, decoding, commandLimits, emit, access }, member)
+      },
+      serveOutside: (peer, call) => (call.op === 'resync' ? this.#worker.resync(peer, call.epoch) : undefined)
+    })
+    const { leader: client, locator } = this.#group
     this.#clock = clock
     const templates = (): Templates =>
       new Templates(
@@ -120,7 +112,7 @@ export class ReplicatedJobs implements JobSubmissions {
 
   /** The number of jobs by agent and state, if this node leads the group. */
   counts(): JobCounts[] | undefined {
-    return this.#replica?.counts()
+    return this.#group.member?.leadership?.queries.counts()
   }
 
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt> {
@@ -153,13 +145,11 @@ export class ReplicatedJobs implements JobSubmissions {
   async stop(reason: MeshError): Promise<void> {
     const clock = this.#clock
     const deadline = clock.monotonic() + LAST_REPORT_MS
-    this.#stopped = true
     this.#submitter.stop()
     this.#worker.interrupt(reason)
     while (this.#worker.busy && clock.monotonic() < deadline)
       await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
     this.#worker.stop()
-    this.#client.stop()
-    this.#replica?.stop()
+    this.#group.stop()
   }
 }

@@ -2,12 +2,13 @@ import assert from 'node:assert/strict'
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { ByteWriter } from '../../protocols/envelope/bytes.ts'
 import { writeBatch } from '../../protocols/replicated-jobs/batch-codec.ts'
+import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
 import { Admission, MAX_FLOWS, MAX_ITEMS, Verdict } from '../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
 import type { Call, ReportReply } from '../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../protocols/replicated-jobs/report-codec.ts'
+import { CallChannel } from '../../src/consensus/paged/call-channel.ts'
 import { type Agent, createNode, type Node } from '../../src/index.ts'
-import { CallChannel } from '../../src/jobs/call-channel.ts'
 import { Templates } from '../../src/messaging/templates.ts'
 import { collect, REPLICATED } from '../jobs/kit.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -66,9 +67,10 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     const { links, clock, config } = attacker.services
     const outbound = {
       to: links.to.bind(links),
-      register: (handler: object) => links.register(Object.assign(handler as CallChannel, { lanes: [] }))
+      register: (handler: object) => links.register(Object.assign(handler as CallChannel<Call>, { lanes: [] }))
     }
     const channel = new CallChannel({
+      protocol: JOB_CALLS,
       self: attacker.peer,
       clock,
       limits: config.limits,

@@ -1,16 +1,12 @@
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
-import {
-  decodePiece,
-  decodeReply,
-  encodeCall,
-  encodePiece,
-  encodeReply
-} from '../../protocols/replicated-jobs/call-codec.ts'
-import { FRAME_BYTES, Kind, MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../protocols/replicated-jobs/constants.ts'
+import { decodePiece, decodeReply, encodeCall, encodePiece, encodeReply } from '../../protocols/paged-groups/codec.ts'
+import { FRAME_BYTES, Kind } from '../../protocols/paged-groups/constants.ts'
+import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
+import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
 import type { Clock } from '../../src/base/ports.ts'
-import { CallChannel, type ServeCall } from '../../src/jobs/call-channel.ts'
+import { CallChannel, type ServeCall } from '../../src/consensus/paged/call-channel.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { DataBudget, MAX_PINNED_BYTES } from '../../src/jobs/leader/data-budget.ts'
 import type { Link } from '../../src/links/types.ts'
@@ -25,7 +21,7 @@ const POLL = encodePiece({
 const never = (): Promise<never> => new Promise(() => {})
 
 /** A voter's channel on links that record what it sends. Its timers fire only in `expire`. */
-function voter(serve: ServeCall) {
+function voter(serve: ServeCall<unknown>) {
   const timers = new Set<() => void>()
   const after: Clock['after'] = (_, fire) => {
     timers.add(fire)
@@ -44,6 +40,7 @@ function voter(serve: ServeCall) {
   const outbound = linkTo('worker', { direction: 'outbound' })
   const links = { register: () => {}, to: () => outbound }
   const channel = new CallChannel({
+    protocol: JOB_CALLS,
     self: 'voter',
     clock,
     links,

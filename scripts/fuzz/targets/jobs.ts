@@ -2,16 +2,16 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
-import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import {
   decodeCall,
   decodePiece,
   decodeReply,
   encodeCall,
   encodePiece,
-  encodeReply,
-  splitBatches
-} from '../../../protocols/replicated-jobs/call-codec.ts'
+  encodeReply
+} from '../../../protocols/paged-groups/codec.ts'
+import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
+import { JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { type Batch, type Section, UPDATE_KINDS } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
@@ -84,7 +84,7 @@ export const jobs: readonly Target[] = [
   }),
   target({
     name: 'job call',
-    read: decodeCall,
+    read: (bytes) => decodeCall(JOB_CALLS, bytes),
     inputs: [
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false }, Uint8Array.of(0)),
       encodeCall({ op: 'list', agent: 'worker', state: 'failed', before: [1, 2], caller: 'x' }),

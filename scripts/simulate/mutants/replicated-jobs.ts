@@ -23,14 +23,14 @@ const losses: readonly Mutant[] = [
   {
     ...JOBS,
     name: 'a snapshot does not wait for its pages',
-    file: 'src/jobs/replica/page-store.ts',
+    file: 'src/consensus/paged/page-store.ts',
     find: 'const pages = [...this.#unsaved.keys()]',
     replace: 'const pages = []'
   },
   {
     ...JOBS,
     name: 'a replica does not copy the pages of an installed snapshot',
-    file: 'src/jobs/replica/page-repair.ts',
+    file: 'src/consensus/paged/page-repair.ts',
     find: 'const all = [...missing].sort((a, b) => b - a)',
     replace: 'const all = []; missing.clear()'
   },

@@ -18,6 +18,7 @@ import { invalidOption } from '../../base/core/option-errors.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import { checkObject } from '../../consensus/options.ts'
+import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { checkWait, checkWaitKeys, isCount } from '../../messaging/options.ts'
 import type { Templates } from '../../messaging/templates.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
@@ -36,11 +37,10 @@ import type {
   ScheduleRecord,
   WatchJobOptions
 } from '../types.ts'
-import { DEFAULT_TIMEOUT_MS, type LeaderClient } from './leader-client.ts'
 
 export interface JobsApiComponents {
   readonly clock: Clock
-  readonly client: LeaderClient
+  readonly client: LeaderClient<Call>
   readonly decoding: DecodeLimit
   readonly messageBytes: number
   /** Resolves the send options of a schedule's job. */

@@ -8,10 +8,11 @@ import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
 import { writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { Admission, MAX_FLOWS, MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Submission } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, Submission } from '../../../protocols/replicated-jobs/messages.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { stoppedError } from '../../delivery/failures.ts'
 import type { Schedule } from '../../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../../delivery/sender/send-policy.ts'
@@ -21,7 +22,6 @@ import type { Receipt } from '../../messaging/types.ts'
 import type { Admissions } from '../leader/intake.ts'
 import { encodeValue, timeOf } from '../values.ts'
 import { type AwaitJob, JobReceipt } from './job-receipt.ts'
-import { DEFAULT_TIMEOUT_MS, type LeaderClient } from './leader-client.ts'
 
 /** A call is closed at about this size. */
 const CALL_BYTES = 120_000
@@ -37,7 +37,7 @@ export interface SubmitterComponents {
   readonly clock: Clock
   readonly limits: Pick<Limits, 'messageBytes' | 'outboxMessages'>
   readonly messageBuilder: MessageBuilder
-  readonly client: LeaderClient
+  readonly client: LeaderClient<Call>
   readonly awaitJob: AwaitJob
 }
 

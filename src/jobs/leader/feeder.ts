@@ -8,7 +8,7 @@ import type { JobEvent } from '../events.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import type { Occupancy } from './job-send.ts'
-import type { Proposer } from './proposer.ts'
+import type { JobProposer } from './proposer.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 /** The loaded jobs that have not started: of one flow, and of all flows together. Each flow gets the minimum. */
@@ -23,7 +23,7 @@ const UNREADABLE_RETRY_MS = 5_000
 export interface FeederComponents {
   readonly clock: Clock
   readonly state: JobState
-  readonly proposer: Proposer
+  readonly proposer: JobProposer
   readonly roster: WorkerRoster
   readonly dispatcher: JobDispatcher
   emit(event: JobEvent): void

@@ -6,21 +6,21 @@ import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { checkPayload } from '../../../protocols/envelope/read-data.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { malformed } from '../../../protocols/paged-groups/fields.ts'
 import { decodeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { Admission, MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import { malformed } from '../../../protocols/replicated-jobs/fields.ts'
 import type { Batch, Submission, Submitter, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
 import type { JobAccess } from '../access.ts'
 import { NONE } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
-import type { Proposer } from './proposer.ts'
+import type { JobProposer } from './proposer.ts'
 
 export interface IntakeComponents {
   readonly state: JobState
-  readonly proposer: Proposer
+  readonly proposer: JobProposer
   readonly access: JobAccess
   readonly decoding: DecodeLimit
   readonly messageBytes: number

@@ -1,7 +1,8 @@
 /** Runs the attempts of the jobs that the leader has loaded, and records what comes of them. */
 
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
-import { boundedError, EMPTY, NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
@@ -13,13 +14,13 @@ import type { JobEvent } from '../events.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, type JobTemplates, type Occupancy } from './job-send.ts'
-import type { Proposer } from './proposer.ts'
+import type { JobProposer } from './proposer.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 export interface JobDispatcherComponents {
   readonly sending: SendingComponents
   readonly state: JobState
-  readonly proposer: Proposer
+  readonly proposer: JobProposer
   readonly templates: JobTemplates
   readonly roster: WorkerRoster
   emit(event: JobEvent): void

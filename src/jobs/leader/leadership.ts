@@ -4,10 +4,10 @@ import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Call, CommandLimits, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
+import type { CallChannel } from '../../consensus/paged/call-channel.ts'
 import type { Replica } from '../../consensus/replica/replica.ts'
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import type { JobAccess } from '../access.ts'
-import type { CallChannel } from '../call-channel.ts'
 import { type Flow, STATE_OF, type TableObserver } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { JobEvent } from '../events.ts'
@@ -18,14 +18,14 @@ import { Feeder } from './feeder.ts'
 import { Intake } from './intake.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
 import { JobTemplates } from './job-send.ts'
-import type { Proposer } from './proposer.ts'
+import type { JobProposer } from './proposer.ts'
 import { Queries } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
 import { WorkerRoster } from './worker-roster.ts'
 
 export interface LeadershipComponents {
   readonly sending: SendingComponents
-  readonly channel: CallChannel
+  readonly channel: CallChannel<Call>
   readonly access: JobAccess
   readonly decoding: DecodeLimit
   readonly commandLimits: CommandLimits
@@ -53,7 +53,7 @@ export class Leadership implements TableObserver {
   readonly #components: LeadershipComponents
   readonly #replica: Replica
   readonly #state: JobState
-  readonly #proposer: Proposer
+  readonly #proposer: JobProposer
   readonly #roster: WorkerRoster
   readonly #dispatcher: JobDispatcher
   readonly #feeder: Feeder
@@ -68,7 +68,13 @@ export class Leadership implements TableObserver {
   #evictAt = 0
   #stopped = false
 
-  constructor(components: LeadershipComponents, replica: Replica, state: JobState, proposer: Proposer, epoch: number) {
+  constructor(
+    components: LeadershipComponents,
+    replica: Replica,
+    state: JobState,
+    proposer: JobProposer,
+    epoch: number
+  ) {
     const { sending, channel, access, decoding, emit } = components
     const { self, clock, limits } = sending
     this.#epoch = epoch

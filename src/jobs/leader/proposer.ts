@@ -1,175 +1,28 @@
-/** Gathers the leader's changes into commands and proposes them. */
+/** Gathers the leader's changes of jobs into commands. */
 
 import { encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { Fragment } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
-import type { Clock } from '../../base/ports.ts'
-import type { Replica } from '../../consensus/replica/replica.ts'
+import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 
-/** A command is closed at about this size, since reading one job reads its whole page. */
-const PAGE_BYTES = 131_072
-/** While this many commands are being replicated, the next one keeps growing. */
-const MAX_IN_FLIGHT = 2
-/** The bytes given to Raft at a time, well below its own limit. */
-const MAX_PROPOSED_BYTES = 8 * 2 ** 20
-/** Beyond this, the leader takes no more submissions or reports until some are committed. */
-const MAX_PENDING_BYTES = 32 * 2 ** 20
-/** The estimated size of a section without its values. */
-const SECTION_BYTES = 64
+export class JobProposer extends Proposer<Section> {
+  readonly #limits: CommandLimits
 
-export interface ProposerComponents {
-  readonly clock: Clock
-  readonly replica: Pick<Replica, 'propose'>
-  readonly limits: CommandLimits
-  /** The largest log entry. */
-  readonly entryBytes: number
-  /** A command was not committed, or may not have been. The proposer has stopped. */
-  failed(): void
-}
-
-/** `results` are those of `JobTable.apply`. */
-export interface Applied {
-  readonly index: number
-  readonly results: Uint8Array
-}
-
-interface PendingCommand extends PromiseWithResolvers<Applied> {
-  readonly sections: Section[]
-  items: number
-  bytes: number
-}
-
-/** Invariant: commands are applied in the order of their changes, and none is applied after one that has failed. */
-export class Proposer {
-  readonly #components: ProposerComponents
-  /** The commands that Raft does not have yet. Only the last takes more sections. */
-  readonly #queue: PendingCommand[] = []
-  #last: PendingCommand | undefined
-  #inFlight = 0
-  #pendingBytes = 0
-  #scheduled = false
-  #proposing = false
-  #stopReason: unknown
-
-  constructor(components: ProposerComponents) {
-    this.#components = components
-  }
-
-  get full(): boolean {
-    return this.#pendingBytes > MAX_PENDING_BYTES
-  }
-
-  /** Resolves once everything added so far is applied. */
-  get committed(): Promise<Applied> {
-    return (this.#last ?? this.#open()).promise
+  constructor(limits: CommandLimits, components: ProposerComponents) {
+    super(components)
+    this.#limits = limits
   }
 
   add(change: Change): number {
-    if (change.kind === 'schedule') return this.#add(change, 1, change.definition?.job.length ?? 0)
-    return this.#add(change, 1, 'data' in change ? change.data.length : 0)
+    if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
+    return this.addSection(change, 1, 'data' in change ? change.data.length : 0)
   }
 
   /** Returns the index of the first job in the results of `committed`. */
   addBatch({ owner, zone }: Submitter, batch: Uint8Array, jobs: number, tick?: Tick): number {
-    return this.#add({ kind: 'batch', owner, zone, batch, tick }, jobs, batch.length)
+    return this.addSection({ kind: 'batch', owner, zone, batch, tick }, jobs, batch.length)
   }
 
-  /** Proposes a command even without changes, so that the table sees the time. */
-  tick(): Promise<Applied> {
-    return this.#open().promise
+  protected encode(time: number, sections: readonly Section[], size: number): Uint8Array {
+    return encodeCommand(time, this.#limits, sections, size)
   }
-
-  #add(section: Section, items: number, bytes: number): number {
-    const command = this.#open(bytes)
-    command.sections.push(section)
-    command.items += items
-    command.bytes += bytes + SECTION_BYTES
-    this.#pendingBytes += bytes + SECTION_BYTES
-    return command.items - items
-  }
-
-  #open(bytes = 0): PendingCommand {
-    const open = this.#queue.at(-1)
-    if (open !== undefined && open.bytes + bytes <= PAGE_BYTES) return open
-    const command = (this.#last = { ...Promise.withResolvers<Applied>(), sections: [], items: 0, bytes: 0 })
-    command.promise.catch(() => {})
-    if (this.#stopReason === undefined) this.#queue.push(command)
-    else command.reject(this.#stopReason)
-    this.#schedule()
-    return command
-  }
-
-  #schedule(): void {
-    if (this.#scheduled || this.#queue.length === 0) return
-    this.#scheduled = true
-    this.#components.clock.endOfTurn(() => {
-      this.#scheduled = false
-      void this.#proposeQueued()
-    })
-  }
-
-  async #proposeQueued(): Promise<void> {
-    if (this.#proposing) return
-    this.#proposing = true
-    while (this.#queue.length > (this.#inFlight < MAX_IN_FLIGHT ? 0 : 1)) {
-      const rest = this.#propose(this.#queue.shift()!)
-      if (rest !== undefined) await rest
-    }
-    this.#proposing = false
-  }
-
-  /** Returns a promise if the command is so large that later ones must wait until Raft has all of it. */
-  #propose(command: PendingCommand): Promise<void> | undefined {
-    const { clock, limits, entryBytes } = this.#components
-    const bytes = encodeCommand(Math.floor(clock.now()), limits, command.sections, command.bytes + 256)
-    this.#inFlight++
-    const proposed = this.#proposeEntries(bytes, command)
-    return bytes.length > Math.max(entryBytes, MAX_PROPOSED_BYTES) ? proposed : undefined
-  }
-
-  async #proposeEntries(bytes: Uint8Array, command: PendingCommand): Promise<void> {
-    const { replica, entryBytes } = this.#components
-    const step = entryBytes - 1
-    try {
-      for (let at = 0, waitAt = MAX_PROPOSED_BYTES; at < bytes.length; at += step) {
-        if (this.#stopReason !== undefined) throw this.#stopReason
-        const isLast = at + step >= bytes.length
-        const proposal = replica.propose(entryOf(bytes.subarray(at, at + step), at === 0, isLast))
-        if (isLast) {
-          const { index, outcome } = await proposal
-          command.resolve({ index, results: (outcome as { value: Uint8Array }).value })
-        } else if (at < waitAt) proposal.catch((error: unknown) => this.#fail(error))
-        else {
-          waitAt += MAX_PROPOSED_BYTES
-          await proposal
-        }
-      }
-    } catch (error) {
-      command.reject(error)
-      this.#fail(error)
-    }
-    this.#inFlight--
-    this.#pendingBytes -= command.bytes
-    command.sections.length = 0
-    this.#schedule()
-  }
-
-  #fail(error: unknown): void {
-    if (this.#stopReason !== undefined) return
-    this.stop(error)
-    this.#components.failed()
-  }
-
-  stop(reason: unknown): void {
-    this.#stopReason ??= reason
-    for (const command of this.#queue.splice(0)) command.reject(reason)
-  }
-}
-
-function entryOf(part: Uint8Array, isFirst: boolean, isLast: boolean): Uint8Array {
-  const entry = Buffer.allocUnsafe(part.length + 1)
-  if (isFirst) entry[0] = isLast ? Fragment.whole : Fragment.first
-  else entry[0] = isLast ? Fragment.last : Fragment.middle
-  entry.set(part, 1)
-  return entry
 }

@@ -12,11 +12,11 @@ import {
   type WireRecord,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import { type JobAccess, type MayRead, READS_ALL } from '../access.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
-import { Limiter } from '../limiter.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import type { JobCounts } from '../types.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'

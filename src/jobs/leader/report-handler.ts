@@ -11,7 +11,7 @@ import { NONE, Status } from '../core/rows.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
-import type { Proposer } from './proposer.ts'
+import type { JobProposer } from './proposer.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 const MAX_WORKERS = 65_536
@@ -21,7 +21,7 @@ const FORBIDDEN = -2
 export interface ReportHandlerComponents {
   readonly epoch: number
   readonly state: JobState
-  readonly proposer: Proposer
+  readonly proposer: JobProposer
   readonly roster: WorkerRoster
   readonly dispatcher: JobDispatcher
   readonly access: JobAccess

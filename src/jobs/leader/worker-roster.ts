@@ -4,7 +4,7 @@ import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { REPLICATED_JOBS_FEATURE } from '../../../protocols/replicated-jobs/constants.ts'
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import type { JobTable } from '../core/job-table.ts'
-import type { Proposer } from './proposer.ts'
+import type { JobProposer } from './proposer.ts'
 
 /** How often silent workers are asked again. */
 const RESYNC_MS = 250
@@ -14,7 +14,7 @@ const SWEEP_MS = 1_000
 export interface WorkerRosterComponents {
   readonly sending: Pick<SendingComponents, 'self' | 'clock' | 'links' | 'pointToPoint' | 'foreign' | 'router'>
   readonly table: JobTable
-  readonly proposer: Proposer
+  readonly proposer: JobProposer
   /** How long a worker has to report, in ms. */
   readonly lease: number
   /** Asks the worker to report all its runs. */

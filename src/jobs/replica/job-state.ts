@@ -1,13 +1,10 @@
 /** The state machine of the jobs group, as Raft sees it. */
 
-import { MeshError } from '../../../protocols/errors.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { Fragment } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Command, SubmittedJob, Update } from '../../../protocols/replicated-jobs/messages.ts'
-import { join } from '../../consensus/core/state/snapshot.ts'
-import type { ApplyContext, Outcome, Replicated } from '../../consensus/replica/types.ts'
+import type { PageFormat } from '../../consensus/paged/page-store.ts'
+import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
 import { JobTable } from '../core/job-table.ts'
-import { PageStore, type PageStoreComponents } from './page-store.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
 
 /** What the pages say about a job. */
@@ -19,69 +16,53 @@ export interface StoredJob extends SubmittedJob {
 /** With fewer unfinished jobs, the leader is about to read what it applies. */
 const SHORT_BACKLOG = 8_192
 
-const INCOMPLETE: Outcome = { ok: true, value: undefined }
+/** The estimated memory of one decoded job or update. */
+const ITEM_BYTES = 320
 
-/** Joins the fragments of large commands, applies commands to the table and keeps them as pages. */
-export class JobState implements Replicated {
-  readonly applied = undefined
-  readonly pages: PageStore
+const FORMAT: PageFormat<Command> = {
+  prefix: 'jobs/page/',
+  subject: 'replicated jobs',
+  decode: decodeCommand,
+  overhead: ({ items }) => ITEM_BYTES * (items.length + 1)
+}
+
+/** Applies commands to the job table, and reads jobs from their pages. */
+export class JobState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new JobTable()
-  #fragments: readonly Uint8Array[] = []
-  #started = false
 
-  constructor(components: Omit<PageStoreComponents, 'isNeeded'>) {
-    this.pages = new PageStore({ ...components, isNeeded: (page) => this.table.pages.has(page) })
+  constructor(components: PagedStateComponents) {
+    super(FORMAT, components)
     this.table.onReleased = this.#release
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
 
-  /** The outcome's value is the result of `JobTable.apply`. */
-  apply(data: Uint8Array, { index }: ApplyContext): Outcome {
-    const fragment = data[0]
-    const continues = fragment === Fragment.middle || fragment === Fragment.last
-    // The leader's term ended, or its queue was full, before it had proposed the whole command.
-    if (continues && this.#fragments.length === 0) return INCOMPLETE
-    const fragments = [...(continues ? this.#fragments : []), data.subarray(1)]
-    const isComplete = fragment === Fragment.whole || fragment === Fragment.last
-    this.#fragments = isComplete ? [] : fragments
-    if (!isComplete) return INCOMPLETE
-    const bytes = fragments.length === 1 ? fragments[0]! : join(fragments)
-    const command = readCommand(bytes, index)
-    const value = this.table.apply(command, index)
-    const isNeededSoon = this.table.observer !== undefined && this.table.backlog < SHORT_BACKLOG
-    if (this.table.pages.has(index)) this.pages.add(index, bytes, isNeededSoon ? command : undefined)
-    return { ok: true, value }
+  protected execute(command: Command, index: number): Uint8Array {
+    return this.table.apply(command, index)
   }
 
-  query(): undefined {
-    return undefined
+  protected needs(page: number): boolean {
+    return this.table.pages.has(page)
   }
 
-  capture(): Iterable<Uint8Array> {
-    return [encodeTable({ table: this.table, fragments: this.#fragments })]
+  protected neededPages(): Iterable<number> {
+    return this.table.pages.keys()
   }
 
-  flush(): Promise<void> {
-    return this.pages.flush()
+  protected readsSoon(): boolean {
+    return this.table.observer !== undefined && this.table.backlog < SHORT_BACKLOG
   }
 
-  restore(bytes: Uint8Array): void {
+  protected encodeSnapshot(fragments: readonly Uint8Array[]): Uint8Array {
+    return encodeTable({ table: this.table, fragments })
+  }
+
+  protected loadSnapshot(bytes: Uint8Array): readonly Uint8Array[] {
     const { table, fragments } = decodeTable(bytes)
     table.onReleased = this.#release
     this.table = table
-    this.#fragments = fragments
-    if (!this.#started) return
-    this.pages.reconcile(table.pages.keys())
-    // The snapshot has replaced the log that held these pages. The next snapshot repeats a failed write.
-    this.pages.flush().catch(() => {})
-  }
-
-  /** Call once the stored log has been applied. */
-  start(): void {
-    this.#started = true
-    this.pages.reconcile(this.table.pages.keys())
+    return fragments
   }
 
   /** Reads a job if that needs no waiting. */
@@ -121,14 +102,4 @@ function storedJob(submitted: Command, item: number, updated: Command | undefine
   const { kind, owner, zone, attributes, job } = submitted.items[item] as SubmittedJob
   const update = updated?.items[updateItem] as Update | undefined
   return { kind, owner, zone, attributes, job, submittedAt: submitted.time, update }
-}
-
-/** Skipping a command would make this replica differ from the others, so the error stops it. */
-function readCommand(bytes: Uint8Array, index: number): Command {
-  try {
-    return decodeCommand(bytes)
-  } catch (cause) {
-    const problem = `Entry ${index} of the replicated jobs is unreadable: ${(cause as Error).message}.`
-    throw new MeshError('ERR_CORRUPT', `${problem} If a later release wrote it, upgrade this node.`, { cause })
-  }
 }

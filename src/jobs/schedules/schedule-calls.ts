@@ -12,7 +12,7 @@ import type { JobAccess } from '../access.ts'
 import type { ScheduleTable } from '../core/schedule-table.ts'
 import type { JobEvent } from '../events.ts'
 import type { Intake } from '../leader/intake.ts'
-import type { Proposer } from '../leader/proposer.ts'
+import type { JobProposer } from '../leader/proposer.ts'
 import type { ScheduleRecord } from '../types.ts'
 import { checkScheduleName, firstTick } from './declaration.ts'
 import { checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
@@ -24,7 +24,7 @@ const PAGE_RECORDS = 200
 export interface ScheduleCallsComponents {
   readonly clock: Clock
   readonly schedules: ScheduleTable
-  readonly proposer: Proposer
+  readonly proposer: JobProposer
   readonly intake: Intake
   readonly access: JobAccess
   /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */

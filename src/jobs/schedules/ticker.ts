@@ -6,7 +6,7 @@ import type { Schedule } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { ScheduleTable } from '../core/schedule-table.ts'
 import type { JobEvent } from '../events.ts'
-import type { Proposer } from '../leader/proposer.ts'
+import type { JobProposer } from '../leader/proposer.ts'
 import { decodeScheduledJob, encodeScheduledJob } from './scheduled-job.ts'
 import { Ticks } from './ticks.ts'
 
@@ -25,7 +25,7 @@ const SKIP_REASONS: Readonly<Record<number, SkipReason>> = {
 export interface TickerComponents {
   readonly clock: Clock
   readonly schedules: ScheduleTable
-  readonly proposer: Pick<Proposer, 'addBatch' | 'committed'>
+  readonly proposer: Pick<JobProposer, 'addBatch' | 'committed'>
   emit(event: JobEvent): void
 }
 

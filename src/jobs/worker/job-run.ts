@@ -2,8 +2,9 @@
 
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
-import { boundedError, NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { RunOutcome, RunReport, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/active-handlers.ts'
 import { INTERRUPTED, RETURNED } from '../../agent/job.ts'

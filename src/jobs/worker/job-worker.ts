@@ -5,7 +5,7 @@ import { msOf } from '../../../protocols/envelope/iso-time.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type { RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
 import { RETURNED } from '../../agent/job.ts'
@@ -14,10 +14,10 @@ import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { CompanionLocator } from '../../consensus/companion-types.ts'
+import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { Store } from '../../storage/types.ts'
-import type { LeaderClient } from '../client/leader-client.ts'
 import type { JobEvent } from '../events.ts'
 import { timeOf } from '../values.ts'
 import { Claims } from './claims.ts'
@@ -29,7 +29,7 @@ import { Reporter } from './reporter.ts'
 export interface JobWorkerComponents {
   readonly clock: Clock
   readonly limits: Pick<Limits, 'messageBytes' | 'deliveryTimeout'>
-  readonly client: LeaderClient
+  readonly client: LeaderClient<Call>
   readonly locator: CompanionLocator
   readonly registry: AgentRegistry
   readonly handling: ActiveHandlers

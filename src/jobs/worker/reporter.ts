@@ -2,10 +2,10 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { LeaderClient } from '../client/leader-client.ts'
+import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { ReportedRun } from './job-run.ts'
 
 /** A run that ends within this time is reported once, with its outcome. */
@@ -18,7 +18,7 @@ const REFUSED_FAILURES = 100
 
 export interface ReporterComponents<R extends ReportedRun> {
   readonly clock: Clock
-  readonly client: LeaderClient
+  readonly client: LeaderClient<Call>
   /** How often all runs are reported, in ms. It renews their leases. */
   readonly interval: number
   ephemeral(): boolean

@@ -1,26 +1,30 @@
-/** Keeps the committed commands that jobs still refer to. */
+/** Keeps the committed commands that a group's state still refers to. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import type { Command } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../../base/core/change.ts'
+import { Limiter } from '../../base/limiter.ts'
 import type { Store } from '../../storage/types.ts'
-import { Limiter } from '../limiter.ts'
 
-const PREFIX = 'jobs/page/'
 /** Pages are written in groups of about this size, so that appends to the log need not wait long. */
 const WRITE_BYTES = 1_048_576
-/** The pages that are read at a time, however many calls and flows need one. */
+/** The pages that are read at a time, however many calls need one. */
 const MAX_LOADING = 16
 const CACHE_BYTES = 8 * 2 ** 20
-/** The estimated memory of one decoded job or update. */
-const ITEM_BYTES = 320
 
-const keyOf = (page: number): string => PREFIX + page.toString(36)
+/** How one group stores and reads its pages. */
+export interface PageFormat<Command> {
+  /** The prefix of the store keys. */
+  readonly prefix: string
+  /** What the group keeps, for error messages. */
+  readonly subject: string
+  decode(bytes: Uint8Array): Command
+  /** The estimated memory of a decoded command, beyond its bytes. */
+  overhead(command: Command): number
+}
 
 export interface PageStoreComponents {
   readonly store: Store
-  /** Whether a job refers to the page. */
+  /** Whether the state refers to the page. */
   isNeeded(page: number): boolean
   /** Asks the other members. The result has the pages that one of them could supply. */
   fetch(pages: readonly number[]): Promise<Map<number, Uint8Array>>
@@ -33,9 +37,10 @@ export interface PageStoreComponents {
  * Invariant: a needed page is in the log, in the store or listed in `missing`. `flush` must therefore precede each
  * snapshot, and a page that is released before then is never written.
  */
-export class PageStore {
+export class PageStore<Command> {
   /** The pages that a snapshot refers to and this node lacks, and those found damaged. */
   readonly missing = new Set<number>()
+  readonly #format: PageFormat<Command>
   readonly #components: PageStoreComponents
   /** The pages that are only in the log. */
   readonly #unsaved = new Map<number, Uint8Array>()
@@ -45,13 +50,18 @@ export class PageStore {
   readonly #reads = new Limiter(MAX_LOADING)
   #cacheBytes = 0
 
-  constructor(components: PageStoreComponents) {
+  constructor(format: PageFormat<Command>, components: PageStoreComponents) {
+    this.#format = format
     this.#components = components
+  }
+
+  #keyOf(page: number): string {
+    return this.#format.prefix + page.toString(36)
   }
 
   /** Adds an applied command. The leader passes its decoded form, which it is about to read. */
   add(page: number, bytes: Uint8Array, decoded: Command | undefined): void {
-    if (this.#components.store.version(keyOf(page)) === 0) this.#unsaved.set(page, bytes)
+    if (this.#components.store.version(this.#keyOf(page)) === 0) this.#unsaved.set(page, bytes)
     if (decoded !== undefined) this.#remember(page, decoded, bytes.length)
   }
 
@@ -60,7 +70,7 @@ export class PageStore {
     this.#unsaved.delete(page)
     this.missing.delete(page)
     this.#forget(page)
-    const key = keyOf(page)
+    const key = this.#keyOf(page)
     if (store.version(key) !== 0) store.writeLater([{ key, value: undefined }])
   }
 
@@ -82,7 +92,7 @@ export class PageStore {
     const { store, isNeeded } = this.#components
     const needed = [...pages].filter(([page]) => isNeeded(page))
     if (needed.length === 0) return
-    await store.write(needed.map(([page, value]): Change => ({ key: keyOf(page), value })))
+    await store.write(needed.map(([page, value]): Change => ({ key: this.#keyOf(page), value })))
     for (const [page] of needed) {
       this.#unsaved.delete(page)
       this.missing.delete(page)
@@ -92,9 +102,12 @@ export class PageStore {
   /** Compares the store with a new table: deletes the pages that it does not need, and notes those that are missing. */
   reconcile(needed: Iterable<number>): void {
     const { store, isNeeded, onMissing } = this.#components
-    const stored = store.keys(PREFIX).map((key) => Number.parseInt(key.slice(PREFIX.length), 36))
+    const stored = store
+      .keys(this.#format.prefix)
+      .map((key) => Number.parseInt(key.slice(this.#format.prefix.length), 36))
     for (const page of [...stored, ...this.#unsaved.keys(), ...this.missing]) if (!isNeeded(page)) this.release(page)
-    for (const page of needed) if (!this.#unsaved.has(page) && store.version(keyOf(page)) === 0) this.missing.add(page)
+    for (const page of needed)
+      if (!this.#unsaved.has(page) && store.version(this.#keyOf(page)) === 0) this.missing.add(page)
     if (this.missing.size > 0) onMissing()
   }
 
@@ -109,10 +122,12 @@ export class PageStore {
   async bytes(page: number): Promise<Uint8Array | undefined> {
     const { store, isNeeded, onMissing } = this.#components
     if (this.missing.has(page)) return undefined
-    const bytes = await Promise.resolve(this.#unsaved.get(page) ?? store.get(keyOf(page))).catch((error: MeshError) => {
-      if (error.code !== 'ERR_CORRUPT') throw error
-      return undefined
-    })
+    const bytes = await Promise.resolve(this.#unsaved.get(page) ?? store.get(this.#keyOf(page))).catch(
+      (error: MeshError) => {
+        if (error.code !== 'ERR_CORRUPT') throw error
+        return undefined
+      }
+    )
     if (bytes === undefined && isNeeded(page)) {
       this.missing.add(page)
       onMissing()
@@ -125,7 +140,7 @@ export class PageStore {
     const cached = this.#cache.get(page)
     if (cached !== undefined) return cached.command
     const bytes = this.#unsaved.get(page)
-    return bytes && this.#remember(page, decodeCommand(bytes), bytes.length)
+    return bytes && this.#remember(page, this.#format.decode(bytes), bytes.length)
   }
 
   /** Rejects with `ERR_STORAGE` if no reachable member has the page. */
@@ -139,13 +154,13 @@ export class PageStore {
 
   async #load(page: number): Promise<Command> {
     const bytes = (await this.#reads.run(() => this.bytes(page))) ?? (await this.#components.fetch([page])).get(page)
-    if (bytes !== undefined) return this.#remember(page, decodeCommand(bytes), bytes.length)
-    const problem = `Page ${page} of the replicated jobs is missing or damaged on every reachable member.`
+    if (bytes !== undefined) return this.#remember(page, this.#format.decode(bytes), bytes.length)
+    const problem = `Page ${page} of the ${this.#format.subject} is missing or damaged on every reachable member.`
     throw new MeshError('ERR_STORAGE', `${problem} Start the other members of the control plane.`)
   }
 
   #remember(page: number, command: Command, size: number): Command {
-    const bytes = size + ITEM_BYTES * (command.items.length + 1)
+    const bytes = size + this.#format.overhead(command)
     this.#forget(page)
     for (const oldest of this.#cache.keys()) {
       if (this.#cacheBytes + bytes <= CACHE_BYTES) break

@@ -1,8 +1,8 @@
 /** Copies the pages that a replica lacks from the other members. */
 
-import { MAX_PAGES } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_PAGES } from '../../../protocols/paged-groups/constants.ts'
+import type { PagesCall } from '../../../protocols/paged-groups/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { CallChannel } from '../call-channel.ts'
 import type { PageStore } from './page-store.ts'
 
 /** A reply ends with the page that takes it past this size. */
@@ -12,7 +12,7 @@ const PARALLEL_FETCHES = 3
 const RETRY_MS = 1_000
 
 /** Answers a `pages` call with the first of the pages, or null for one that this node lacks. */
-export async function supplyPages(store: PageStore, pages: readonly number[]): Promise<(Uint8Array | null)[]> {
+export async function supplyPages(store: PageStore<unknown>, pages: readonly number[]): Promise<(Uint8Array | null)[]> {
   const found: (Uint8Array | null)[] = []
   for (let bytes = 0; found.length < pages.length && bytes < REPLY_BYTES; bytes += found.at(-1)?.length ?? 0)
     found.push((await store.bytes(pages[found.length]!)) ?? null)
@@ -21,10 +21,12 @@ export async function supplyPages(store: PageStore, pages: readonly number[]): P
 
 export interface PageRepairComponents {
   readonly clock: Clock
-  readonly channel: CallChannel
+  readonly channel: {
+    call(peer: string, call: PagesCall, body: undefined, timeout: number, lane: 'bulk'): Promise<unknown>
+  }
   /** The other members, the best source first. */
   sources(): readonly string[]
-  pages(): PageStore
+  pages(): PageStore<unknown>
 }
 
 /** Runs in the background while the replica follows the log, and keeps trying until no page is missing. */
@@ -64,7 +66,7 @@ export class PageRepair {
   async #run(): Promise<void> {
     const store = this.#components.pages()
     const { missing } = store
-    // The oldest pages, at the end, go first. Their jobs are the next to run.
+    // The oldest pages, at the end, go first. They are the next to be read.
     const all = [...missing].sort((a, b) => b - a)
     const copy = async (): Promise<void> => {
       while (all.length > 0 && !this.#stopped) {

@@ -1,13 +1,12 @@
-/** Finds the leader of the jobs group and calls it. */
+/** Finds the leader of a paged group and calls it. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
+import type { AnyCall } from '../../../protocols/paged-groups/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { CompanionLocator } from '../../consensus/companion-types.ts'
-import { stoppedError } from '../../delivery/failures.ts'
-import type { CallChannel } from '../call-channel.ts'
-import { Limiter } from '../limiter.ts'
+import type { CompanionLocator } from '../companion-types.ts'
+import type { CallChannel } from './call-channel.ts'
 
 /** The default `timeout` of calls. It covers the forming of a group, or a few elections. */
 export const DEFAULT_TIMEOUT_MS = 10_000
@@ -36,14 +35,14 @@ const TRANSIENT = new Set([
   'ERR_STOPPED'
 ])
 
-export interface LeaderClientComponents {
+export interface LeaderClientComponents<Call extends AnyCall> {
   readonly clock: Clock
-  readonly channel: CallChannel
+  readonly channel: CallChannel<Call>
   readonly locator: CompanionLocator
 }
 
-export class LeaderClient {
-  readonly #components: LeaderClientComponents
+export class LeaderClient<Call extends AnyCall> {
+  readonly #components: LeaderClientComponents<Call>
   readonly #polls = new Limiter(MAX_POLLS)
   readonly #reads = new Limiter(MAX_READS)
   readonly #pauses = new Set<() => void>()
@@ -54,7 +53,7 @@ export class LeaderClient {
   #overload: MeshError | undefined
   #stopped = false
 
-  constructor(components: LeaderClientComponents) {
+  constructor(components: LeaderClientComponents<Call>) {
     this.#components = components
   }
 
@@ -149,4 +148,8 @@ export class LeaderClient {
     this.#stopped = true
     for (const resume of this.#pauses) resume()
   }
+}
+
+function stoppedError(): MeshError {
+  return new MeshError('ERR_STOPPED', 'The node is stopped.')
 }

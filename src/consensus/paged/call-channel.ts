@@ -1,6 +1,6 @@
-/** Carries the calls and replies of `protocols/replicated-jobs` over links. */
+/** Carries the calls and replies of `protocols/paged-groups` over links. */
 
-import { MeshError, meshErrorOf, toRemoteShape } from '../../protocols/errors.ts'
+import { MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
 import {
   decodeCall,
   decodePiece,
@@ -8,23 +8,24 @@ import {
   encodeCall,
   encodePiece,
   encodeReply
-} from '../../protocols/replicated-jobs/call-codec.ts'
-import { FRAME_BYTES, Kind, REPLICATED_JOBS } from '../../protocols/replicated-jobs/constants.ts'
-import { EMPTY } from '../../protocols/replicated-jobs/fields.ts'
-import type { Call, Reply } from '../../protocols/replicated-jobs/messages.ts'
-import { withDeadline } from '../base/deadline.ts'
-import type { Clock, Timer } from '../base/ports.ts'
-import type { Lane, Link, LinkHandler, Links } from '../links/types.ts'
+} from '../../../protocols/paged-groups/codec.ts'
+import { FRAME_BYTES, Kind } from '../../../protocols/paged-groups/constants.ts'
+import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
+import type { AnyCall, CallProtocol, PagesCall, Reply } from '../../../protocols/paged-groups/messages.ts'
+import { withDeadline } from '../../base/deadline.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
 
 /** Answers a call. `body` belongs to the callee. `isWanted` turns false once the caller's link has closed. */
-export type ServeCall = (peer: string, call: Call, body: Uint8Array, isWanted: () => boolean) => Promise<unknown>
+export type ServeCall<Call> = (peer: string, call: Call, body: Uint8Array, isWanted: () => boolean) => Promise<unknown>
 
-export interface CallChannelComponents {
+export interface CallChannelComponents<Call extends AnyCall> {
+  readonly protocol: CallProtocol<Call>
   readonly self: string
   readonly clock: Clock
   readonly links: Links
   readonly limits: { readonly messageBytes: number; readonly readTimeout: number }
-  readonly serve: ServeCall
+  readonly serve: ServeCall<Call>
 }
 
 /** The memory that an open call is assumed to take, beyond its bytes. */
@@ -57,25 +58,26 @@ interface LinkState {
 }
 
 /** Calls and replies of any size are cut into frames, which follow each other on their link. */
-export class CallChannel implements LinkHandler {
-  readonly protocol = REPLICATED_JOBS
+export class CallChannel<Call extends AnyCall> implements LinkHandler {
+  readonly protocol: string
   readonly lanes = ['normal', 'bulk'] as const
   readonly counted = new Set<number>([Kind.call, Kind.reply])
-  readonly #components: CallChannelComponents
+  readonly #components: CallChannelComponents<Call>
   readonly #states = new Map<Link, LinkState>()
   readonly #held = new Map<string, number>()
   #heldInTotal = 0
   #calls = 0
 
-  constructor(components: CallChannelComponents) {
+  constructor(components: CallChannelComponents<Call>) {
     this.#components = components
+    this.protocol = components.protocol.id
     components.links.register(this)
   }
 
   /** Rejects with the peer's error, with `ERR_LINK_CLOSED` or with `ERR_TIMEOUT`. */
   async call(
     peer: string,
-    call: Call,
+    call: Call | PagesCall,
     body: Uint8Array | undefined,
     timeout: number,
     lane: Lane = 'normal'
@@ -83,16 +85,16 @@ export class CallChannel implements LinkHandler {
     const { self, clock, links, serve } = this.#components
     if (peer === self)
       return withDeadline(
-        serve(self, call, body ?? EMPTY, () => true),
+        serve(self, call as Call, body ?? EMPTY, () => true),
         clock,
         { timeout }
       )
-    const link = links.to(peer, REPLICATED_JOBS, lane)
+    const link = links.to(peer, this.protocol, lane)
     if (link.closed) throw closedError(peer)
     const state = this.#stateOf(link)
     const number = ++this.#calls
-    // Only `resync` goes to a peer that is no member of the control plane.
-    const answer = { ...Promise.withResolvers<Reply>(), maxBytes: call.op === 'resync' ? FRAME_BYTES : MAX_REPLY_BYTES }
+    const isOutside = this.#components.protocol.outside.includes(call.op)
+    const answer = { ...Promise.withResolvers<Reply>(), maxBytes: isOutside ? FRAME_BYTES : MAX_REPLY_BYTES }
     state.pending.set(number, answer)
     void this.#write(link, state, Kind.call, number, encodeCall(call, body))
     const reply = await withDeadline(answer.promise, clock, { timeout }).finally(() => state.pending.delete(number))
@@ -150,7 +152,7 @@ export class CallChannel implements LinkHandler {
       return
     }
     const { bytes: whole, timer } = arriving
-    const decoded = kind === Kind.call && whole !== undefined ? decodeCall(whole) : undefined
+    const decoded = kind === Kind.call && whole !== undefined ? decodeCall(this.#components.protocol, whole) : undefined
     timer?.cancel()
     state.arriving = undefined
     if (kind === Kind.call) void this.#answer(link, state, arriving, decoded)
@@ -178,7 +180,7 @@ export class CallChannel implements LinkHandler {
     link: Link,
     state: LinkState,
     arrived: Arriving,
-    decoded: ReturnType<typeof decodeCall> | undefined
+    decoded: ReturnType<typeof decodeCall<Call>> | undefined
   ): Promise<void> {
     const { peer } = link
     let reply: Reply
@@ -206,7 +208,10 @@ export class CallChannel implements LinkHandler {
 
   #refusal(size: number): MeshError {
     if (size <= this.#components.limits.messageBytes + SLACK_BYTES)
-      return new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many open calls.')
+      return new MeshError(
+        'ERR_OVERLOADED',
+        `The leader of the ${this.#components.protocol.subject} has too many open calls.`
+      )
     return new MeshError(
       'ERR_MESSAGE_TOO_LARGE',
       `The call has ${size} bytes, more than the leader's limits.messageBytes.`

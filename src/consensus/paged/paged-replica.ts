@@ -1,0 +1,158 @@
+/** This node's member of a paged group. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import type { AnyCall, PagesCall } from '../../../protocols/paged-groups/messages.ts'
+import { Limiter } from '../../base/limiter.ts'
+import { type Limits, maxFrameOf } from '../../base/limits.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Store } from '../../storage/types.ts'
+import type { CompanionLocator, CompanionState } from '../companion-types.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { ServeCall } from './call-channel.ts'
+import { PageRepair, type PageRepairComponents, supplyPages } from './page-repair.ts'
+import type { PagedState, PagedStateComponents } from './paged-state.ts'
+import type { Proposer, ProposerComponents } from './proposer.ts'
+
+export interface PagedReplicaComponents {
+  readonly self: string
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly store: Store
+  readonly channel: PageRepairComponents['channel']
+  readonly locator: CompanionLocator
+  /** The group's leader has changed. */
+  onLeader(peer: string): void
+}
+
+/** One period in which this node leads a group. */
+export interface Leader<Call> {
+  readonly serve: ServeCall<Call>
+  stop(): void
+}
+
+/** What distinguishes one paged group from another. */
+export interface PagedGroup<State, Proposing, Leading> {
+  /** What the group keeps, for error messages. */
+  readonly subject: string
+  createState(components: PagedStateComponents): State
+  createProposer(components: ProposerComponents): Proposing
+  /** Called once the leader's first command is applied. `epoch` is that command's log index. */
+  lead(replica: Replica, state: State, proposer: Proposing, epoch: number): Leading
+}
+
+/** The size of Raft's appends, so that a large command delays nothing else for long. */
+const ENTRY_BYTES = 262_144
+/** What a frame needs besides its entry. */
+const FRAME_OVERHEAD = 32_768
+/** The pause before a leader whose proposal was refused, such as during a transfer, starts again. */
+const RESTART_MS = 100
+/** The `pages` calls that collect their replies at a time. */
+const MAX_SUPPLYING = 2
+
+/** Follows the log, supplies pages, and leads whenever Raft has elected this node. */
+export class PagedReplica<
+  Call extends AnyCall,
+  State extends PagedState<unknown>,
+  Proposing extends Proposer<unknown>,
+  Leading extends Leader<Call>
+> implements CompanionState
+{
+  readonly state: State
+  readonly #group: PagedGroup<State, Proposing, Leading>
+  readonly #components: PagedReplicaComponents
+  readonly #repair: PageRepair
+  readonly #supplying = new Limiter(MAX_SUPPLYING)
+  #replica: Replica | undefined
+  /** Set from the election on. `leadership` follows with the first commit. */
+  #term: { readonly number: number; readonly proposer: Proposing; leadership: Leading | undefined } | undefined
+  #restart: Timer | undefined
+  #stopped = false
+
+  constructor(group: PagedGroup<State, Proposing, Leading>, components: PagedReplicaComponents) {
+    const { self, clock, store, channel, locator } = components
+    this.#group = group
+    this.#components = components
+    this.#repair = new PageRepair({
+      channel,
+      clock,
+      pages: () => this.state.pages,
+      sources: () => locator.members().filter((peer) => peer !== self)
+    })
+    this.state = group.createState({
+      store,
+      fetch: (pages) => this.#repair.fetch(pages),
+      onMissing: () => this.#repair.start()
+    })
+  }
+
+  started(replica: Replica): void {
+    this.#replica = replica
+    this.state.start()
+    replica.onChange(() => this.#review())
+    this.#review()
+  }
+
+  isComplete(): boolean {
+    return this.state.pages.missing.size === 0
+  }
+
+  /** Defined while this node leads. */
+  get leadership(): Leading | undefined {
+    return this.#term?.leadership
+  }
+
+  async serve(peer: string, call: Call, body: Uint8Array, isWanted: () => boolean): Promise<unknown> {
+    if (call.op === 'pages') {
+      const { pages } = call as AnyCall as PagesCall
+      if (!this.#components.locator.admits(peer))
+        throw new MeshError('ERR_FORBIDDEN', `${peer} is not a member of the control plane.`)
+      return this.#supplying.run(async () => (isWanted() ? supplyPages(this.state.pages, pages) : []))
+    }
+    const leadership = this.#term?.leadership
+    try {
+      if (leadership !== undefined) return await leadership.serve(peer, call, body, isWanted)
+    } catch (error) {
+      if (this.#term?.leadership === leadership) throw error
+    }
+    const details = { leader: this.#replica?.status().leader }
+    throw new MeshError('ERR_NOT_LEADER', `This node does not lead the ${this.#group.subject}.`, { details })
+  }
+
+  #review(): void {
+    const { role, term, leader } = this.#replica!.status()
+    const leads = role === 'leader' && !this.#stopped
+    if (!leads || this.#term?.number !== term) this.#resign()
+    if (leads && this.#term === undefined) void this.#lead(term)
+    if (leader !== undefined) this.#components.onLeader(leader)
+  }
+
+  async #lead(number: number): Promise<void> {
+    const { clock, limits } = this.#components
+    const replica = this.#replica!
+    const failed = (): void => {
+      if (this.#term !== term) return
+      this.#resign()
+      this.#restart = clock.after(RESTART_MS, () => this.#review())
+    }
+    const entryBytes = Math.min(ENTRY_BYTES, maxFrameOf(limits) - FRAME_OVERHEAD)
+    const proposer = this.#group.createProposer({ clock, replica, entryBytes, failed })
+    const term = (this.#term = { number, proposer, leadership: undefined as Leading | undefined })
+    const first = await proposer.tick().catch(() => undefined)
+    if (first !== undefined && this.#term === term)
+      term.leadership = this.#group.lead(replica, this.state, proposer, first.index)
+  }
+
+  #resign(): void {
+    const term = this.#term
+    this.#term = undefined
+    this.#restart?.cancel()
+    term?.proposer.stop(new MeshError('ERR_NOT_LEADER', `This node no longer leads the ${this.#group.subject}.`))
+    term?.leadership?.stop()
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#resign()
+    this.#repair.stop()
+  }
+}

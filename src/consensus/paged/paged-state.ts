@@ -1,0 +1,88 @@
+/** The part of a paged group's state machine that joins commands and keeps their pages. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { Fragment } from '../../../protocols/paged-groups/constants.ts'
+import { join } from '../core/state/snapshot.ts'
+import type { ApplyContext, Outcome, Replicated } from '../replica/types.ts'
+import { type PageFormat, PageStore, type PageStoreComponents } from './page-store.ts'
+
+export type PagedStateComponents = Omit<PageStoreComponents, 'isNeeded'>
+
+const INCOMPLETE: Outcome = { ok: true, value: undefined }
+
+/** A subclass has the table: a small index that is snapshotted, and that refers to pages for everything large. */
+export abstract class PagedState<Command> implements Replicated {
+  readonly applied = undefined
+  readonly pages: PageStore<Command>
+  readonly #format: PageFormat<Command>
+  /** The entries of a command that is not complete yet. */
+  #fragments: readonly Uint8Array[] = []
+  #started = false
+
+  constructor(format: PageFormat<Command>, components: PagedStateComponents) {
+    this.#format = format
+    this.pages = new PageStore(format, { ...components, isNeeded: (page) => this.needs(page) })
+  }
+
+  /** Applies a command to the table, and returns the results for its proposer. */
+  protected abstract execute(command: Command, index: number): Uint8Array
+  protected abstract needs(page: number): boolean
+  protected abstract neededPages(): Iterable<number>
+  /** Whether this node is about to read the pages that it applies. */
+  protected abstract readsSoon(): boolean
+  protected abstract encodeSnapshot(fragments: readonly Uint8Array[]): Uint8Array
+  /** Replaces the table, and returns the snapshot's fragments. Throws `ERR_CORRUPT`. */
+  protected abstract loadSnapshot(bytes: Uint8Array): readonly Uint8Array[]
+
+  apply(data: Uint8Array, { index }: ApplyContext): Outcome {
+    const fragment = data[0]
+    const continues = fragment === Fragment.middle || fragment === Fragment.last
+    // The leader's term ended, or its queue was full, before it had proposed the whole command.
+    if (continues && this.#fragments.length === 0) return INCOMPLETE
+    const fragments = [...(continues ? this.#fragments : []), data.subarray(1)]
+    const isComplete = fragment === Fragment.whole || fragment === Fragment.last
+    this.#fragments = isComplete ? [] : fragments
+    if (!isComplete) return INCOMPLETE
+    const bytes = fragments.length === 1 ? fragments[0]! : join(fragments)
+    const command = this.#decode(bytes, index)
+    const value = this.execute(command, index)
+    if (this.needs(index)) this.pages.add(index, bytes, this.readsSoon() ? command : undefined)
+    return { ok: true, value }
+  }
+
+  /** Skipping a command would make this replica differ from the others, so the error stops it. */
+  #decode(bytes: Uint8Array, index: number): Command {
+    try {
+      return this.#format.decode(bytes)
+    } catch (cause) {
+      const problem = `Entry ${index} of the ${this.#format.subject} is unreadable: ${(cause as Error).message}.`
+      throw new MeshError('ERR_CORRUPT', `${problem} If a later release wrote it, upgrade this node.`, { cause })
+    }
+  }
+
+  query(): undefined {
+    return undefined
+  }
+
+  capture(): Iterable<Uint8Array> {
+    return [this.encodeSnapshot(this.#fragments)]
+  }
+
+  flush(): Promise<void> {
+    return this.pages.flush()
+  }
+
+  restore(bytes: Uint8Array): void {
+    this.#fragments = this.loadSnapshot(bytes)
+    if (!this.#started) return
+    this.pages.reconcile(this.neededPages())
+    // The snapshot has replaced the log that held these pages. The next snapshot repeats a failed write.
+    this.pages.flush().catch(() => {})
+  }
+
+  /** Call once the stored log has been applied. */
+  start(): void {
+    this.#started = true
+    this.pages.reconcile(this.neededPages())
+  }
+}
