@@ -150,22 +150,28 @@ function readNumbers(count: number): number[] {
   const numbers = new Array<number>(Math.min(count, MAX_PREALLOCATED))
   // No number is longer than 9 bytes. The caller reads those near the end of the input.
   const last = end - 9
-  let next = at
   let i = 0
-  for (; i < count && next <= last; i++) {
-    const token = view.getUint8(next)
+  while (i < count && at <= last) {
+    const token = source[at]!
     if (token === 0xcb) {
-      numbers[i] = view.getFloat64(next + 1)
-      next += 9
-    } else if (isNumber(token)) {
-      at = next
-      numbers[i] = read(0) as number
-      next = at
-    } else break
+      const next = readDoubles(view, at, numbers, i, Math.min(count, i + Math.floor((end - at) / 9)))
+      at += 9 * (next - i)
+      i = next
+    } else if (isNumber(token)) numbers[i++] = read(0) as number
+    else break
   }
-  at = next
-  numbers.length = i
+  if (i < numbers.length) numbers.length = i
   return numbers
+}
+
+/**
+ * Fills `numbers` from index `from` until a value is not a double, and returns its index. The loop is a function of its
+ * own and calls nothing, so that V8 keeps its state in registers.
+ */
+function readDoubles(view: DataView, start: number, numbers: number[], from: number, to: number): number {
+  let i = from
+  for (let next = start; i < to && view.getUint8(next) === 0xcb; i++, next += 9) numbers[i] = view.getFloat64(next + 1)
+  return i
 }
 
 function readMembers(count: number, level: number): unknown {

@@ -18,13 +18,11 @@ const SLAB_BYTES = 8_192
 /** A larger slab holds one value, so that it is freed with that value. */
 const MAX_SHARED_BYTES = 256 * 1_024
 const NO_SLAB = new Uint8Array(0)
-
-/** Scratch space for a big-endian double. */
-const double = new Uint8Array(8)
-const doubleView = new DataView(double.buffer)
+const NO_VIEW: DataView = new DataView(NO_SLAB.buffer)
 
 /** The current slab. The value being written starts at `origin`, and moves to a new slab if it outgrows this one. */
 let target: Uint8Array = NO_SLAB
+let targetView = NO_VIEW
 let origin = 0
 let position = 0
 /** Guards the module state against a getter that calls the encoder re-entrantly. */
@@ -45,6 +43,7 @@ export function writePlain(value: unknown): Uint8Array | undefined {
   } finally {
     if (target.length > MAX_SHARED_BYTES) {
       target = NO_SLAB
+      targetView = NO_VIEW
       origin = 0
     }
     position = origin
@@ -64,6 +63,7 @@ function grow(bytes: number): void {
   const slab = new Uint8Array(Math.max(SLAB_BYTES, size))
   if (written > 0) slab.set(target.subarray(origin, position))
   target = slab
+  targetView = new DataView(slab.buffer)
   origin = 0
   position = written
 }
@@ -112,9 +112,9 @@ function writeNumber(value: number): boolean {
     if (value >= -0x20) target[position++] = value
     else position = writeSized(position, 0xd0, value, value >= -0x80 ? 1 : value >= -0x8000 ? 2 : 4)
   } else {
-    target[position++] = 0xcb
-    doubleView.setFloat64(0, value)
-    for (let i = 0; i < 8; i++) target[position++] = double[i]!
+    target[position] = 0xcb
+    targetView.setFloat64(position + 1, value)
+    position += 9
   }
   return true
 }
@@ -180,7 +180,8 @@ function writeItems(items: readonly unknown[], level: number): boolean {
   reserve(MAX_HEADER)
   if (length < 0x10) target[position++] = 0x90 | length
   else position = writeSized(position, 0xdb, length, length < 0x10000 ? 2 : 4)
-  for (let i = length >= 0x10 && typeof items[0] === 'number' ? writeNumbers(items) : 0; i < length; i++) {
+  // An indexed read that has seen lists of other values makes V8 box every number of this list. `at` does not.
+  for (let i = length >= 0x10 && typeof items.at(0) === 'number' ? writeNumbers(items) : 0; i < length; i++) {
     const item = items[i]
     // Sparse arrays are not supported.
     if (item === undefined && !(i in items)) return false
@@ -189,8 +190,8 @@ function writeItems(items: readonly unknown[], level: number): boolean {
   return true
 }
 
-/** Doubles written between two checks for room. */
-const RUN = 512
+/** Numbers written between two checks for room. */
+const RUN = 2_048
 
 /** Writes the leading numbers of a list, such as an embedding, without boxing them. Returns how many it wrote. */
 function writeNumbers(items: readonly unknown[]): number {
@@ -199,23 +200,30 @@ function writeNumbers(items: readonly unknown[]): number {
   while (i < length) {
     const end = Math.min(length, i + RUN)
     reserve(9 * (end - i))
-    const view = new DataView(target.buffer)
-    let at = position
-    for (; i < end; i++) {
+    while (i < end) {
+      const next = writeFractions(items, i, end, targetView, position)
+      position += 9 * (next - i)
+      i = next
+      if (i === end) break
       const item = items[i]
-      if (typeof item !== 'number' || Object.is(item, -0)) break
-      if (item >>> 0 === item || (item | 0) === item) {
-        position = at
-        writeNumber(item)
-        at = position
-      } else {
-        view.setUint8(at, 0xcb)
-        view.setFloat64(at + 1, item)
-        at += 9
-      }
+      if (typeof item !== 'number' || !writeNumber(item)) return i
+      i++
     }
-    position = at
-    if (i < end) break
+  }
+  return i
+}
+
+/**
+ * Writes items from index `from` until one is not a fraction, and returns its index. The loop is a function of its own
+ * and calls nothing, so that V8 keeps its state in registers.
+ */
+function writeFractions(items: readonly unknown[], from: number, end: number, view: DataView, start: number): number {
+  let i = from
+  for (let at = start; i < end; i++, at += 9) {
+    const item = items[i]
+    if (typeof item !== 'number' || Math.floor(item) === item) break
+    view.setUint8(at, 0xcb)
+    view.setFloat64(at + 1, item)
   }
   return i
 }
