@@ -86,6 +86,11 @@ export class ByteReader {
     return value
   }
 
+  /** Moves past the next `length` bytes and returns their offset. */
+  skip(length: number): number {
+    return this.#cursor.skip(length)
+  }
+
   /** Returns a view, not a copy. */
   raw(length: number): Uint8Array {
     return this.#cursor.take(length)

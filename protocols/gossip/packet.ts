@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { compress, inflate, inflatedLength } from '../envelope/compression.ts'
 import { MeshError } from '../errors.ts'
+import { isCompact } from '../publish-subscribe/batch.ts'
 import { BatchWriter, readBatch, sealPacket } from '../publish-subscribe/codec.ts'
 import {
   LIVES,
@@ -73,7 +74,9 @@ export function readRumours({ bytes }: SealedPacket, visit: (topic: string, mess
   for (let field = 0; field < 6; field++) reader.number()
   const isCompressed = reader.number() === COMPRESSED
   const body = reader.bytes(MAX_BATCH_BYTES)
-  readBatch(isCompressed ? opened(body) : body, visit)
+  const batch = isCompressed ? opened(body) : body
+  if (isCompact(batch)) throw new MeshError('ERR_MALFORMED', 'gossip: a message without a topic')
+  readBatch(batch, visit)
 }
 
 /** Compresses the batch. Returns undefined if that saves less than an eighth. */

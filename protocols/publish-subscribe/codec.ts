@@ -1,94 +1,13 @@
-/** Encodes and decodes publication batches, signed packets, and acknowledgement and repair frames. */
+/** Encodes and decodes signed packets, and acknowledgement and repair frames. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
-import {
-  CHANNELS,
-  MAX_ASKED,
-  MAX_PEER_BYTES,
-  MAX_REPAIR,
-  MAX_SIGNATURE_BYTES,
-  MAX_STAMP_BYTES,
-  MAX_TOPIC_BYTES,
-  SIGNATURE_DOMAIN
-} from './constants.ts'
-import type {
-  Acknowledgement,
-  BatchMessage,
-  NumberedBatch,
-  Packet,
-  Repair,
-  SignedPacket,
-  Skip,
-  StreamAck,
-  Sync
-} from './messages.ts'
+import { CHANNELS, MAX_ASKED, MAX_PEER_BYTES, MAX_REPAIR, MAX_SIGNATURE_BYTES, SIGNATURE_DOMAIN } from './constants.ts'
+import type { Acknowledgement, NumberedBatch, Packet, Repair, SignedPacket, Skip, StreamAck, Sync } from './messages.ts'
+
+export { BatchWriter, isSameStamp, messagesOf, readBatch, SAME_STAMP, type Visit } from './batch.ts'
 
 const domain = new TextEncoder().encode(SIGNATURE_DOMAIN)
-
-const NO_STAMP = new Uint8Array(0)
-
-/** Takes the place of a stamp in a message that shares the previous message's stamp. No real stamp is this short. */
-export const SAME_STAMP: Uint8Array = Uint8Array.of(0x7f)
-
-export function isSameStamp(stamp: Uint8Array): boolean {
-  return stamp.length === 1 && stamp[0] === SAME_STAMP[0]
-}
-
-/** A batch being built. Consecutive messages of one topic write the topic once. */
-export class BatchWriter {
-  #writer = new ByteWriter(512)
-  #topic = ''
-  count = 0
-
-  get length(): number {
-    return this.#writer.length
-  }
-
-  /** `stamp` is a standalone causal stamp. */
-  add(topic: string, bytes: Uint8Array, stamp: Uint8Array = NO_STAMP): void {
-    if (topic === this.#topic) this.#writer.number(0)
-    else this.#writer.text(topic)
-    this.#topic = topic
-    this.#writer.bytes(stamp).bytes(bytes)
-    this.count++
-  }
-
-  finish(): Uint8Array {
-    return this.#writer.finish()
-  }
-
-  /** Ends the batch and starts the next one in the same buffer. The result is valid until the next `add`. */
-  take(): Uint8Array {
-    const batch = this.#writer.view()
-    this.#writer.length = this.count = 0
-    this.#topic = ''
-    return batch
-  }
-}
-
-/** Receives views of each message in a batch. `stamp` is empty for a message without causal order. */
-export type Visit = (topic: string, bytes: Uint8Array, stamp: Uint8Array) => void
-
-/** `ERR_MALFORMED`, possibly after some visits. */
-export function readBatch(batch: Uint8Array, visit: Visit): void {
-  // Views of a plain array are cheaper to create than views of a Buffer.
-  const reader = new ByteReader(new Uint8Array(batch.buffer, batch.byteOffset, batch.length))
-  let topic = ''
-  while (!reader.done) {
-    const named = reader.text(MAX_TOPIC_BYTES)
-    if (named !== '') topic = named
-    if (topic === '') throw new MeshError('ERR_MALFORMED', 'publish-subscribe: a message without a topic')
-    const stamp = reader.bytes(MAX_STAMP_BYTES)
-    visit(topic, reader.bytes(batch.length), stamp)
-  }
-}
-
-export function messagesOf(batch: Uint8Array): BatchMessage[] {
-  const messages: BatchMessage[] = []
-  readBatch(batch, (topic, bytes) => messages.push({ topic, bytes }))
-  return messages
-}
 
 /** Encodes the signed part of a packet. `sealPacket` appends the signature. */
 export function packetToSign(packet: Packet): Uint8Array {

@@ -42,6 +42,12 @@ export const MAX_BATCH_BYTES = 65_536
 export const MAX_BATCH_MESSAGES = 1_024
 /** The hello feature of nodes that read runs: consecutive publications that share one causal stamp. */
 export const RUNS_FEATURE = 'publication-runs'
+/** The hello feature of nodes that read compact batches. */
+export const COMPACT_FEATURE = 'compact-publications'
+/** The heads that a compact batch, or a link, can refer to. */
+export const HEAD_SLOTS = 256
+/** The most that a compact batch may grow when its heads are written out. */
+export const MAX_BATCH_EXPANSION = 524_288
 /** The value of the `queue-groups` entry. Publishers from version 2 bound retries and read the state `unread`. */
 export const QUEUE_GROUPS_VERSION = 2
 /** Fits a causal stamp with 64 dependencies. */

@@ -66,6 +66,12 @@ batch.add('news', bytes(1, 2, 3), bytes(9))
 batch.add('news', bytes(4))
 const messages = batch.finish()
 
+const compact = new pubsub.BatchWriter({ compact: true })
+compact.add('news', bytes(1, 0, 2, 7, 7, 1, 2, 3), bytes(9))
+compact.add('news', bytes(1, 0, 2, 7, 7, 4), pubsub.SAME_STAMP)
+compact.add('sport', bytes(0x21, 0, 1, 8, 5))
+compact.add('sport', bytes(6))
+
 const entries = new log.EntriesWriter(3)
 entries.add({ sequence: 4, time: 1_700, topic: 'news', bytes: bytes(1, 2) })
 entries.add({ sequence: 6, time: 1_701, topic: 'news', bytes: bytes(3) })
@@ -195,6 +201,20 @@ export const delivery: readonly Target[] = [
       return writer.finish()
     },
     inputs: [messages]
+  }),
+  target({
+    name: 'publish-subscribe compact batch',
+    read(input) {
+      const told: (readonly [string, Uint8Array, Uint8Array])[] = []
+      pubsub.readBatch(input, (topic, message, stamp) => told.push([topic, message, stamp]))
+      return told
+    },
+    write(told) {
+      const writer = new pubsub.BatchWriter({ compact: true })
+      for (const message of told) writer.add(...message)
+      return writer.finish()
+    },
+    inputs: [compact.finish()]
   }),
   target({
     name: 'publish-subscribe packet',

@@ -1,0 +1,57 @@
+/**
+ * Splits a standalone message into its head and the rest. The head is the flags, the slot and the attribute set, so it
+ * is the same in consecutive messages, and a batch or a log stores it once.
+ */
+
+import { type AttributeSet, MAX_INTERNED_BYTES } from './attributes.ts'
+import { Flag } from './header-layout.ts'
+import { Slab } from './slab.ts'
+
+/** The flags, slot 0, a length of two bytes and the set. */
+export const MAX_HEAD_BYTES = 4 + MAX_INTERNED_BYTES
+
+const CHUNK_BYTES = 32_768
+const MAX_POOLED_BYTES = CHUNK_BYTES >> 2
+
+const slab = new Slab(CHUNK_BYTES)
+
+/** The bytes that messages share. Heads are compared by identity. */
+export class Head {
+  readonly bytes: Uint8Array
+  /** The decoded set, which a decoder caches here. */
+  attributes: AttributeSet | undefined = undefined
+
+  /** Copies `bytes`. */
+  constructor(bytes: Uint8Array) {
+    this.bytes = new Uint8Array(bytes)
+  }
+
+  /** Whether `message` starts with this head. */
+  starts(message: Uint8Array): boolean {
+    const { length } = this.bytes
+    return message.length >= length && Buffer.compare(this.bytes, message.subarray(0, length)) === 0
+  }
+}
+
+/** The length of the head that `message` starts with, or 0 if it has none that can be shared. */
+export function headLength(message: Uint8Array): number {
+  if (message.length < 4 || (message[0]! & Flag.define) === 0 || message[1] !== 0) return 0
+  const low = message[2]!
+  const length = low < 0x80 ? 3 + low : 4 + (low & 0x7f) + (message[3]! << 7)
+  return length <= message.length && length <= MAX_HEAD_BYTES ? length : 0
+}
+
+/** The size of the whole message. */
+export function joinedLength(head: Head | undefined, rest: Uint8Array): number {
+  return head === undefined ? rest.length : head.bytes.length + rest.length
+}
+
+/** Returns the whole message: a new array, or `rest` itself if there is no head. Small arrays share their memory. */
+export function join(head: Head | undefined, rest: Uint8Array): Uint8Array {
+  if (head === undefined) return rest
+  const length = head.bytes.length + rest.length
+  const whole = length > MAX_POOLED_BYTES ? new Uint8Array(length) : slab.commit(slab.reserve(length) + length)
+  whole.set(head.bytes)
+  whole.set(rest, head.bytes.length)
+  return whole
+}
