@@ -38,6 +38,25 @@ export interface CausalDriverComponents {
   emit(event: CausalEvent): void
 }
 
+/** What causal order needs from publish-subscribe. */
+export interface CausalTopics {
+  /** Whether this node subscribes to a topic. */
+  wants(kind: DestinationKind, topic: string): boolean
+  /** Whether publications are retained for the peer's at-least-once subscriptions. */
+  retained(peer: string): boolean
+  /** The first retained sequence number that the peer has not received, or Infinity. */
+  unreceived(peer: string): number
+  /** Called when sending can resume after `full` returned true. */
+  resume(): void
+}
+
+const NO_TOPICS: CausalTopics = {
+  wants: () => false,
+  retained: () => false,
+  unreceived: () => Number.POSITIVE_INFINITY,
+  resume: () => {}
+}
+
 /** The tick period while any message is held or unconfirmed. */
 const TICK_MS = 10
 /** Departed peers remembered. A forgotten one only costs a request if a dependency names it again. */
@@ -60,17 +79,10 @@ export class CausalDriver implements LinkHandler {
   readonly #unsubscribe: () => void
   #timer: Timer | undefined
   #whenWritable: PromiseWithResolvers<void> | undefined
-  /** A sender has seen `full`, so `onCapacity` must be called. */
+  /** A sender has seen `full`, so `resume` must be called. */
   #senderBlocked = false
   #stopped = false
-  /** Whether this node subscribes to a topic. Set by pubsub. */
-  wants: (kind: DestinationKind, topic: string) => boolean = () => false
-  /** Whether publications are retained for the peer's at-least-once subscriptions. Set by pubsub. */
-  retained: (peer: string) => boolean = () => false
-  /** The first retained sequence number that the peer has not received, or Infinity. Set by pubsub. */
-  unreceived: (peer: string) => number = () => Number.POSITIVE_INFINITY
-  /** Called when sending can resume after `full` returned true. */
-  onCapacity: () => void = () => {}
+  #topics = NO_TOPICS
 
   constructor(components: CausalDriverComponents) {
     this.#components = components
@@ -81,15 +93,20 @@ export class CausalDriver implements LinkHandler {
       {
         self,
         epoch: Math.max(1, Math.floor(clock.now())),
-        wants: (kind, topic) => this.wants(kind, topic),
+        wants: (kind, topic) => this.#topics.wants(kind, topic),
         alive: (peer) => !this.#gone.has(peer),
-        retained: (peer) => this.retained(peer),
-        unreceived: (peer) => this.unreceived(peer)
+        retained: (peer) => this.#topics.retained(peer),
+        unreceived: (peer) => this.#topics.unreceived(peer)
       },
       limits
     )
     this.#unsubscribe = membership.subscribe((event) => this.#member(event))
     links.register(this)
+  }
+
+  /** Connects publish-subscribe, which is created later. */
+  attach(topics: CausalTopics): void {
+    this.#topics = topics
   }
 
   /** The number of held messages. */
@@ -102,7 +119,7 @@ export class CausalDriver implements LinkHandler {
     return this.#order.arrivals.holds(peer, DeliveryPath.reliable)
   }
 
-  /** True while the history is too large for one stamp. Reading true requests an `onCapacity` call. */
+  /** True while the history is too large for one stamp. Reading true requests a `resume` call. */
   get full(): boolean {
     const { full } = this.#order.sending
     if (full) this.#senderBlocked = true
@@ -304,7 +321,7 @@ export class CausalDriver implements LinkHandler {
     this.#senderBlocked = false
     this.#whenWritable?.resolve()
     this.#whenWritable = undefined
-    this.onCapacity()
+    this.#topics.resume()
   }
 
   stop(): void {

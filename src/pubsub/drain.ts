@@ -12,8 +12,8 @@ import type { LogManager } from './log/log-manager.ts'
 import type { Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
 import type { QueueMembers } from './queue/queue-members.ts'
-import type { ReliablePublisher } from './reliable/reliable-publisher.ts'
 import type { OrderedPublisher } from './replicated/ordered-publisher.ts'
+import type { Way } from './way.ts'
 
 export interface DrainComponents {
   readonly clock: Clock
@@ -23,11 +23,11 @@ export interface DrainComponents {
   readonly acknowledgements: Acknowledgements
   readonly publisher: Publisher
   readonly ordered: OrderedPublisher | undefined
-  readonly broadcastPublisher: BroadcastPublisher
-  readonly reliablePublisher: ReliablePublisher
-  readonly logs: LogManager
-  readonly queues: QueueDispatcher
-  readonly queueMembers: QueueMembers
+  readonly ways: readonly Way[]
+  readonly broadcastPublisher: Pick<BroadcastPublisher, 'resendTails'>
+  readonly logs: Pick<LogManager, 'reportHead'>
+  readonly queues: Pick<QueueDispatcher, 'drain'>
+  readonly queueMembers: Pick<QueueMembers, 'drain' | 'busy'>
   readonly stopped: AbortSignal
 }
 
@@ -44,7 +44,7 @@ export class Drain {
   readonly #silent = new Set<string>()
   #stalled = false
   /** The value of `#published()` at the last flush. */
-  #flushed: number | undefined
+  #flushed = 0
   #running: Promise<void> = Promise.resolve()
 
   constructor(components: DrainComponents) {
@@ -59,8 +59,7 @@ export class Drain {
   }
 
   async #drain(): Promise<void> {
-    const { clock, queueMembers, queues, logs, stopped } = this.#c
-    this.#flushed ??= logs.log.began
+    const { clock, queueMembers, queues, stopped } = this.#c
     // Signed publications are sent at the end of the event-loop iteration.
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     while (!stopped.aborted) {
@@ -79,8 +78,8 @@ export class Drain {
 
   /** Changes whenever something is published. */
   #published(): number {
-    const { logs, publisher, ordered } = this.#c
-    return logs.log.newest + publisher.waiting + (ordered?.proposed ?? 0)
+    const { publisher, ordered } = this.#c
+    return publisher.dispatched + publisher.waiting + (ordered?.proposed ?? 0)
   }
 
   async #flush(): Promise<void> {
@@ -99,13 +98,12 @@ export class Drain {
 
   /** Waits until nothing is left to send, or until the remainder has not shrunk for `limits.stall` ms. */
   async #awaitSent(): Promise<void> {
-    const { clock, limits, publisher, ordered, reliablePublisher, logs, queues, stopped } = this.#c
+    const { clock, limits, publisher, ways, stopped } = this.#c
     let least = Number.POSITIVE_INFINITY
     let deadline = 0
     while (!stopped.aborted && !this.#stalled) {
       publisher.flush()
-      const left =
-        publisher.waiting + (ordered?.pending ?? 0) + reliablePublisher.unconfirmed + logs.unsent + queues.drain()
+      const left = ways.reduce((sum, way) => sum + (way.drain?.() ?? 0), publisher.waiting)
       if (left === 0) return
       if (left < least) [least, deadline] = [left, clock.monotonic() + limits.stall]
       this.#stalled = clock.monotonic() >= deadline

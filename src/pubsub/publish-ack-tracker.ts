@@ -5,23 +5,19 @@ import { IntrusiveSet } from '../base/core/intrusive-set.ts'
 import type { Clock } from '../base/ports.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import type { Acknowledgements } from './common/acknowledgements.ts'
+import type { Publication } from './common/publication.ts'
 import type { PublishOptions } from './common/types.ts'
 import type { InterestView } from './interest/interest-view.ts'
 import type { LogManager } from './log/log-manager.ts'
 import { PendingPublish } from './pending-publish.ts'
-import type { Publication, Publisher } from './publisher.ts'
+import type { Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
 import { isOrdered, type OrderedPublisher } from './replicated/ordered-publisher.ts'
-import type { LocalSubscriptions } from './subscription/local-subscriptions.ts'
-import type { ReliableSubscription } from './subscription/reliable-subscription.ts'
-import type { LocalSubscription } from './subscription/subscription.ts'
 
 export interface PublishAckTrackerComponents {
   self: string
   clock: Clock
   view: InterestView
-  local: LocalSubscriptions<LocalSubscription>
-  reliableLocal: LocalSubscriptions<ReliableSubscription>
   acknowledgements: Acknowledgements
   publisher: Publisher
   ordered: OrderedPublisher | undefined

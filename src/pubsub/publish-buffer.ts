@@ -5,6 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 export interface BufferedPublish {
   topic: string
   size: number
+  canResume(): boolean
   /** Dispatches the message. */
   resume(): void
   fail(error: unknown): void
@@ -52,12 +53,12 @@ export class PublishBuffer {
   }
 
   /** Dispatches the publications of unblocked topics. */
-  pump(open: (topic: string) => boolean): void {
+  pump(): void {
     for (const [topic, list] of this.#topics) {
       let gone = 0
       for (const waiting of list) {
         if (!waiting.cancelled) {
-          if (!open(topic)) break
+          if (!waiting.canResume()) break
           this.#bytes -= waiting.size
           waiting.cancelled = true
           waiting.resume()

@@ -40,11 +40,8 @@ class MeshPubSub implements PubSub {
     this.#assembly = new PubSubAssembly(components)
   }
 
-  async open(memory: Memory): Promise<void> {
-    const { freshness, ordered, logs } = this.#assembly
-    await freshness.open(memory.store)
-    ordered?.open(memory.store)
-    await logs.open(memory)
+  open(memory: Memory): Promise<void> {
+    return this.#assembly.open(memory)
   }
 
   async publish(message: Message, options: PublishOptions = {}): Promise<PublishResult> {
@@ -53,7 +50,7 @@ class MeshPubSub implements PubSub {
     if (options.signal?.aborted) {
       throw new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: options.signal.reason })
     }
-    const { logs } = this.#assembly
+    const { logs } = this.#assembly.log
     // A totally ordered publication is already durable in its group's log.
     const isLogged = options.durable === true && !isOrdered(message)
     if (isLogged) logs.checkDurable()
@@ -65,17 +62,18 @@ class MeshPubSub implements PubSub {
   }
 
   #publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
-    const { ackTracker, ordered, publisher } = this.#assembly
+    const { ackTracker, replicated, context } = this.#assembly
+    const { ordered } = replicated
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
     if (wanted > 0) return ackTracker.publish(message, wanted, options)
-    if (!isOrdered(message)) return publisher.publish(message, options)
+    if (!isOrdered(message)) return context.publisher.publish(message, options)
     if (ordered === undefined) throw new MeshError('ERR_NO_CONSENSUS', 'Total ordering requires a consensus group.')
     return ordered.publish(message, options)
   }
 
   /** For total order, the commit is the acknowledgement. */
   #known(message: Message): number {
-    return isOrdered(message) ? 0 : this.#assembly.publisher.known(message.routing?.topic ?? '')
+    return isOrdered(message) ? 0 : this.#assembly.context.publisher.known(message.routing?.topic ?? '')
   }
 
   subscribe(
@@ -89,20 +87,20 @@ class MeshPubSub implements PubSub {
   }
 
   #check(): void {
-    if (this.#assembly.stopped) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
+    if (this.#assembly.context.stopped.aborted) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
   }
 
   explain(topic: string): RouteExplanation {
-    return this.#assembly.publisher.explain(topic)
+    return this.#assembly.context.publisher.explain(topic)
   }
 
   stats(): PubSubStats & { retained: number } {
-    const { newest, first } = this.#assembly.logs.log
-    return { ...structuredClone(this.#assembly.stats), retained: Math.max(0, newest - first + 1) }
+    const { newest, first } = this.#assembly.log.logs.log
+    return { ...structuredClone(this.#assembly.context.stats), retained: Math.max(0, newest - first + 1) }
   }
 
   get busy(): boolean {
-    return this.#assembly.queueMembers.busy
+    return this.#assembly.queue.members.busy
   }
 
   drained(): Promise<void> {
@@ -114,20 +112,20 @@ class MeshPubSub implements PubSub {
   }
 
   backlogs(): [queue: string, messages: number][] {
-    return this.#assembly.queues.backlogs()
+    return this.#assembly.queue.dispatcher.backlogs()
   }
 
   queueStatuses(): [queue: string, status: QueueGroupStatus][] {
-    return this.#assembly.queues.statuses()
+    return this.#assembly.queue.dispatcher.statuses()
   }
 
   replay(queue: string, message: WireMessage): Promise<void> {
     this.#check()
-    return this.#assembly.queueLetters.replay(queue, message)
+    return this.#assembly.queue.letters.replay(queue, message)
   }
 
   flush(): void {
-    this.#assembly.publisher.flush()
+    this.#assembly.context.publisher.flush()
   }
 
   /**

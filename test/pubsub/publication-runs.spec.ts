@@ -29,7 +29,10 @@ describe('runs of publications', () => {
         if (peer === '0') batches.push(marks)
       }
     })
-    const links = new PublisherLinks({ to } as unknown as Links, systemClock, 1_000)
+    const links = new PublisherLinks({ to } as unknown as Links, systemClock, 1_000, {
+      writable: () => {},
+      dropped: assert.fail
+    })
     const targets = { peers: features.map((_, i) => `${i}`) }
     links.ready(targets.peers)
     const publisher = new DirectPublisher(links, emptyStats())

@@ -95,9 +95,9 @@ export const causalOrder: readonly Mutant[] = [
     name: "a publication's stamp omits its second delivery path",
     guarantee,
     scenario,
-    file: 'src/pubsub/publisher.ts',
-    find: 'publicationKind(once ? route.broadcast : undefined, isReliable)',
-    replace: 'publicationKind(once ? route.broadcast : undefined, isReliable && !once)'
+    file: 'src/pubsub/route-steps.ts',
+    find: 'publicationKind(isBroadcast, reliable !== undefined)',
+    replace: 'publicationKind(isBroadcast, reliable !== undefined && !once)'
   },
   {
     name: 'a run of publications continues after another message',

@@ -16,11 +16,19 @@ export class BroadcastWindow {
   readonly #timeoutMs: number
   readonly #acknowledgements: Acknowledgements
   readonly #rng: RandomSource
+  readonly #resume: () => void
   #outstanding = 0
   #unasked = 0
-  onOpen: () => void = () => {}
 
-  constructor(limit: number, timeoutMs: number, acknowledgements: Acknowledgements, rng: RandomSource) {
+  /** `resume` is called when bytes are freed. */
+  constructor(
+    limit: number,
+    timeoutMs: number,
+    acknowledgements: Acknowledgements,
+    rng: RandomSource,
+    resume: () => void
+  ) {
+    this.#resume = resume
     this.#limit = limit
     this.#timeoutMs = timeoutMs
     this.#acknowledgements = acknowledgements
@@ -44,7 +52,7 @@ export class BroadcastWindow {
       if (done) return
       done = true
       this.#outstanding -= freed
-      this.onOpen()
+      this.#resume()
     }
     const asked = this.#sample([...peers])
     return { token: this.#acknowledgements.askFor(this.#timeoutMs, asked, free, free), peers: asked }

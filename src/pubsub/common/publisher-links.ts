@@ -1,7 +1,8 @@
 /** The links that this node publishes over, and their flow control. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
+import { encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
+import { FRAME, PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link, Links } from '../../links/types.ts'
 
@@ -14,16 +15,25 @@ interface Peer {
   timer: Timer | undefined
 }
 
+export interface PublisherLinksListener {
+  /** A link has capacity again, or has stalled and no longer blocks. */
+  writable(): void
+  dropped(peer: string, reason: string): void
+}
+
 /** A receiver that grants no credit blocks the publisher for at most `stall` ms. */
 export class PublisherLinks {
   readonly #links: Links
   readonly #clock: Clock
   readonly #stall: number
   readonly #peers = new Map<string, Peer>()
-  onWritable: () => void = () => {}
-  onDropped: (peer: string, reason: string) => void = () => {}
+  readonly #onWritable: () => void
+  /** Reports a frame that the peer will not get. */
+  readonly onDropped: (peer: string, reason: string) => void
 
-  constructor(links: Links, clock: Clock, stall: number) {
+  constructor(links: Links, clock: Clock, stall: number, listener: PublisherLinksListener) {
+    this.#onWritable = listener.writable
+    this.onDropped = listener.dropped
     this.#links = links
     this.#clock = clock
     this.#stall = stall
@@ -54,7 +64,7 @@ export class PublisherLinks {
     }
   }
 
-  /** Returns false if any of the peers must be waited for. Retry after `onWritable`. */
+  /** Returns false if any of the peers must be waited for. Retry after `writable` is called. */
   ready(peers: readonly string[]): boolean {
     let ready = true
     for (const name of peers) {
@@ -79,13 +89,13 @@ export class PublisherLinks {
     peer.waiting = true
     peer.timer = this.#clock.after(this.#stall, () => {
       peer.stalled = true
-      this.onWritable()
+      this.#onWritable()
     })
     const done = () => {
       peer.waiting = false
       peer.stalled = false
       peer.timer?.cancel()
-      this.onWritable()
+      this.#onWritable()
     }
     peer.link.drained().then(done, done)
   }
@@ -102,7 +112,7 @@ export class PublisherLinks {
     return sent
   }
 
-  /** Sends a flow-controlled frame only if the link is writable. Otherwise retry after `onWritable`. */
+  /** Sends a flow-controlled frame only if the link is writable. Otherwise retry after `writable` is called. */
   offer(name: string, kind: number, body: Uint8Array): boolean {
     const peer = this.#peer(name)
     if (peer === undefined) return false
@@ -123,6 +133,11 @@ export class PublisherLinks {
   signal(peer: string, kind: number, body: Uint8Array): boolean {
     const link = this.#peer(peer)?.link
     return link !== undefined && this.#frame(peer, link, kind, body, false)
+  }
+
+  /** Answers a publisher's request for an acknowledgement. */
+  acknowledge(publisher: string, token: number, subscribers: number): void {
+    this.signal(publisher, FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }))
   }
 
   #frame(peer: string, link: Link, kind: number, body: Uint8Array, counted: boolean): boolean {

@@ -24,21 +24,40 @@ export interface RouteExplanation {
   readers: Reader[]
 }
 
-/** `reliable` lists the at-least-once subscribers. `partial` is true if the membership view is incomplete. */
+/** The readers of a topic, as the ways report them. */
+export interface ReaderLists {
+  /** Subscriptions on this node. */
+  readonly local: Reader[]
+  /** Subscriptions on other nodes. */
+  readonly remote: Reader[]
+  /** Members of queue groups, on any node. */
+  readonly members: Reader[]
+}
+
+export function atMostOnceReaders(route: Route): Reader[] {
+  return route.interested.map((interest) => readerOf(route, interest))
+}
+
+export function reliableReaders(interested: readonly PeerInterest[]): Reader[] {
+  const reason = 'at-least-once delivery uses a dedicated stream with retransmission'
+  return interested.map(({ peer, subscribers }) => ({
+    peer,
+    subscribers,
+    delivery: 'at-least-once',
+    path: 'direct',
+    reason
+  }))
+}
+
+/** `partial` is true if the membership view is incomplete. */
 export function explainRoute(
   route: Route,
-  reliable: readonly PeerInterest[],
+  { local, remote, members }: ReaderLists,
   partial: boolean,
   limits: RouteLimits
 ): RouteExplanation {
   const served = servedByChannel(route.interested, route.channel).length
-  const readers = [
-    ...route.interested.map((interest) => readerOf(route, interest)),
-    ...reliable.map(({ peer, subscribers }): Reader => {
-      const reason = 'at-least-once delivery uses a dedicated stream with retransmission'
-      return { peer, subscribers, delivery: 'at-least-once', path: 'direct', reason }
-    })
-  ]
+  const readers = [...local, ...remote, ...members]
   if (route.broadcast) {
     const why = partial
       ? 'would miss subscribers that this node does not know'
@@ -49,11 +68,15 @@ export function explainRoute(
       readers
     }
   }
-  if (readers.length === 0) {
+  if (remote.length === 0 && members.some(({ path }) => path === 'direct')) {
+    const reason = 'over the link to one member of each queue group'
+    return { path: { chosen: 'direct', reason }, runnersUp: [], readers }
+  }
+  if (remote.length === 0) {
     // The examples of release 0.1.0 print this text.
     return { path: { chosen: 'local', reason: 'no other host is known to want it' }, runnersUp: [], readers }
   }
-  const hosts = new Set(readers.map(({ peer }) => peer)).size
+  const hosts = new Set(remote.map(({ peer }) => peer)).size
   const above = `needs more than ${hostsOf(limits.directFanout)} on channel ${route.channel}, which has ${served}`
   return {
     path: {

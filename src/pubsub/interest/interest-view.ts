@@ -7,12 +7,12 @@ import {
   type InterestEntry,
   InterestTable,
   type PeerInterest,
+  type QueueInterest,
   readChannels,
   readInterest,
   readQueueInterest
 } from '../core/interest.ts'
-import { readVacancies } from '../core/queue-vacancies.ts'
-import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
+import { type AnnouncedVacancy, readVacancies } from '../core/queue-vacancies.ts'
 
 export const SUBSCRIPTION_PREFIX = 'subscription/'
 export const CHANNELS_KEY = 'subscription-channels'
@@ -21,7 +21,34 @@ export const QUEUES_KEY = 'queue-groups'
 /** Lists the queue groups that collect publications while they have no member. */
 export const VACANCIES_KEY = 'queue-vacancies'
 
-type Queues = Pick<QueueDispatcher, 'set' | 'up' | 'down' | 'vacate'>
+/** Changes of the peers and of their announcements. */
+export interface PeerListener {
+  /** Called last after each change of membership or of the access rules. */
+  changed?(): void
+  /** A member is joining the view. Its announcements follow. */
+  joining?(peer: string, incarnation: number): void
+  /** A member joined the view. `began` is its start time in wall-clock ms. */
+  up?(peer: string, began: number): void
+  /** A member is leaving the view, and `down` follows. `failed` is false after a graceful stop. */
+  leaving?(peer: string, incarnation: number, failed: boolean): void
+  /** `mayReturn` is true if the peer may only be cut off. */
+  down?(peer: string, mayReturn: boolean): void
+  /** A peer with at-least-once subscriptions was declared dead. */
+  away?(peer: string): void
+  /** A peer returned with the same incarnation. */
+  back?(peer: string): void
+  /** A peer has a new incarnation, which must not receive earlier publications. */
+  newIncarnation?(peer: string): void
+  /** A peer announced an at-least-once subscription. `first` is true if it had none before. */
+  wanted?(peer: string, number: number, first: boolean): void
+  /** A peer has no at-least-once subscriptions left. */
+  unwanted?(peer: string): void
+  /** A peer announced a member of a queue group under `key`, or withdrew the announcement under that key. */
+  queueMember?(peer: string, key: string, member: QueueInterest | undefined): void
+  queueVacancy?(vacancy: AnnouncedVacancy): void
+  /** A peer announced more patterns than this node accepts. */
+  tooMany?(peer: string): void
+}
 
 export class InterestView {
   /** At-most-once subscriptions. */
@@ -29,52 +56,40 @@ export class InterestView {
   /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetReliable`. */
   readonly reliable: InterestTable
   readonly #membership: Membership
-  readonly #queues: Queues
   readonly #admission: Pick<TopicAuthorizer, 'reads'>
-  readonly #unsubscribe: () => void
   readonly #peers = new Set<string>()
   /** The incarnation of each peer in `reliable`. */
   readonly #incarnations = new Map<string, number>()
   #partial: boolean
-  onChange: () => void = () => {}
-  /** `mayReturn` is true if the peer may only be cut off. */
-  onDown: (peer: string, mayReturn: boolean) => void = () => {}
-  /** A peer was declared dead. */
-  onAway: (peer: string) => void = () => {}
-  /** A peer returned with the same incarnation. */
-  onBack: (peer: string) => void = () => {}
-  /** A peer announced an at-least-once subscription. `first` is true if it had none before. */
-  onWanted: (peer: string, number: number, first: boolean) => void = () => {}
-  /** A peer has a new incarnation, which must not receive earlier publications. */
-  onNewIncarnation: (peer: string) => void = () => {}
-  /** A member joined the view. `began` is its start time in wall-clock ms. */
-  onUp: (peer: string, began: number) => void = () => {}
-  /** A peer has no at-least-once subscriptions left. */
-  onUnwanted: (peer: string) => void = () => {}
-  onTooMany: (peer: string) => void = () => {}
+  #listeners: readonly PeerListener[] = []
+  readonly #unsubscribe: () => void
 
-  constructor(
-    membership: Membership,
-    patternsPerPeer: number,
-    admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>,
-    queues: Queues
-  ) {
-    this.#queues = queues
+  constructor(membership: Membership, patternsPerPeer: number, admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>) {
     this.#admission = admission
     this.table = new InterestTable(patternsPerPeer)
     this.reliable = new InterestTable(patternsPerPeer)
     this.#membership = membership
     this.#partial = membership.partial
+    // It subscribes before the ways do, so that an old incarnation's link is discarded before they use the peer.
     this.#unsubscribe = membership.subscribe((event) => {
       if (event.kind === 'member-up') this.#up(event.member)
       else if (event.kind === 'member-down') this.#down(event.member, event.reason)
       else if (event.kind === 'entry') {
         if (!this.#entry(event.member.record.peer, event.entry.key, event.entry.value)) return
       } else return
-      this.onChange()
+      this.#notify((listener) => listener.changed?.())
     })
-    for (const member of membership.members()) this.#up(member)
     admission.onChange(() => this.#review())
+  }
+
+  /** Reports the current members, and then each change, to the listeners in the given order. */
+  start(listeners: readonly PeerListener[]): void {
+    this.#listeners = listeners
+    for (const member of this.#membership.members()) this.#up(member)
+  }
+
+  #notify(call: (listener: PeerListener) => void): void {
+    for (const listener of this.#listeners) call(listener)
   }
 
   /** Rechecks all announcements after the access rules change. */
@@ -82,7 +97,7 @@ export class InterestView {
     for (const { record, entries } of this.#membership.members()) {
       for (const { key, value } of entries.values()) this.#entry(record.peer, key, value)
     }
-    this.onChange()
+    this.#notify((listener) => listener.changed?.())
   }
 
   /** The number of live peers. */
@@ -123,28 +138,28 @@ export class InterestView {
     if (peer === this.#membership.self.peer) return
     // Discard the announcements of any previous incarnation.
     this.table.removePeer(peer)
-    if (this.#incarnations.get(peer) === incarnation) this.onBack(peer)
+    if (this.#incarnations.get(peer) === incarnation) this.#notify((listener) => listener.back?.(peer))
     else {
       this.forgetReliable(peer)
-      this.onNewIncarnation(peer)
+      this.#notify((listener) => listener.newIncarnation?.(peer))
     }
     this.#incarnations.set(peer, incarnation)
     this.reliable.generation++
     this.#peers.add(peer)
-    this.#queues.up(peer, incarnation)
+    this.#notify((listener) => listener.joining?.(peer, incarnation))
     for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
-    this.onUp(peer, incarnation)
+    this.#notify((listener) => listener.up?.(peer, incarnation))
   }
 
   #down(member: Member, reason: string): void {
     const { peer, incarnation } = member.record
     const mayReturn = reason === 'dead' || reason === 'evicted'
     this.#peers.delete(peer)
-    this.#queues.down(peer, incarnation, reason !== 'left')
+    this.#notify((listener) => listener.leaving?.(peer, incarnation, reason !== 'left'))
     this.table.removePeer(peer)
     this.reliable.generation++
-    this.onDown(peer, mayReturn)
-    if (mayReturn && this.reliable.has(peer)) this.onAway(peer)
+    this.#notify((listener) => listener.down?.(peer, mayReturn))
+    if (mayReturn && this.reliable.has(peer)) this.#notify((listener) => listener.away?.(peer))
     else this.forgetReliable(peer)
   }
 
@@ -157,7 +172,7 @@ export class InterestView {
   forgetReliable(peer: string): void {
     this.#incarnations.delete(peer)
     this.reliable.removePeer(peer)
-    this.onUnwanted(peer)
+    this.#notify((listener) => listener.unwanted?.(peer))
   }
 
   #entry(peer: string, key: string, value: unknown): boolean {
@@ -165,13 +180,13 @@ export class InterestView {
     if (key === CHANNELS_KEY) this.table.setChannels(peer, readChannels(value))
     else if (key === VACANCIES_KEY) {
       for (const vacancy of readVacancies(value))
-        if (this.#admission.reads(peer, vacancy[1])) this.#queues.vacate(vacancy)
+        if (this.#admission.reads(peer, vacancy[1])) this.#notify((listener) => listener.queueVacancy?.(vacancy))
     } else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
     else {
       const entry = readInterest(value)
       const allowed = entry !== undefined && this.#admission.reads(peer, entry.pattern)
       const member = allowed ? readQueueInterest(value) : undefined
-      this.#queues.set(peer, key, member)
+      this.#notify((listener) => listener.queueMember?.(peer, key, member))
       this.#want(peer, key, allowed && member === undefined ? entry : undefined)
     }
     return true
@@ -181,9 +196,10 @@ export class InterestView {
     const wanted = this.reliable.has(peer)
     const reliable = entry?.delivery === 'at-least-once'
     const taken = this.table.set(peer, key, reliable ? undefined : entry)
-    if (!this.reliable.set(peer, key, reliable ? entry : undefined) || !taken) this.onTooMany(peer)
-    if (reliable && this.reliable.has(peer)) this.onWanted(peer, numberOf(key), !wanted)
-    else if (wanted && !this.reliable.has(peer)) this.onUnwanted(peer)
+    if (!this.reliable.set(peer, key, reliable ? entry : undefined) || !taken)
+      this.#notify((listener) => listener.tooMany?.(peer))
+    if (reliable && this.reliable.has(peer)) this.#notify((listener) => listener.wanted?.(peer, numberOf(key), !wanted))
+    else if (wanted && !this.reliable.has(peer)) this.#notify((listener) => listener.unwanted?.(peer))
   }
 
   stop(): void {

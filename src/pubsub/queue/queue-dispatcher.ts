@@ -4,6 +4,7 @@ import type { QueueAssignment, QueueReport } from '../../../protocols/publish-su
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
 import type { PubSubLimits } from '../common/limits.ts'
+import { randomId } from '../common/random-id.ts'
 import { TopicCache } from '../core/cache.ts'
 import type { Reader } from '../core/explain.ts'
 import type { QueueInterest } from '../core/interest.ts'
@@ -35,6 +36,8 @@ export interface QueueDispatcherComponents {
   announce(vacancies: AnnouncedVacancy[]): void
   /** Publishers that wait for room in a backlog may try again. */
   relieved(): void
+  /** The groups that want a topic may have changed. */
+  rerouted(): void
 }
 
 const TICK_MS = 500
@@ -78,7 +81,7 @@ export class QueueDispatcher {
     const before = entries.get(key)
     if (before?.member === interest?.member) return
     const now = this.#c.clock.monotonic()
-    this.#generation++
+    this.#reroute()
     if (before !== undefined) {
       entries.delete(key)
       this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
@@ -107,7 +110,7 @@ export class QueueDispatcher {
     const remaining = until - clock.now()
     if (remaining < TICK_MS || (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS)) return
     const now = clock.monotonic()
-    this.#generation++
+    this.#reroute()
     this.#touch(this.#group(queue)).vacate(pattern, now + remaining, now)
   }
 
@@ -129,29 +132,34 @@ export class QueueDispatcher {
     const group = this.#groupOf.get(memberKey(peer, report.member))
     if (group === undefined || report.session !== this.#session) return
     this.#touch(group).report(peer, report, this.#c.clock.monotonic())
-    if (report.state === 'closed') this.#generation++
+    if (report.state === 'closed') this.#reroute()
   }
 
   members(queue: string, topic: string): QueueMember[] {
     return this.#groups.get(queue)?.membersFor(topic) ?? []
   }
 
-  /** The number of groups that count as a subscription to the topic. */
-  count(topic: string): number {
+  /** Whether any group collects publications of the topic. */
+  wants(topic: string): boolean {
+    return this.#route(topic).length > 0
+  }
+
+  /** The number of groups that count as a subscription to the topic, except the `skipped` ones. */
+  count(topic: string, skipped?: readonly string[]): number {
     let count = 0
-    for (const group of this.#route(topic)) if (group.counts(topic)) count++
+    for (const group of this.#routeWithout(topic, skipped)) if (group.counts(topic)) count++
     return count
   }
 
-  blocked(topic: string): boolean {
-    return this.#groups.size > 0 && this.#route(topic).some((group) => group.blocks(topic))
+  blocked(topic: string, skipped?: readonly string[]): boolean {
+    return this.#routeWithout(topic, skipped).some((group) => group.blocks(topic))
   }
 
-  /** Adds a publication to the backlog of each group that wants it. Returns `count(topic)`. */
-  push(topic: string, bytes: Uint8Array): number {
-    if (this.#groups.size === 0) return 0
-    for (const group of this.#route(topic)) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic())
-    return this.count(topic)
+  /** Adds a publication to the backlog of each group that wants it and is not `skipped`. Returns their `count`. */
+  push(topic: string, bytes: Uint8Array, skipped?: readonly string[]): number {
+    const now = this.#c.clock.monotonic()
+    for (const group of this.#routeWithout(topic, skipped)) this.#touch(group).push(topic, bytes, now)
+    return this.count(topic, skipped)
   }
 
   /**
@@ -216,6 +224,16 @@ export class QueueDispatcher {
     this.#reportDrops()
     this.#groups.clear()
     this.#groupOf.clear()
+  }
+
+  #reroute(): void {
+    this.#generation++
+    this.#c.rerouted()
+  }
+
+  #routeWithout(topic: string, skipped: readonly string[] | undefined): readonly QueueGroup[] {
+    const groups = this.#route(topic)
+    return skipped ? groups.filter((group) => !skipped.some((queue) => this.#groups.get(queue) === group)) : groups
   }
 
   #route(topic: string): readonly QueueGroup[] {
@@ -299,16 +317,11 @@ export class QueueDispatcher {
 
   #tick(): void {
     this.#timer = undefined
-    this.#generation++
+    this.#reroute()
     for (const [queue, group] of this.#groups) {
       if (group.active) this.#touch(group).tick(this.#c.clock.monotonic())
       if (group.obsolete) this.#groups.delete(queue)
     }
     for (const [key, group] of this.#groupOf) if (!group.has(key)) this.#groupOf.delete(key)
   }
-}
-
-/** Random, so that a restart or a restored data folder does not repeat an id. */
-export function randomId(rng: RandomSource): number {
-  return Buffer.from(rng.bytes(6)).readUIntBE(0, 6)
 }

@@ -4,13 +4,14 @@ import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
 import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
-import { TopicCache } from '../core/cache.ts'
 import type { Span } from '../core/retained-stream.ts'
 import type { InterestView } from '../interest/interest-view.ts'
 import { ReliableStream, type ReliableStreamComponents } from './reliable-stream.ts'
 
 export interface ReliablePublisherComponents extends ReliableStreamComponents {
   view: InterestView
+  /** Called when a receiver's window reopens. */
+  resume(): void
 }
 
 /** Delta-encodes the log sequence numbers of a batch. */
@@ -35,6 +36,7 @@ class BatchSpan {
 
 /** The peers with at-least-once subscriptions to a topic. */
 export interface ReliableRoute {
+  readonly topic: string
   readonly peers: readonly string[]
   /** Counts subscriptions on live peers only. */
   readonly subscribers: number
@@ -45,22 +47,13 @@ export interface ReliableRoute {
 /** Keeps one numbered stream per subscribed peer. Nothing is dropped while that peer is alive. */
 export class ReliablePublisher {
   readonly #c: ReliablePublisherComponents
-  readonly #routes: TopicCache<ReliableRoute>
   readonly #streams = new Map<string, ReliableStream>()
   /** The batch being built. `causalNumber` is its first causal sequence number, or 0. */
   #batch: { route: ReliableRoute; writer: BatchWriter; causalNumber: number; span: BatchSpan } | undefined
   #serial = 0
-  /** Called when a receiver's window reopens. */
-  onOpen: () => void = () => {}
 
   constructor(components: ReliablePublisherComponents) {
     this.#c = components
-    this.#routes = new TopicCache(components.limits.topics)
-  }
-
-  /** Whether any peer has an at-least-once subscription. */
-  get active(): boolean {
-    return this.#c.view.reliable.patterns > 0
   }
 
   /** The number of batches that reachable receivers have yet to confirm. */
@@ -68,19 +61,20 @@ export class ReliablePublisher {
     return this.#streams.values().reduce((sum, stream) => sum + stream.unconfirmed, 0)
   }
 
-  route(topic: string): ReliableRoute {
+  /** Returns undefined if no peer has an at-least-once subscription to the topic. */
+  route(topic: string): ReliableRoute | undefined {
     const { view } = this.#c
-    const { reliable } = view
-    const known = this.#routes.get(topic, reliable.generation)
-    if (known !== undefined) return known
-    const peers = reliable.match(topic).map(({ peer }) => peer)
+    if (view.reliable.patterns === 0) return undefined
+    const peers = view.reliable.match(topic).map(({ peer }) => peer)
+    if (peers.length === 0) return undefined
     const subscribers = view.reliableOf(topic).reduce((total, peer) => total + peer.subscribers, 0)
-    return this.#routes.set(topic, reliable.generation, { peers, subscribers, key: peers.join(' ') })
+    return { topic, peers, subscribers, key: peers.join(' ') }
   }
 
-  /** Whether all receivers of the topic have window space. Retry after `onOpen`. */
-  open(topic: string): boolean {
-    return !this.route(topic).peers.some((peer) => this.#streams.get(peer)?.full)
+  /** Whether all receivers have window space. Retry after `resume`. */
+  open({ peers }: ReliableRoute): boolean {
+    for (const peer of peers) if (this.#streams.get(peer)?.full) return false
+    return true
   }
 
   /** Whether the peer has unconsumed messages. */
@@ -108,7 +102,6 @@ export class ReliablePublisher {
     sequence: number,
     token: number | undefined
   ): void {
-    if (route.peers.length === 0) return
     const batch = this.#batch
     const full = batch !== undefined && batch.writer.length + bytes.length > MAX_BATCH_BYTES
     if (full || token !== undefined || batch?.route.key !== route.key) this.flush()
@@ -151,7 +144,7 @@ export class ReliablePublisher {
 
   acknowledged(peer: string, taken: StreamAck): void {
     const stream = this.#streams.get(peer)
-    if (stream?.acknowledged(taken) && !stream.full) this.onOpen()
+    if (stream?.acknowledged(taken) && !stream.full) this.#c.resume()
   }
 
   /** Handles a closed link, whose frames may have been lost. */
@@ -162,7 +155,7 @@ export class ReliablePublisher {
   /** Handles a peer that was declared dead. */
   away(peer: string): void {
     this.#stream(peer).away(() => this.#c.view.forgetReliable(peer))
-    this.onOpen()
+    this.#c.resume()
   }
 
   /** Handles a subscription announcement. */
@@ -180,7 +173,7 @@ export class ReliablePublisher {
     if (stream === undefined) return
     stream.stop()
     this.#streams.delete(peer)
-    this.onOpen()
+    this.#c.resume()
   }
 
   stop(): void {

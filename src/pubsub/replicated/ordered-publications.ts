@@ -16,12 +16,12 @@ import type { PublisherLinks } from '../common/publisher-links.ts'
 import type { PubSubStats } from '../common/stats.ts'
 import type { PublishOptions, PubSubEvent, SubscribeOptions } from '../common/types.ts'
 import type { InterestView } from '../interest/interest-view.ts'
-import type { Publisher } from '../publisher.ts'
 import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
 import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { LocalSubscription } from '../subscription/subscription.ts'
+import type { WayPublisher } from '../way.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
 
@@ -36,7 +36,7 @@ interface OrderedPublicationsComponents {
   readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
   readonly acknowledgements: Acknowledgements
   readonly outbound: PublisherLinks
-  readonly publisher: Publisher
+  readonly publisher: WayPublisher
   readonly queues: QueueDispatcher
   readonly stats: PubSubStats
   readonly limits: PubSubLimits

@@ -7,8 +7,8 @@ import { numberIn } from '../../consensus/core/state/sequences.ts'
 import { dataOf } from '../../consensus/total-order/sequence-reader.ts'
 import { publicationSequence } from '../../consensus/total-order/sequences.ts'
 import type { PublicationOrdering } from '../common/ordered-types.ts'
+import type { Publication } from '../common/publication.ts'
 import type { PublishOptions } from '../common/types.ts'
-import type { Publication } from '../publisher.ts'
 import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
 
 /** Space reserved in a command for its IDs, key, topic and peer ID. */

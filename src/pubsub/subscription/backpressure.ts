@@ -29,11 +29,11 @@ export class Backpressure {
   readonly #presses = new Map<PressureSource, Press>()
   readonly #byPublisher = new Map<string, Set<PressureSource>>()
   readonly #owed = new Map<string, { link: Link; bytes: number }[]>()
-  /** Called when backpressure ends, to resume local publishers. */
-  onReleased: () => void = () => {}
+  readonly #released: () => void
 
-  /** `stall` is in ms. */
-  constructor(clock: Clock, stall: number, emit: (event: PubSubEvent) => void) {
+  /** `stall` is in ms. `released` is called when backpressure ends, to resume publishers. */
+  constructor(clock: Clock, stall: number, emit: (event: PubSubEvent) => void, released: () => void) {
+    this.#released = released
     this.#clock = clock
     this.#emit = emit
     this.#stall = stall
@@ -82,7 +82,7 @@ export class Backpressure {
       this.#owed.delete(publisher)
       for (const { link, bytes } of owed) if (!link.closed) link.consumed(bytes)
     }
-    this.onReleased()
+    this.#released()
   }
 
   on(publisher: string): boolean {

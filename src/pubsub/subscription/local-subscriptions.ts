@@ -4,7 +4,7 @@ import { PatternTrie } from '../../base/core/pattern-trie.ts'
 import { TopicCache } from '../core/cache.ts'
 import { RunCopier } from './run-copier.ts'
 
-interface Offered {
+export interface Offered {
   readonly pattern: string
   /** Whether it is applying backpressure. */
   readonly appliesBackpressure: boolean

@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict'
-import { explainRoute, type RouteExplanation } from '../../../src/pubsub/core/explain.ts'
+import {
+  atMostOnceReaders,
+  explainRoute,
+  type RouteExplanation,
+  reliableReaders
+} from '../../../src/pubsub/core/explain.ts'
 import type { PeerInterest } from '../../../src/pubsub/core/interest.ts'
 import { chooseRoute } from '../../../src/pubsub/core/route.ts'
 
@@ -23,7 +28,8 @@ function explained(
   }: { reliable?: PeerInterest[]; before?: boolean; partial?: boolean } = {}
 ): RouteExplanation {
   const route = chooseRoute(interested, CHANNEL, before, partial, LIMITS, (peers) => ({ peers }))
-  return explainRoute(route, reliable, partial, LIMITS)
+  const remote = [...atMostOnceReaders(route), ...reliableReaders(reliable)]
+  return explainRoute(route, { local: [], remote, members: [] }, partial, LIMITS)
 }
 
 describe("the explanation of a topic's route", () => {

@@ -1,0 +1,152 @@
+/** Receiver side of broadcast: verifies, reorders and delivers packets. */
+
+import { DeliveryPath } from '../../../protocols/causality/constants.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { encodeRepair, openPacket, readBatch, signatureInput } from '../../../protocols/publish-subscribe/codec.ts'
+import { channelName, FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import type { SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Verdict } from '../../base/ports.ts'
+import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
+import type { WayContext } from '../way.ts'
+import type { BroadcastChannels } from './broadcast-channels.ts'
+import { PublisherStreams } from './publisher-streams.ts'
+import type { ReplayGuard } from './replay-guard.ts'
+
+export interface BroadcastReceiverComponents extends WayContext {
+  readonly channels: BroadcastChannels
+  readonly replayGuard: ReplayGuard
+}
+
+export class BroadcastReceiver {
+  readonly #c: BroadcastReceiverComponents
+  readonly #streams: PublisherStreams
+  /** The size of the packets whose signatures are being verified. */
+  #unverified = 0
+
+  constructor(components: BroadcastReceiverComponents) {
+    const { clock, limits, view, stats, outbound, replayGuard, emit } = components
+    this.#c = components
+    this.#streams = new PublisherStreams(clock, limits.stream, limits.publishers, {
+      incarnation: (publisher) => view.incarnationOf(publisher),
+      deliver: (packet) => this.#packet(packet),
+      duplicate: () => stats.duplicates++,
+      repair: (publisher, epoch, channel, from, to) =>
+        outbound.signal(publisher, FRAME.repair, encodeRepair({ epoch, channel, from, to })),
+      lost: (publisher, channel, packets) => {
+        stats.lost += packets
+        emit({ kind: 'lost', publisher, channel, packets })
+      },
+      synced: (publisher, token) => outbound.acknowledge(publisher, token, 0),
+      forgot: (time) => replayGuard.forgot(time)
+    })
+  }
+
+  /** The publisher has finished a repair. */
+  skip(publisher: string, { epoch, channel, from, to, lost }: Skip): void {
+    this.#streams.skip(publisher, epoch, channel, from, to, lost)
+  }
+
+  /** Acknowledges `token` once the channel's packets up to `number` are delivered or skipped. */
+  sync(publisher: string, channel: number, number: number, token: number): void {
+    this.#streams.sync(publisher, channel, number, token)
+  }
+
+  /** The link authenticates the publisher, so the signature is not checked. */
+  linked(peer: string, body: Uint8Array): void {
+    const packet = openPacket(body.slice())
+    if (packet.publisher !== peer)
+      throw new MeshError('ERR_PROTOCOL', `Peer ${peer} sent a packet of another publisher, ${packet.publisher}.`)
+    if (this.#streams.classify(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
+    else {
+      this.#c.channels.expect()
+      this.#streams.packet(packet, this.#c.channels.has(packet.channel))
+    }
+  }
+
+  /** Handles a broadcast packet, which is untrusted until its signature is verified. */
+  async relayed(name: string, bytes: Uint8Array): Promise<Verdict> {
+    const { host, stats, limits } = this.#c
+    const refused = (peer: string, reason: RefusalReason): Verdict => {
+      this.#c.incidents.refused(peer, reason)
+      return reason === 'malformed' || reason === 'forged' ? 'forged' : 'unproven'
+    }
+    let packet: SignedPacket
+    try {
+      packet = openPacket(bytes)
+    } catch {
+      return refused('', 'malformed')
+    }
+    const { publisher } = packet
+    if (publisher === host.peer) return 'unproven'
+    if (channelName(packet.channel) !== name) return refused(publisher, 'malformed')
+    const classification = this.#streams.classify(packet)
+    if (classification === 'stale') return refused(publisher, 'stale')
+    if (classification === 'seen') {
+      stats.duplicates++
+      return 'unproven'
+    }
+    if (this.#unverified + bytes.length > limits.unverifiedBytes) return refused(publisher, 'unverified')
+    if (!(await this.#verify(packet, bytes.length))) return refused(publisher, 'forged')
+    if (!this.#c.replayGuard.accepts(packet.time)) {
+      this.#refetch(packet)
+      return 'unproven'
+    }
+    this.#streams.packet(packet, true)
+    return 'genuine'
+  }
+
+  /** The packet may be a replay, so it is requested from its publisher instead. */
+  #refetch(packet: SignedPacket): void {
+    const { publisher } = packet
+    this.#c.incidents.refused(publisher, 'stale')
+    if (this.#c.view.knows(publisher)) this.#streams.requestPacket(packet)
+  }
+
+  async #verify(packet: SignedPacket, size: number): Promise<boolean> {
+    this.#unverified += size
+    try {
+      return await this.#c.host.verify(packet.publisher, signatureInput(packet.signed), packet.signature)
+    } catch {
+      // The publisher is not a peer ID, or the signature is malformed.
+      return false
+    } finally {
+      this.#unverified -= size
+    }
+  }
+
+  /** Delivers a packet after reordering and deduplication. */
+  #packet(packet: SignedPacket): void {
+    const { publisher, ask, batch } = packet
+    let reached = 0
+    try {
+      reached = this.#deliver(publisher, batch) + this.#deliverFromUnknown(publisher, batch)
+    } catch {
+      this.#c.incidents.refused(publisher, 'malformed')
+    }
+    if (ask === undefined) return
+    const asked = ask.peers.length === 0 ? reached > 0 : ask.peers.includes(this.#c.host.peer)
+    if (asked) this.#c.outbound.acknowledge(publisher, ask.token, reached)
+  }
+
+  #deliver(publisher: string, batch: Uint8Array): number {
+    const { arrivals, local, batchListeners } = this.#c
+    let reached = arrivals.batch(DeliveryPath.broadcast, publisher, batch, local)
+    for (const listener of batchListeners) reached += listener(publisher, batch)
+    return reached
+  }
+
+  /** A publisher outside the view opens no stream to this node, so at-least-once subscriptions get its broadcasts. */
+  #deliverFromUnknown(publisher: string, batch: Uint8Array): number {
+    const { reliableLocal, view, admission } = this.#c
+    let reached = 0
+    if (reliableLocal.size === 0 || view.knows(publisher)) return reached
+    readBatch(batch, (topic, bytes) => {
+      if (admission.mayDeliver(publisher, topic, bytes)) reached += reliableLocal.deliver(publisher, topic, bytes, true)
+    })
+    return reached
+  }
+
+  stop(): void {
+    this.#streams.stop()
+  }
+}

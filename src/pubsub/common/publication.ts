@@ -1,0 +1,46 @@
+/** A publication on its way through the publisher. */
+
+import type { PublishResult } from '../../messaging/types.ts'
+
+/** The ways that take publications. `reliable-local` serves at-least-once subscriptions on the publishing node. */
+export type WayName = 'log' | 'direct' | 'broadcast' | 'reliable' | 'local' | 'reliable-local' | 'queue'
+
+/** Acknowledgement tokens for at-most-once and at-least-once receivers. */
+export interface Tokens {
+  once: number
+  reliable: number
+}
+
+/** The result of dispatching a publication. Each way adds its part. */
+export interface Dispatched {
+  path: PublishResult['path']
+  /** The number of local subscriptions reached. */
+  local: number
+  /** The number of known remote subscriptions. */
+  remote: number
+  /** Queue groups whose backlog took it. */
+  groups: number
+  /** The sequence number in this node's log, or 0 if it was not logged. */
+  sequence: number
+}
+
+/** An encoded publication. One object carries it through all ways and collects the result, so submit it only once. */
+export interface Publication extends Dispatched {
+  readonly topic: string
+  readonly bytes: Uint8Array
+  /** Whether it is causally ordered. */
+  readonly ordered: boolean
+  /**
+   * Restricts it to these ways. Use a constant, because restricted routes are cached by identity. `reliable` requires
+   * `log`.
+   */
+  ways: readonly WayName[] | undefined
+  /** The names of queue groups that must not get it. */
+  skippedQueues: readonly string[] | undefined
+  /** Set if receivers must acknowledge it. */
+  tokens: Tokens | undefined
+  /** The encoded causal stamp, which all copies share. */
+  stamp: Uint8Array | undefined
+  /** The sequence number in `stamp`, or 0. */
+  causalNumber: number
+}

@@ -1,0 +1,56 @@
+/** Creates the components that all ways share. */
+
+import { Coalescer } from '../telemetry/coalesce.ts'
+import { Acknowledgements } from './common/acknowledgements.ts'
+import { IncidentReporter } from './common/incident-reporter.ts'
+import { DEFAULT_LIMITS } from './common/limits.ts'
+import { PublisherLinks } from './common/publisher-links.ts'
+import { emptyStats } from './common/stats.ts'
+import { ALLOW_ALL } from './common/topic-authorizer.ts'
+import type { PubSubComponents } from './common/types.ts'
+import { InterestAnnouncer } from './interest/interest-announcer.ts'
+import { InterestView } from './interest/interest-view.ts'
+import { Publisher } from './publisher.ts'
+import { Backpressure } from './subscription/backpressure.ts'
+import { LocalSubscriptions } from './subscription/local-subscriptions.ts'
+import { PublicationDispatcher } from './subscription/publication-dispatcher.ts'
+import { TopicRoutes, type TopicRoutesComponents } from './topic-routes.ts'
+import type { WayContext } from './way.ts'
+
+/** How the shared components reach the ways, which are created after them. */
+export interface ContextPorts extends Pick<TopicRoutesComponents, 'senders' | 'switched'> {
+  readonly stopped: AbortSignal
+  linkWritable(): void
+}
+
+export interface Context extends WayContext {
+  readonly publisher: Publisher
+}
+
+export function createContext(components: PubSubComponents, ports: ContextPorts): Context {
+  const { membership, links, host, clock, codec, order, emit, admission = ALLOW_ALL } = components
+  const { stopped } = ports
+  const self = host.peer
+  const limits = { ...DEFAULT_LIMITS, ...components.limits }
+  const stats = emptyStats()
+  const coalescer = new Coalescer(clock)
+  const incidents = new IncidentReporter(components, stats, coalescer)
+  const view = new InterestView(membership, limits.patternsPerPeer, admission)
+  const routes = new TopicRoutes({ ...ports, view, clock, limits, order })
+  const publisher = new Publisher({ self, clock, codec, order, limits, stats, view, routes })
+  return {
+    ...components,
+    ...{ self, limits, admission, stats, coalescer, incidents, stopped, view, routes, publisher },
+    announcer: new InterestAnnouncer(membership, clock, stopped),
+    outbound: new PublisherLinks(links, clock, limits.stall, {
+      writable: ports.linkWritable,
+      dropped: (peer, reason) => incidents.undelivered(peer, reason)
+    }),
+    acknowledgements: new Acknowledgements(clock),
+    arrivals: new PublicationDispatcher(order, stats, admission),
+    local: new LocalSubscriptions(limits.topics),
+    reliableLocal: new LocalSubscriptions(limits.topics),
+    pressure: new Backpressure(clock, limits.stall, emit, () => publisher.pump()),
+    batchListeners: new Set()
+  }
+}

@@ -1,0 +1,52 @@
+/** Opens a subscription that publishers push to: it is indexed by pattern and announced through membership. */
+
+import { channelOfPattern } from '../../base/core/topic.ts'
+import { deliveryOf } from '../common/options.ts'
+import type { LocalSubscriptions, Offered } from '../subscription/local-subscriptions.ts'
+import type { OpenSubscription } from '../subscription/open-subscription.ts'
+import type { Subscribed, SubscribeRequest, WayContext } from '../way.ts'
+
+/** Keeps this node in the broadcast channels that its subscriptions need. */
+export interface Channels {
+  need(channel: number): void
+  release(channel: number): void
+}
+
+export interface AnnouncedKind<S extends OpenSubscription & Offered> {
+  readonly channels: Channels
+  readonly index: LocalSubscriptions<S>
+  /** The subscription must call `closed` when it closes. */
+  create(closed: (subscription: S) => void): S
+  /** Receives the announcement number of the pattern. */
+  numbered?(subscription: S, number: number): void
+}
+
+export function openAnnounced<S extends OpenSubscription & Offered>(
+  { announcer, routes }: Pick<WayContext, 'announcer' | 'routes'>,
+  request: SubscribeRequest,
+  { channels, index, create, numbered }: AnnouncedKind<S>
+): Subscribed {
+  const { pattern, options } = request
+  const delivery = deliveryOf(options)
+  const interest = { pattern, delivery, linked: delivery === 'at-most-once' && options.overflow === 'reject' }
+  const channel = channelOfPattern(pattern)
+  let isAnnounced = false
+  const subscription = create((closed) => {
+    index.remove(closed)
+    routes.invalidate()
+    if (channel !== undefined) channels.release(channel)
+    if (isAnnounced) announcer.remove(interest)
+    request.closed(closed)
+  })
+  index.add(subscription)
+  routes.invalidate()
+  if (channel !== undefined) channels.need(channel)
+  const announce = async (): Promise<void> => {
+    subscription.signal.throwIfAborted()
+    isAnnounced = true
+    const added = announcer.add(interest, subscription.signal)
+    numbered?.(subscription, announcer.number(interest))
+    await added
+  }
+  return { subscription, announce }
+}

@@ -1,0 +1,156 @@
+/** Caches the route of each topic and recomputes it when subscriptions change. */
+
+import { channelOf, validateTopic } from '../base/core/topic.ts'
+import type { Clock } from '../base/ports.ts'
+import type { CausalDriver } from '../causality/driver.ts'
+import type { PubSubLimits } from './common/limits.ts'
+import type { WayName } from './common/publication.ts'
+import { TopicCache } from './core/cache.ts'
+import { chooseRoute, type Route, type Targets } from './core/route.ts'
+import type { InterestView } from './interest/interest-view.ts'
+import { type Leg, type Step, withCausalStamp } from './route-steps.ts'
+import type { WayRoutes, WaySender } from './way.ts'
+
+/** The ways that have subscribers for a topic. */
+export interface TopicRoute {
+  readonly topic: string
+  /** In dispatch order. */
+  readonly legs: readonly Leg[]
+  /** What the publisher runs: the legs, with those that share a causal stamp combined into one step. */
+  readonly steps: readonly Step[]
+  /** The senders that need a flush after `add`. */
+  readonly batching: readonly WaySender[]
+  /** Whether publications must wait, whatever the ways say. */
+  readonly held: boolean
+  /** Belongs to the publisher: the number of the flush that covers the latest publication. */
+  flushNumber: number
+}
+
+interface CachedTopic {
+  /** The at-most-once receivers, and the generation of the interest view that they were computed from. */
+  readonly atMostOnce: Route
+  readonly viewGeneration: number
+  readonly route: TopicRoute
+  /** The route that was last requested for a subset of the ways. */
+  restricted: { readonly ways: readonly WayName[]; readonly route: TopicRoute } | undefined
+  /** When the topic was last published to, in monotonic ms. */
+  used: number
+}
+
+export interface TopicRoutesComponents {
+  readonly view: InterestView
+  readonly clock: Clock
+  readonly limits: PubSubLimits
+  readonly order: CausalDriver | undefined
+  /** In dispatch order. */
+  senders(): readonly WaySender[]
+  /** Called when an active topic changes between links and broadcast, before the new route is used. */
+  switched(topic: string, before: Route, after: Route): void
+}
+
+/** A topic idle for this long has nothing in flight, so changing its path needs no fence. */
+const IDLE_MS = 2_000
+
+export class TopicRoutes implements WayRoutes {
+  readonly #c: TopicRoutesComponents
+  readonly #cache: TopicCache<CachedTopic>
+  readonly #held = new Set<string>()
+  #targets = new Map<string, Targets>()
+  #generation = 0
+
+  constructor(components: TopicRoutesComponents) {
+    this.#c = components
+    this.#cache = new TopicCache(components.limits.topics)
+  }
+
+  /** `ways` restricts the route. Throws `ERR_INVALID_TOPIC`. */
+  of(topic: string, ways?: readonly WayName[]): TopicRoute {
+    const { view } = this.#c
+    const generation = view.generation + view.reliable.generation + this.#generation
+    const cached = this.#cache.get(topic, generation)
+    if (cached === undefined) {
+      // This may hold the topic, which invalidates the new entry.
+      this.#compute(topic, generation)
+      return this.of(topic, ways)
+    }
+    if (ways === undefined) return cached.route
+    if (cached.restricted?.ways !== ways) {
+      const legs = cached.route.legs.filter(({ sender }) => ways.includes(sender.name))
+      cached.restricted = { ways, route: this.#route(topic, legs) }
+    }
+    return cached.restricted.route
+  }
+
+  /** Computes the next publication's route without side effects. Throws `ERR_INVALID_TOPIC`. */
+  preview(topic: string): { atMostOnce: Route; legs: Leg[] } {
+    const atMostOnce = this.#choose(topic)
+    return { atMostOnce, legs: this.#legs(topic, atMostOnce) }
+  }
+
+  /** Makes all routes be computed again. */
+  invalidate(): void {
+    this.#generation++
+  }
+
+  /** Blocks publications to the topic until the returned function is called. */
+  hold(topic: string): () => void {
+    this.#held.add(topic)
+    this.invalidate()
+    return () => {
+      this.#held.delete(topic)
+      this.invalidate()
+    }
+  }
+
+  /** Records that the topic has messages in flight. */
+  used(topic: string): void {
+    const cached = this.#cache.stale(topic)
+    if (cached !== undefined) cached.used = this.#c.clock.monotonic()
+  }
+
+  #compute(topic: string, generation: number): void {
+    const { view, clock, switched } = this.#c
+    const before = this.#cache.stale(topic)
+    const viewGeneration = view.generation
+    const atMostOnce = before?.viewGeneration === viewGeneration ? before.atMostOnce : this.#choose(topic)
+    const route = this.#route(topic, this.#legs(topic, atMostOnce))
+    const used = before?.used ?? Number.NEGATIVE_INFINITY
+    this.#cache.set(topic, generation, { atMostOnce, viewGeneration, route, restricted: undefined, used })
+    if (before === undefined || before.atMostOnce.broadcast === atMostOnce.broadcast) return
+    if (clock.monotonic() - used < IDLE_MS) switched(topic, before.atMostOnce, atMostOnce)
+  }
+
+  #choose(topic: string): Route {
+    validateTopic(topic)
+    const { view, limits } = this.#c
+    const wasBroadcast = this.#cache.stale(topic)?.atMostOnce.broadcast ?? false
+    const intern = (peers: string[]) => this.#intern(peers)
+    return chooseRoute(view.table.match(topic), channelOf(topic), wasBroadcast, view.partial, limits, intern)
+  }
+
+  #legs(topic: string, atMostOnce: Route): Leg[] {
+    const legs: Leg[] = []
+    for (const sender of this.#c.senders()) {
+      const targets = sender.targets(topic, atMostOnce)
+      if (targets !== undefined) legs.push({ sender, targets })
+    }
+    return legs
+  }
+
+  #route(topic: string, legs: readonly Leg[]): TopicRoute {
+    const steps = withCausalStamp(legs, this.#c.order)
+    const batching = legs.map(({ sender }) => sender).filter(({ flush }) => flush !== undefined)
+    return { topic, legs, steps, batching, held: this.#held.has(topic), flushNumber: 0 }
+  }
+
+  #intern(peers: string[]): Targets {
+    const key = peers.join(' ')
+    let targets = this.#targets.get(key)
+    if (targets === undefined) {
+      // Clearing the table is safe: duplicate objects only split a batch.
+      if (this.#targets.size >= this.#c.limits.topics) this.#targets = new Map()
+      this.#targets.set(key, (targets = { peers }))
+    }
+    return targets
+  }
+}
