@@ -20,6 +20,13 @@ export const MAX_PUBLIC_KEY_BYTES = 128
 export const AGREEMENT_BYTES = 32
 /** Characters of a key's id: 16 bytes in base64url. */
 export const ID_LENGTH = 22
+/** Characters of a key id's prefix, which the ids of an agent's group keys begin with: 6 bytes in base64url. */
+export const ID_PREFIX_LENGTH = 8
+/**
+ * The minimum time for which a revocation is kept, in ms. Messages outlive their keys, and host identities never
+ * expire, so this is the longest signing key period in NIST SP 800-57 (part 1, table 1).
+ */
+export const REVOCATION_MS = 3 * 365 * 86_400_000
 /** Bytes of an Ed25519 signature (RFC 8032). */
 export const SIGNATURE_BYTES = 64
 /** Bytes of a certificate or a revocation with its signature: every field at its limit. */

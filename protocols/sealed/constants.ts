@@ -3,6 +3,11 @@
 /** Protocol id for requesting group keys from a publisher. Uses the `control` lane. */
 export const SEALED = '/phoenix/sealed/1.0.0'
 
+/** The link feature of a node that accepts an expired certificate in answer to `who`. */
+export const EXPIRED_KEYS_FEATURE = 'expired-keys'
+/** The code of a `refusal` for a revoked key of the publisher. */
+export const REVOKED = 'ERR_REVOKED'
+
 /**
  * Maximum messages per signature. Branches take 576 bytes; 16 messages would take 480 but need four times the
  * signatures.
@@ -11,7 +16,7 @@ export const MAX_SIGNED = 64
 /** Signature context prefix that separates standalone messages from those of secure channels. */
 export const CONTEXT = 'alone'
 
-/** Size of a group key's random id, which is also its derivation salt. */
+/** Size of a group key's id, which is also its derivation salt. */
 export const GROUP_ID_BYTES = 16
 /** Size of a group key and of an HPKE shared secret. */
 export const KEY_BYTES = 32
@@ -45,6 +50,6 @@ export const Kind = {
   left: 0x14,
   /** Asks a host for the certificate of a key that one of its agents has signed with. */
   who: 0x15,
-  /** Answers `who`. Empty if the key has expired. */
+  /** Answers `who`. Empty if the host does not have the key. */
   certificate: 0x16
 } as const

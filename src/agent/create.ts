@@ -56,6 +56,7 @@ interface Components
 
 interface RegistryServices {
   registry: AgentRegistry
+  protection: ProtectionGate
   shedder: LoadShedder
   offers: SlotOffers
   handling: ActiveHandlers
@@ -80,7 +81,14 @@ export function createRegistry(
     }
   })
   const keyOf = (agent: string) => keys().own(agent).certificate.id
-  const protection = new ProtectionGate({ self: host.peer, policy, keyOf, ...reporting })
+  const protection = new ProtectionGate({
+    self: host.peer,
+    policy,
+    keyOf,
+    isRevoked: (peer, key) => keys().isRevoked(peer, key),
+    hasRevoked: () => keys().hasRevoked,
+    ...reporting
+  })
   const gate = new InboundAuthorizer(authority, clock)
   const handling = new ActiveHandlers()
   const registry = new AgentRegistry(
@@ -98,7 +106,7 @@ export function createRegistry(
     handling.history
   )
   const timerQueue = new TimerQueue<ReceiveContext>(clock, (context) => context.late?.(), true)
-  return { registry, shedder, offers, handling, timerQueue }
+  return { registry, protection, shedder, offers, handling, timerQueue }
 }
 
 interface AgentsComponents extends Components, RegistryServices, SealingServices {
@@ -180,6 +188,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     withGroup: (group, wait, call) => consensus.withGroup(group, wait, call),
     protect: protectBy(policy),
     protectProxy: noProtection(policy),
+    protection: components.protection,
     membership,
     directory,
     catalog: components.discovery.catalog,

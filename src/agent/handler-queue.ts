@@ -7,6 +7,7 @@ import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { scopeOf } from '../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
 import { Prefetch } from '../delivery/core/prefetch.ts'
+import type { ProtectionGate } from '../security/protection-gate.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
 import {
   INTERRUPTED,
@@ -59,6 +60,7 @@ export interface HandlerQueueHost {
   readonly offers: SlotOffers
   readonly slots?: ExternalSlots | undefined
   readonly handling: ActiveHandlers
+  readonly protection?: Pick<ProtectionGate, 'revocation'> | undefined
   /** The attributes of this agent's replies to requests of a type. */
   attributes(type: string): AttributeSet
   handlerFailed(message: Message, attempt: number, error: unknown): void

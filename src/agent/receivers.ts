@@ -197,6 +197,11 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#refuse(inbound, error)
       return true
     }
+    const revocation = this.#host.protection?.revocation(inbound)
+    if (revocation !== undefined) {
+      this.#refuse(inbound, revocation)
+      return true
+    }
     const { lease } = inbound
     if (lease === undefined) return this.#invoke(inbound, key)
     if (lease.cancelled) {

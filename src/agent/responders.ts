@@ -167,6 +167,11 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       call.fail(new MeshError('ERR_TTL', "The request's ttl expired before it was handled."))
       return
     }
+    const revocation = this.#host.protection?.revocation(call)
+    if (revocation !== undefined) {
+      call.fail(revocation)
+      return
+    }
     call.onCancel = undefined
     call.start?.()
     this.scope.runInAsyncScope(this.#enter, this, call)

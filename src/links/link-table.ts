@@ -10,6 +10,7 @@ import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
 import { REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
+import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
 import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
@@ -92,7 +93,14 @@ export class LinkTable implements Links, LinkOwner {
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
-      features: [JOBS_FEATURE, INTERRUPTIONS_FEATURE, TYPED_ARRAYS_FEATURE, RUNS_FEATURE, REPLICATED_JOBS_FEATURE]
+      features: [
+        EXPIRED_KEYS_FEATURE,
+        JOBS_FEATURE,
+        INTERRUPTIONS_FEATURE,
+        TYPED_ARRAYS_FEATURE,
+        RUNS_FEATURE,
+        REPLICATED_JOBS_FEATURE
+      ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
     this.#rounds.start()

@@ -242,7 +242,7 @@ export class Services {
     const deliveryTier = { ...routingTier, ...sending }
 
     this.pubsub = createPublishSubscribe(config, { ...deliveryTier, unsealing: later.unsealing })
-    const sealed = createSealing(routingTier)
+    const sealed = createSealing(config, routingTier)
     this.sealing = sealed.sealing
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers

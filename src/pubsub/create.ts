@@ -16,7 +16,7 @@ import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { SpillFolders } from '../storage/spill-folders.ts'
 import type { StorageEvent } from '../storage/types.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
-import { topicAuthorizer } from './common/authorization.ts'
+import { provenMayPublish, topicAuthorizer } from './common/authorization.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import { numberPublication, publicationCodec } from './common/publishing.ts'
 import type { PubSub, PubSubEvent } from './common/types.ts'
@@ -81,6 +81,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
       delivery,
       protect: protectBy(components.policy),
       unsealing: components.unsealing,
+      mayDeliver: (message, publisher) => provenMayPublish(components.authority, message, publisher, host.peer),
       knows: (agent) => router.has(agent)
     }),
     limits: {

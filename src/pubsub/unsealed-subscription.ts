@@ -3,11 +3,16 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
+import type { Clock } from '../base/ports.ts'
 import { authorOf } from '../messaging/source.ts'
+import { KeyLoss } from '../security/sealed/key-loss.ts'
 import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
+import { deliveryOf } from './common/options.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './common/types.ts'
 import { type QueueIterator, QueueSubscription } from './queue/queue-subscription.ts'
+import { STORED } from './subscription/backlog.ts'
+import { KeyGaps } from './subscription/key-gaps.ts'
 import type { Postponement, ReliableIterator } from './subscription/pending-key-queue.ts'
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
@@ -17,6 +22,7 @@ export interface ReadObserver {
 }
 
 export interface UnsealedSubscriptionComponents {
+  readonly clock: Pick<Clock, 'monotonic'>
   readonly unsealing: Unsealer
   /** Checks the access rules again, now that the signing key is verified. */
   readonly mayDeliver: (message: Message, publisher: string) => boolean
@@ -26,6 +32,8 @@ export interface UnsealedSubscriptionComponents {
   readonly reading?: (() => ReadObserver) | undefined
 }
 
+type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIterator>
+
 /**
  * Opens each message just before delivery, and skips those that are forged or not meant for the reader. Messages stay
  * sealed in all queues, so the filter runs here on the plaintext.
@@ -33,6 +41,9 @@ export interface UnsealedSubscriptionComponents {
  * If a publisher does not supply its keys, other publishers are delayed only for seconds. An at-most-once subscription
  * then drops the message. An at-least-once subscription postpones all messages of that publisher until it answers.
  * Total order allows neither, so the loop fails with `ERR_PEER_UNREACHABLE` and the next loop retries.
+ *
+ * An at-least-once loop fails with `ERR_GAP` for messages whose keys are revoked or lost, or whose publisher is gone. A
+ * forgery causes only an event.
  */
 export class UnsealedSubscription implements Subscription {
   readonly #inner: Subscription
@@ -40,7 +51,8 @@ export class UnsealedSubscription implements Subscription {
   readonly #reader: string
   readonly #filter: SubscribeOptions['filter']
   readonly #isReliable: boolean
-  readonly #counts = { filtered: 0, filterErrors: 0, refused: 0 }
+  readonly #counts = { filtered: 0, filterErrors: 0, refused: 0, lost: 0 }
+  readonly #gaps: KeyGaps
   #failure: MeshError | undefined
 
   constructor(
@@ -53,7 +65,8 @@ export class UnsealedSubscription implements Subscription {
     this.#components = components
     this.#reader = reader
     this.#filter = filter
-    this.#isReliable = options.delivery === 'at-least-once' || options.durable === true || options.from !== undefined
+    this.#isReliable = deliveryOf(options) === 'at-least-once'
+    this.#gaps = new KeyGaps(components.clock)
   }
 
   get pattern(): string {
@@ -101,12 +114,13 @@ export class UnsealedSubscription implements Subscription {
   }
 
   stats(): SubscriptionStats {
-    const { filtered, filterErrors, refused } = this.#counts
+    const { filtered, filterErrors, refused, lost } = this.#counts
     const stats = this.#inner.stats()
-    const delivered = stats.delivered - filtered - filterErrors - refused
+    const delivered = stats.delivered - filtered - filterErrors - refused - lost
     return {
       ...stats,
       delivered,
+      dropped: stats.dropped + lost,
       filtered: stats.filtered + filtered,
       filterErrors: stats.filterErrors + filterErrors,
       malformed: stats.malformed + refused
@@ -114,51 +128,68 @@ export class UnsealedSubscription implements Subscription {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Message> {
-    const inner: AsyncIterator<Message> & Partial<QueueIterator> = this.#inner[Symbol.asyncIterator]()
+    const inner: InnerIterator = this.#inner[Symbol.asyncIterator]()
     const reading = this.#components.reading?.()
+    /** Counts the calls of `return`, which gives the current message back even while it is being opened. */
+    let returns = 0
     const next = (): Promise<IteratorResult<Message>> => {
       reading?.ended()
       return inner.next().then(opened)
     }
     const deliver = (result: IteratorResult<Message>) => {
+      this.#gaps.delivered(result.value)
       reading?.started(result.value)
       return result
     }
-    const opened = (result: IteratorResult<Message>) => {
+    const opened = (result: IteratorResult<Message>): IteratorResult<Message> | Promise<IteratorResult<Message>> => {
       if (result.done === true && this.#failure !== undefined) throw this.#failure
       if (result.done === true) return result
       if (!this.#components.unsealing.concerns(result.value)) return deliver(result)
-      return this.#open(result.value as WireMessage, inner).then((isFor) => {
-        if (isFor) return deliver(result)
+      const before = returns
+      return this.#open(result.value as WireMessage, inner).then((outcome) => {
+        if (outcome === true) return deliver(result)
+        if (returns !== before) return { done: true, value: undefined }
         inner.decline?.()
-        return next()
+        const gap = outcome === false ? undefined : this.#gaps.lost(authorOf(result.value.source).peer, outcome)
+        if (gap === undefined) return next()
+        return inner.return!().then(() => Promise.reject(gap))
       })
     }
     const left = () => {
+      returns++
       reading?.ended()
       return inner.return!()
     }
     return { next, return: left }
   }
 
-  async #open(
-    message: WireMessage,
-    inner: AsyncIterator<Message> & Partial<ReliableIterator & QueueIterator>
-  ): Promise<boolean> {
-    if (this.#components.isExempt?.(message)) return this.#wants(message)
+  /** Resolves with whether to deliver the message, or with a loss that the loop must be told of. */
+  async #open(message: WireMessage, inner: InnerIterator): Promise<boolean | KeyLoss> {
+    const { unsealing, mayDeliver, isExempt } = this.#components
+    if (isExempt?.(message)) return this.#wants(message)
     const author = authorOf(message.source)
-    const { unsealing } = this.#components
-    let refusal = await unsealing.openWithinBudget(message, this.#reader, author, this.#isReliable)
+    // A queue group's messages come from their publisher's backlog or from a dead letter.
+    const options = { mayDeliver, backlogSince: inner.backlogSince?.() ?? STORED }
+    let refusal = await unsealing.openWithinBudget(message, this.#reader, author, this.#isReliable, options)
     if (refusal?.code === 'ERR_PEER_UNREACHABLE' && this.#isReliable) {
-      const postponement = inner.postpone?.()
+      const isGone = unsealing.isGone(author.peer)
+      // A log entry is reported once its publisher is gone, but is kept for as long as the log would keep it.
+      const mayWait = !isGone || (options.backlogSince === STORED && !unsealing.isPastRetention(message))
+      const postponement = mayWait ? inner.postpone?.() : undefined
       if (postponement !== undefined) {
         void this.#await(message, author, postponement)
-        return false
+        return isGone && new KeyLoss('unreachable', author)
       }
-      refusal = await unsealing.open(message, this.#reader, author)
+      if (!isGone) refusal = await unsealing.open(message, this.#reader, author, options)
+      const isOver = unsealing.isGone(author.peer) || unsealing.isPastRetention(message)
+      if (refusal?.code === 'ERR_PEER_UNREACHABLE' && isOver) refusal = new KeyLoss('unreachable', author)
     }
-    if (refusal === undefined && this.#components.mayDeliver(message, author.peer)) return this.#wants(message)
-    if (refusal?.retryable && this.#isReliable) {
+    if (refusal === undefined) return this.#wants(message)
+    if (refusal instanceof KeyLoss) {
+      this.#counts.lost++
+      return this.#isReliable && refusal
+    }
+    if (refusal.retryable && this.#isReliable) {
       // Leave the message unacknowledged.
       inner.release?.()
       await inner.return!()
@@ -168,12 +199,14 @@ export class UnsealedSubscription implements Subscription {
     return false
   }
 
-  /** Retries until the publisher grants or refuses the keys. */
+  /** Retries until the publisher grants or refuses the keys, or until the loop must decide again whether to wait. */
   async #await(message: WireMessage, author: Author, postponement: Postponement): Promise<void> {
     const { unsealing } = this.#components
+    const wasGone = unsealing.isGone(author.peer)
+    const isOver = (): boolean => unsealing.isGone(author.peer) && (!wasGone || unsealing.isPastRetention(message))
     let refusal: MeshError | undefined
-    do refusal = await unsealing.open(message, this.#reader, author)
-    while (refusal?.code === 'ERR_PEER_UNREACHABLE' && !postponement.closed)
+    do refusal = await unsealing.open(message, this.#reader, author, { backlogSince: STORED })
+    while (refusal?.code === 'ERR_PEER_UNREACHABLE' && !postponement.closed && !isOver())
     postponement.end()
   }
 

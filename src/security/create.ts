@@ -80,7 +80,7 @@ interface KeysComponents extends FeatureContext<KeyEvent> {
 }
 
 /** Creates the service that manages the agents' signing and encryption keys. */
-export function createKeys({ security }: Config, components: KeysComponents): KeysDriver {
+export function createKeys({ security, limits }: Config, components: KeysComponents): KeysDriver {
   const { host, identity, clock, rng, counters, coalescer, emit, links, membership, store, authority } = components
   return new KeysDriver({
     host: identity,
@@ -93,6 +93,7 @@ export function createKeys({ security }: Config, components: KeysComponents): Ke
     membership,
     store,
     options: security,
+    retention: limits.retention.age,
     hosts: components.hostsAgent,
     isConnected: (peer) => host.isConnected(peer),
     mayRevoke: (issuer, peer) => authority.mayRevoke(issuer, peer),
@@ -121,11 +122,12 @@ export interface SealingServices {
 }
 
 /** Creates the services that sign, encrypt, verify and decrypt publications and rumours. */
-export function createSealing(components: SealingComponents): SealingServices {
+export function createSealing({ security, limits }: Config, components: SealingComponents): SealingServices {
   const { identity, clock, rng, coalescer, emit, links, membership, keys, authority, policy } = components
   const readers = new TopicReaders()
   const sealing = new SealingService({
     limit: components.decoding,
+    clockSkew: security.clockSkew,
     links,
     membership,
     keys,
@@ -140,6 +142,8 @@ export function createSealing(components: SealingComponents): SealingServices {
   const unsealing = new Unsealer({
     clock,
     opener: sealing.opener,
+    silentFor: (peer) => sealing.silentFor(peer),
+    retention: limits.retention.age,
     policy,
     refused: (peer, reason) =>
       coalescer.note(`refused ${reason} ${peer}`, 0, (count) => emit({ kind: 'refused', peer, reason, count }))

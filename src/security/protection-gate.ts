@@ -37,6 +37,8 @@ export interface ProtectionGateComponents {
   readonly policy: ProtectionPolicy
   /** Returns a local agent's key id. */
   readonly keyOf: (agent: string) => string
+  readonly isRevoked: (peer: string, key: string) => boolean
+  readonly hasRevoked: () => boolean
   readonly counters: Counters
   readonly coalescer: Coalescer
   readonly emit: (event: ProtectionEvent) => void
@@ -79,6 +81,15 @@ export class ProtectionGate {
       emit({ kind: 'unprotected', peer, agent: target, type, lacks, count })
     )
     return unproven(`a message of type ${type} to ${target} must be ${lacks}, and is not`)
+  }
+
+  /** Returns an error if the key that protected a queued message has been revoked since it arrived. */
+  revocation({ message, peer }: Pick<Inbound | ServedCall, 'message' | 'peer'>): MeshError | undefined {
+    const { isRevoked, hasRevoked } = this.#components
+    if ((message as WireMessage).proven === undefined || !hasRevoked()) return undefined
+    const { key, agent } = message.security!
+    if (key === undefined || !isRevoked(peer, key)) return undefined
+    return unproven(`The key ${key} of agent "${agent}" was revoked before the message was handled. Send it again.`)
   }
 }
 

@@ -53,23 +53,4 @@ describe('protected publications', () => {
       assert.equal(nonces.size, ASKED.length)
     })
   }
-
-  it('are not signed with a revoked key, even for readers that cached it', async () => {
-    await using mesh = await createMesh({ nodes: [{}, {}], seed: 8, disks: true })
-    const [publisher, reader] = mesh.nodes as [Node, Node]
-    const shop = await publisher.agent('shop')
-    await shop.publish('orders.new', 1, { sign: true, durable: true })
-    const hearAll = async (name: string): Promise<Message[]> => {
-      const heard = await hear(mesh, reader, name, { delivery: 'at-least-once', from: 'start' })
-      await mesh.advance(5_000)
-      return heard
-    }
-    const [before] = await hearAll('early')
-    assert.ok(before!.security!.signed)
-    await publisher.keys.revoke(before!.security!.key!)
-    await mesh.advance(5_000)
-    const [after] = await hearAll('late')
-    assert.equal(after!.data, 1)
-    assert.ok(!after!.security?.signed)
-  })
 })

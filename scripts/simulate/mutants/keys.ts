@@ -1,4 +1,4 @@
-/** Mutants of key revocation. */
+/** Mutants of key revocation, and of the keys of retained publications. */
 
 import type { Mutant } from './types.ts'
 
@@ -48,5 +48,69 @@ export const keys: readonly Mutant[] = [
     file: 'src/security/keys/revocations.ts',
     find: 'this.#list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})',
     replace: 'void blob'
+  },
+  {
+    name: 'the certificates of expired keys are not stored',
+    guarantee: 'subscriptions report every gap',
+    scenario: 'protected-backlogs',
+    file: 'src/security/keys/certificate-archive.ts',
+    find: '{ key: keyOf(section, id), value: blob }, ',
+    replace: ''
+  },
+  {
+    name: 'an expired key does not verify log entries',
+    guarantee: 'subscriptions report every gap',
+    scenario: 'protected-backlogs',
+    file: 'src/pubsub/subscription/reliable-subscription.ts',
+    find: 'retainedSince() : STORED',
+    replace: 'retainedSince() : this.#components.clock.now()'
+  },
+  {
+    name: 'a publisher does not supply expired certificates',
+    guarantee: 'subscriptions report every gap',
+    scenario: 'protected-backlogs',
+    file: 'src/security/sealed/sealing-service.ts',
+    find: 'this.#keys.cached(key) ?? this.#keys.archived(key)',
+    replace: 'this.#keys.byId(key)'
+  },
+  {
+    name: 'publications under a revoked key are skipped without an error',
+    guarantee: 'subscriptions report every gap',
+    scenario: 'protected-backlogs',
+    file: 'src/pubsub/subscription/key-gaps.ts',
+    find: 'const isReported = this.#runs.has(publisher)',
+    replace: 'const isReported = true'
+  },
+  {
+    name: 'revocation does not cover encrypted or authenticated publications',
+    guarantee,
+    scenario: 'protected-backlogs',
+    file: 'src/security/sealed/opener.ts',
+    find: '(seal !== undefined && keys.isRevoked(author.peer, agentKeyOf(seal.id)))',
+    replace: 'false'
+  },
+  {
+    name: 'revocation does not cover cached certificates',
+    guarantee,
+    scenario: 'protected-backlogs',
+    file: 'src/security/sealed/opener.ts',
+    find: '(signature !== undefined && keys.isRevoked(author.peer, signature.key))',
+    replace: 'false'
+  },
+  {
+    name: "a group key outlasts its agent's key",
+    guarantee,
+    scenario: 'protected-backlogs',
+    file: 'src/security/sealed/core/group-keys.ts',
+    find: 'current?.agentKey !== agentKey',
+    replace: 'current === undefined'
+  },
+  {
+    name: 'an expired key cannot be revoked',
+    guarantee,
+    scenario: 'protected-backlogs',
+    file: 'src/security/keys/driver.ts',
+    find: 'this.cached(keyOrPeer) ?? this.archived(keyOrPeer)',
+    replace: 'this.byId(keyOrPeer)'
   }
 ]

@@ -25,6 +25,7 @@ import { membership } from './membership.ts'
 import { monitoring } from './monitoring.ts'
 import { overlays } from './overlays.ts'
 import { pipeline } from './pipeline.ts'
+import { protectedBacklogs } from './protected-backlogs.ts'
 import { protectedMessages } from './protected-messages.ts'
 import { protectedTopics } from './protected-topics.ts'
 import { publishSubscribe } from './publish-subscribe.ts'
@@ -55,6 +56,7 @@ const claims: readonly Scenario[] = [
   groupKeys,
   protectedMessages,
   protectedTopics,
+  protectedBacklogs,
   membership,
   monitoring,
   gossip,

@@ -7,8 +7,8 @@ import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
 /**
- * Checks protected publications under replays, restarts and clock skew. Subscribers receive each once, in order and
- * with its protection.
+ * Checks protected publications under replays, restarts, clock skew and key rotation. Subscribers receive each once, in
+ * order and with its protection.
  */
 export const protectedTopics: Scenario = {
   name: 'protected-topics',
@@ -16,7 +16,10 @@ export const protectedTopics: Scenario = {
     const { chance } = sim
     const count = 2 + chance.below(4)
     // Use gossip whenever possible.
-    const nodes = Array.from({ length: count }, () => ({ limits: { directFanout: 0 } }))
+    const nodes = Array.from({ length: count }, () => ({
+      limits: { directFanout: 0 },
+      security: { rotateAfter: 10_000 }
+    }))
     const clockSkew = chance.pick([0, 1_000, 30_000])
     const mesh = await sim.mesh({ nodes, ...sim.network(HEALTHY_LOSS), clockSkew, replay: 0.3, disks: {} })
     const room = new PubsubWorkload(sim, mesh, count, {

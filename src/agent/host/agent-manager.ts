@@ -39,6 +39,7 @@ import type { AgentChange } from '../../routing/events.ts'
 import { agentKey, type RouteSync } from '../../routing/route-sync.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
+import type { ProtectionGate } from '../../security/protection-gate.ts'
 import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
 import type { AgentEvent } from '../events.ts'
 import type { ExternalSlots } from '../handler-queue.ts'
@@ -76,6 +77,7 @@ export interface AgentManagerComponents {
   /** `protect` applies to this node's agents, and `protectProxy` to external clients. */
   protect: Protect
   protectProxy: Protect
+  protection: Pick<ProtectionGate, 'revocation'>
   mailboxes: Mailboxes
   shedder: LoadShedder
   localState: LocalStateMonitor
@@ -345,6 +347,7 @@ export class AgentManager {
       self,
       offers,
       permits: (job, type) => registry.permits(job, type),
+      protection: this.#components.protection,
       handlerFailed: (message, attempt, error) => {
         emit({ kind: 'handler-failed', agent: name, type: message.type, id: message.id, attempt, error })
         ownRecorder?.failed(message, attempt, error)

@@ -102,9 +102,10 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
       if (protection !== 0 && isForeign(source)) throw externalClientError(source, topic)
       const sealed =
         protection === 0 && sealer.idle ? undefined : sealer.protect(agentOf(source), topic, message.draft, protection)
-      return sealed === undefined
-        ? pubsub.publish(message, options)
-        : sealed.then(() => pubsub.publish(message, options))
+      if (sealed === undefined) return pubsub.publish(message, options)
+      const published = sealed.then(() => pubsub.publish(message, options))
+      const isStored = options.durable || message.guarantee?.ordering === 'total'
+      return isStored ? published.then((result) => sealer.keysStored().then(() => result)) : published
     },
     subscribe: (source, pattern, given, closed) => {
       const agent = agentOf(source)
@@ -130,6 +131,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         agent,
         { ...options, filter },
         {
+          clock,
           unsealing,
           mayDeliver,
           isExempt: feed?.isReport,

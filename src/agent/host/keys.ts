@@ -23,7 +23,7 @@ export interface RevokedKey {
   readonly key: string | undefined
   /** The peer ID of the node that revoked it. */
   readonly issuer: string
-  /** When the revocation can be forgotten because the key has expired, in ms since the Unix epoch. */
+  /** When the revocation is forgotten, in ms since the Unix epoch: at least three years after it was issued. */
   readonly until: number
 }
 
@@ -43,8 +43,9 @@ export interface AgentKeys {
    */
   rotate(agent: string): AgentKey
   /**
-   * Permanently revokes a key by id, or a node and all its keys by peer ID, across the mesh. Messages in flight that
-   * use them are rejected. Resolves once the revocation is stored locally and is being spread.
+   * Permanently revokes a key by id, or a node and all its keys by peer ID, across the mesh. The key may have expired.
+   * Messages that use it are rejected, including those that are in flight, queued or retained. Resolves once the
+   * revocation is stored locally and is being spread.
    *
    * Revoking another node or its keys needs the `admin` permission (`ERR_FORBIDDEN`). Rejects with `ERR_CONFIG` if the
    * key is unknown.

@@ -30,6 +30,9 @@ export class Backpressure {
   readonly #byPublisher = new Map<string, Set<PressureSource>>()
   readonly #owed = new Map<string, { link: Link; bytes: number }[]>()
   readonly #released: () => void
+  /** When the current period of backpressure began and when it last paused, in wall-clock ms. */
+  #pressedSince = 0
+  #releasedAt = Number.NEGATIVE_INFINITY
 
   /** `stall` is in ms. `released` is called when backpressure ends, to resume publishers. */
   constructor(clock: Clock, stall: number, emit: (event: PubSubEvent) => void, released: () => void) {
@@ -39,10 +42,25 @@ export class Backpressure {
     this.#stall = stall
   }
 
+  /**
+   * The earliest wall-clock time at which an arriving message may have been held back at its publisher. It is the
+   * current time without backpressure. Pauses shorter than `stall` do not end a period of backpressure.
+   */
+  backlogSince(): number {
+    const now = this.#clock.now()
+    return this.#presses.size > 0 || now - this.#releasedAt < this.#stall ? this.#pressedSince : now
+  }
+
+  /** Like `backlogSince`, for a publisher that also retransmits for up to `stall` ms. */
+  retainedSince(): number {
+    return this.backlogSince() - this.#stall
+  }
+
   /** Slows the publisher until the subscription is released. */
   press(publisher: string, subscription: PressureSource): void {
     let press = this.#presses.get(subscription)
     if (press === undefined) {
+      this.#pressedSince = this.backlogSince()
       press = { publishers: new Set(), timer: this.#timer(publisher, subscription) }
       this.#presses.set(subscription, press)
     }
@@ -73,6 +91,7 @@ export class Backpressure {
     if (press === undefined) return
     press.timer.cancel()
     this.#presses.delete(subscription)
+    this.#releasedAt = this.#clock.now()
     for (const publisher of press.publishers) {
       const congested = this.#byPublisher.get(publisher)
       congested?.delete(subscription)

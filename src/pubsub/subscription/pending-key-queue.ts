@@ -2,12 +2,12 @@
  * Postpones at-least-once messages whose publisher is not supplying its keys, so that other publishers can continue.
  */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
 import type { PubSubEvent } from '../common/types.ts'
 import type { Lease, LeaseQueue } from '../core/lease-queue.ts'
 import type { FetchCapacity } from '../core/log-reader.ts'
 import { PostponedQueue } from '../core/postponed-queue.ts'
 import type { Shed } from '../core/shedding.ts'
+import type { BacklogIterator } from './backlog.ts'
 
 /** Holds back a publisher's messages until `end` is called. */
 export interface Postponement {
@@ -16,7 +16,9 @@ export interface Postponement {
   end(): void
 }
 
-export interface ReliableIterator extends AsyncIterator<Message> {
+export interface ReliableIterator extends BacklogIterator {
+  /** Acknowledges the current message without starting the next. */
+  decline(): void
   /**
    * Postpones the current message and all later ones from its publisher. Returns undefined if total order forbids that.
    */

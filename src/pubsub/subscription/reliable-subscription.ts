@@ -10,6 +10,7 @@ import type { LogOffset, LogProgress, SubscribeOptions, Subscription, Subscripti
 import { type Lease, LeaseQueue } from '../core/lease-queue.ts'
 import { type Shed, SheddingPolicy } from '../core/shedding.ts'
 import type { Feed } from '../log/types.ts'
+import { STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription, Settling } from './ordered-subscription.ts'
@@ -29,6 +30,8 @@ export interface ReliableSubscriptionComponents extends MessageFilterComponents 
 /** An encoded message, decoded afresh for each attempt, or a gap notice. `offset` is set if it came from a log. */
 type Item = (Publication | { gap: () => MeshError }) & {
   offset: LogOffset | undefined
+  /** See `BacklogIterator`. */
+  backlogSince?: number
   /** Notified when the item is settled. */
   feed?: Settling | undefined
 }
@@ -133,7 +136,8 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       this.#drop(publisher, this.#shedding.drop(publisher))
       return false
     }
-    this.#queue.push({ publisher, topic, bytes, offset, feed }, bytes.length)
+    const backlogSince = offset === undefined ? this.#components.pressure.retainedSince() : STORED
+    this.#queue.push({ publisher, topic, bytes, offset, backlogSince, feed }, bytes.length)
     this.#serve()
     if (offset === undefined && this.#queue.pressed) this.#components.pressure.press(publisher, this)
     return true
@@ -205,8 +209,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   /** Acknowledges the loop's previous message and returns its next message or gap error. */
   #next(loop: Loop): Message | MeshError | undefined {
-    const held = this.#release(loop)
-    if (held !== undefined) this.#settle(held)
+    this.#acknowledge(loop)
     for (let lease = this.#queue.lease(); lease !== undefined; lease = this.#queue.lease()) {
       const { item, attempts } = lease
       if (this.#unopened.takes(lease)) continue
@@ -221,6 +224,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       if (next !== undefined) return next
     }
     return undefined
+  }
+
+  #acknowledge(loop: Loop): void {
+    const held = this.#release(loop)
+    if (held !== undefined) this.#settle(held)
   }
 
   /** Takes the loop's lease. Returns undefined after close. */
@@ -247,7 +255,13 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   [Symbol.asyncIterator](): ReliableIterator {
     const loop: Loop = { held: undefined }
-    return { next: () => this.#ask(loop), return: () => this.#leave(loop), postpone: () => this.#postpone(loop) }
+    return {
+      next: () => this.#ask(loop),
+      return: () => this.#leave(loop),
+      postpone: () => this.#postpone(loop),
+      decline: () => this.#acknowledge(loop),
+      backlogSince: () => loop.held?.item.backlogSince ?? STORED
+    }
   }
 
   #postpone(loop: Loop): Postponement | undefined {

@@ -27,13 +27,15 @@ export interface SubscriptionOverflowComponents {
   delivery: Pick<AtMostOnce, 'post'>
   protect: Protect
   unsealing: () => Pick<Unsealer, 'concerns' | 'open'>
+  /** Checks the access rules again, once the signing key is verified. */
+  mayDeliver: (message: Message, publisher: string) => boolean
 }
 
 /** The maximum number of agents with cached send templates. */
 const MAX_CACHED_AGENTS = 1_024
 
 export function subscriptionOverflow(components: SubscriptionOverflowComponents): SubscriptionOverflow {
-  const { self, lineage, limits, clock, counters, spills, knows, delivery, protect, unsealing } = components
+  const { self, lineage, limits, clock, counters, spills, knows, delivery, protect, unsealing, mayDeliver } = components
   const templates = new Map<string, Templates>()
   const templatesOf = (owner: string): Templates => {
     let own = templates.get(owner)
@@ -57,7 +59,7 @@ export function subscriptionOverflow(components: SubscriptionOverflowComponents)
       delivery.post(template, message.data, redirectOverrides(message, template.peer, clock.now())).catch(dropped)
     }
     if (unsealing().concerns(message)) {
-      const opened = unsealing().open(message as WireMessage, owner, authorOf(message.source))
+      const opened = unsealing().open(message as WireMessage, owner, authorOf(message.source), { mayDeliver })
       opened.then((refusal) => (refusal === undefined ? send() : dropped())).catch(dropped)
     } else send()
     counters.redirected++

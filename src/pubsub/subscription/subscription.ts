@@ -13,6 +13,7 @@ import type {
   SubscriptionOverflow,
   SubscriptionStats
 } from '../common/types.ts'
+import { type BacklogIterator, STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
@@ -60,6 +61,10 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   /** The part of a batch from disk that did not fit in the queue. */
   #restored: Queued[] = []
   readonly #waiting = new PendingReads<Message, AsyncIterator<Message>>()
+  /** No unread message is older. It is reset only when the queue is empty, so a burst reads the clock once. */
+  #backlogSince = STORED
+  /** Its value when the latest message was taken. */
+  #takenSince = STORED
   #overrun = false
   #closed = false
   ready: Promise<void> = Promise.resolve()
@@ -111,6 +116,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
     if (this.#closed) return false
     this.#stats.received++
+    this.#backlogSince = STORED
     this.#receive({ publisher, topic, bytes }, false)
     return false
   }
@@ -126,6 +132,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   offer(publisher: string, topic: string, bytes: Uint8Array, isRemote = true): void {
     if (this.#closed) return
     this.#stats.received++
+    if (this.#queue.length + this.#restored.length === 0) this.#backlogSince = this.#components.pressure.backlogSince()
     const publication = { publisher, topic, bytes }
     if (!this.#messageFilter.refuses(publication)) this.#receive(publication, isRemote)
   }
@@ -170,6 +177,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
       close: (queue, discard) => overflow.closeSpill(queue, discard),
       lost: (bytes) => this.#drop('spill-failed', bytes),
       restored: (publications) => {
+        if (publications.length > 0) this.#backlogSince = STORED
         for (const one of publications) {
           const item = { ...one, message: undefined }
           if (this.#restored.length > 0 || !this.#queue.push(item, item.bytes.length)) this.#restored.push(item)
@@ -216,6 +224,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   #read(item: Queued): Message | undefined {
     const message = this.#messageFilter.read(item, item.message)
     if (message !== undefined) this.#stats.delivered++
+    this.#takenSince = this.#backlogSince
     return message
   }
 
@@ -243,8 +252,9 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     this.onCapacity?.()
   }
 
-  [Symbol.asyncIterator](): AsyncIterator<Message> {
-    const iterator: AsyncIterator<Message> = {
+  [Symbol.asyncIterator](): BacklogIterator {
+    const iterator: BacklogIterator = {
+      backlogSince: () => this.#takenSince,
       next: () => {
         const message = this.#closed ? undefined : this.#take()
         if (message !== undefined) return Promise.resolve({ done: false, value: message })

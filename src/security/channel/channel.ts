@@ -34,6 +34,8 @@ export class SecureChannel implements Channel {
   onBytes: (chunk: Uint8Array) => void = ignore
   onDrain: () => void = ignore
   onClose: (error?: Error) => void = ignore
+  /** Called before each record is delivered. Throws to abort the channel. */
+  beforeRecord: (session: Session) => void = ignore
   /** The record whose content is being delivered. */
   record: VerifiedRecord | undefined
   session: Session | undefined
@@ -147,6 +149,7 @@ export class SecureChannel implements Channel {
 
   #take({ kind, body }: Frame): void {
     if (this.#records !== undefined && kind === Kind.record) {
+      this.beforeRecord(this.session!)
       const { content, record } = this.#records.read(body)
       this.record = record
       this.onBytes(content)

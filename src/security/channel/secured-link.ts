@@ -2,6 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { isForged } from '../../../protocols/envelope/source.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { HASH_BYTES } from '../../../protocols/proof/constants.ts'
 import { MAC_BYTES, MAX_SIGNATURE, Protection, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import type { Channel, Clock } from '../../base/ports.ts'
@@ -60,6 +61,11 @@ export class SecuredLink implements LinkSecurity {
 
   secure(channel: Channel): Channel {
     this.#channel = new SecureChannel(channel, this.#components, this.securitySpec)
+    this.#channel.beforeRecord = ({ peer }) => {
+      if (this.#components.keys().isGood(peer)) return
+      // This code does not count as a violation, so the peer can send again under its next key.
+      throw new MeshError('ERR_LINK_CLOSED', `The key ${peer.id} of agent "${peer.agent}" has expired or was revoked`)
+    }
     return this.#channel
   }
 

@@ -38,11 +38,11 @@ export class CertificateResolver {
   }
 
   /** Verifies and caches a certificate. Reports and throws `ERR_UNTRUSTED` if it is invalid. */
-  admit(blob: Uint8Array): KeyCertificate {
+  admit(blob: Uint8Array, mayHaveExpired = false): KeyCertificate {
     try {
       const certificate = openCertificate(blob, (id) => this.#known.get(id))
       const reason = this.#refusal(certificate)
-      if (reason === undefined) return this.#learn(certificate)
+      if (reason === undefined || (reason === 'expired' && mayHaveExpired)) return this.#learn(certificate)
       if (reason !== 'revoked') this.#components.doubtful(certificate.peer)
       throw refused(certificate, reason)
     } catch (error) {
@@ -55,6 +55,11 @@ export class CertificateResolver {
   get(id: string): KeyCertificate | undefined {
     const certificate = this.#known.get(id)
     return certificate !== undefined && this.isGood(certificate) ? certificate : undefined
+  }
+
+  /** Returns a cached certificate even if it has expired. */
+  cached(id: string): KeyCertificate | undefined {
+    return this.#known.get(id)
   }
 
   /** Independent of the cache, so that eviction cannot invalidate a certificate in use. */
@@ -151,9 +156,9 @@ export class CertificateResolver {
   #refusal({ id, peer, from, until }: KeyCertificate): KeyRefusal | undefined {
     const { clock, clockSkew, isRevoked } = this.#components
     const now = clock.now()
+    if (isRevoked(peer, id)) return 'revoked'
     if (now < from - clockSkew) return 'early'
-    if (now >= until + clockSkew) return 'expired'
-    return isRevoked(peer, id) ? 'revoked' : undefined
+    return now >= until + clockSkew ? 'expired' : undefined
   }
 }
 

@@ -1,7 +1,7 @@
 /** The key service: local agents' keys, remote agents' certificates, and the spread of revocations. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { ENTRY_PREFIX } from '../../../protocols/keys/constants.ts'
+import { ENTRY_PREFIX, REVOCATION_MS } from '../../../protocols/keys/constants.ts'
 import type { Revocation, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
@@ -11,15 +11,17 @@ import type { Store } from '../../storage/types.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
 import { untrusted } from './certificate.ts'
+import { type ArchiveSection, CertificateArchive } from './certificate-archive.ts'
 import { CertificateResolver } from './certificate-resolver.ts'
 import type { RotationOptions } from './core/key-ring.ts'
+import { expiryOf } from './core/revocations.ts'
 import type { KeyEvent } from './events.ts'
 import { KeysExchange } from './exchange.ts'
 import { type HostKey, isHost } from './host-key.ts'
 import { OwnKeys } from './own-keys.ts'
 import { type ProvenMessage, verifyProof } from './proof.ts'
 import { RevocationStore } from './revocations.ts'
-import type { FindOptions, KeyCertificate, Keys, OwnKey } from './types.ts'
+import type { FindOptions, KeyCertificate, OwnKey, PublicationKeys } from './types.ts'
 
 export interface KeysComponents {
   readonly host: HostKey
@@ -29,6 +31,8 @@ export interface KeysComponents {
   readonly membership: Membership
   readonly store: () => Store
   readonly options: RotationOptions & { readonly algorithm: SigningAlgorithm; readonly clockSkew: number }
+  /** The maximum age of publication log entries, in ms. */
+  readonly retention: number
   /** Whether the agent is registered on this node. */
   readonly hosts: (agent: string) => boolean
   readonly isConnected: (peer: string) => boolean
@@ -43,13 +47,14 @@ export interface KeysComponents {
 
 /** Interval for comparing revocations with a random peer. New connections compare at once. */
 const COMPARE_INTERVAL_MS = 30_000
-/** Host identities never expire, so this is the longest signing key period in NIST SP 800-57 (part 1, table 1). */
-const HOST_REVOCATION_MS = 3 * 365 * 86_400_000
 
-export class KeysDriver implements Keys {
+export class KeysDriver implements PublicationKeys {
   readonly #components: KeysComponents
   readonly #self: string
   readonly #own: OwnKeys
+  /** How long expired certificates and revocations are kept. They share it, so that revocations never end first. */
+  readonly #keepMs: number
+  readonly #archive: CertificateArchive
   readonly #others: CertificateResolver
   readonly #revocations: RevocationStore
   readonly #exchange: KeysExchange
@@ -62,7 +67,14 @@ export class KeysDriver implements Keys {
     const { clockSkew } = components.options
     this.#components = components
     this.#self = membership.self.peer
-    this.#own = new OwnKeys({ ...components, peer: this.#self, announce: (agent, blob) => this.#announce(agent, blob) })
+    this.#keepMs = Math.max(REVOCATION_MS, components.retention)
+    this.#archive = new CertificateArchive(store, clock, this.#keepMs)
+    this.#own = new OwnKeys({
+      ...components,
+      peer: this.#self,
+      announce: (agent, blob) => this.#announce(agent, blob),
+      expired: (certificate) => this.#archiveIn('expired', certificate)
+    })
     this.#revocations = new RevocationStore({
       host,
       clock,
@@ -105,6 +117,7 @@ export class KeysDriver implements Keys {
   /** Loads stored keys and revocations. Call this before joining the mesh. */
   async open(): Promise<void> {
     await this.#revocations.open()
+    await this.#archive.open()
     await this.#own.open()
     this.#compareLater()
   }
@@ -113,6 +126,7 @@ export class KeysDriver implements Keys {
     this.#stopped = true
     this.#unsubscribe()
     this.#timer?.cancel()
+    this.#archive.stop()
     this.#own.stop()
     this.#revocations.stop()
     this.#exchange.stop()
@@ -168,6 +182,36 @@ export class KeysDriver implements Keys {
     throw untrusted(`This node has no such key for agent ${agent}`, { peer, agent, key })
   }
 
+  // ---- PublicationKeys ----
+
+  isRevoked(peer: string, key?: string): boolean {
+    return this.#revocations.has(peer, key)
+  }
+
+  admitExpired(blob: Uint8Array): KeyCertificate {
+    return this.#others.admit(blob, true)
+  }
+
+  cached(id: string): KeyCertificate | undefined {
+    return this.#others.cached(id) ?? this.#own.held(id)?.certificate
+  }
+
+  archived(id: string): KeyCertificate | undefined {
+    return this.#archive.get(id)
+  }
+
+  archive(certificate: KeyCertificate): void {
+    this.#archiveIn(certificate.peer === this.#self ? 'signing' : 'remote', certificate)
+  }
+
+  #archiveIn(section: ArchiveSection, certificate: KeyCertificate): void {
+    if (!this.#stopped && !this.isRevoked(certificate.peer, certificate.id)) this.#archive.add(section, certificate)
+  }
+
+  stored(): Promise<void> {
+    return this.#own.stored()
+  }
+
   // ---- administration ----
 
   /** The valid certificates of local agents. */
@@ -184,17 +228,12 @@ export class KeysDriver implements Keys {
     return this.#own.rotate(agent).certificate
   }
 
-  /** Whether a host and all of its keys are revoked. */
-  isRevoked(peer: string): boolean {
-    return this.#revocations.has(peer)
-  }
-
   get hasRevoked(): boolean {
     return this.#revocations.size > 0
   }
 
   revoked(): Revocation[] {
-    return [...this.#revocations]
+    return Array.from(this.#revocations, (revocation) => ({ ...revocation, until: expiryOf(revocation) }))
   }
 
   /** Throws `ERR_UNTRUSTED`, `ERR_MALFORMED`. */
@@ -202,11 +241,11 @@ export class KeysDriver implements Keys {
     return verifyProof(proof, (peer, key) => this.#revocations.has(peer, key))
   }
 
-  /** Revokes a key by id, or a host by PeerId. Rejects with `ERR_FORBIDDEN` or `ERR_CONFIG`. */
+  /** Revokes a valid or expired key by id, or a host by PeerId. Rejects with `ERR_FORBIDDEN` or `ERR_CONFIG`. */
   async revoke(keyOrPeer: string): Promise<Revocation> {
-    const certificate = this.byId(keyOrPeer)
+    const certificate = this.cached(keyOrPeer) ?? this.archived(keyOrPeer)
     if (certificate === undefined && !isHost(keyOrPeer)) {
-      const message = `${keyOrPeer} is neither a PeerId nor the id of a valid key known to this node`
+      const message = `${keyOrPeer} is neither a PeerId nor the id of a key known to this node`
       throw new MeshError('ERR_CONFIG', message, { details: { key: 'key' } })
     }
     const peer = certificate?.peer ?? keyOrPeer
@@ -215,7 +254,7 @@ export class KeysDriver implements Keys {
     }
     const { clock, options } = this.#components
     const at = Math.floor(clock.now())
-    const until = certificate === undefined ? at + HOST_REVOCATION_MS : certificate.until + options.clockSkew
+    const until = this.#keepMs + (certificate === undefined ? at : Math.max(at, certificate.until + options.clockSkew))
     const revocation = { issuer: this.#self, peer, key: certificate?.id, at, until }
     const { blob, stored } = this.#revocations.issue(revocation)
     await stored.finally(() => this.#spread([blob]))
@@ -246,7 +285,8 @@ export class KeysDriver implements Keys {
 
   #apply({ issuer, peer, key }: Revocation): void {
     this.#others.forget(peer, key)
-    const own = key === undefined || peer !== this.#self ? undefined : this.#own.byId(key)
+    if (key !== undefined) this.#archive.remove(peer, key)
+    const own = key === undefined || peer !== this.#self ? undefined : this.#own.held(key)
     if (own !== undefined) this.#own.replace(own)
     if (key === undefined && peer !== this.#self) this.#components.hangUp(peer)
     this.#components.emit({ kind: 'key-revoked', peer, key, issuer })

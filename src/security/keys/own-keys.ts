@@ -7,6 +7,7 @@ import { KeyRing, leadOf, type RotationOptions, type Validity, validityFrom } fr
 import { DormantKeys } from './dormant-keys.ts'
 import type { HostKey } from './host-key.ts'
 import { createPair, type KeyPair, SECRET_BYTES } from './key-pair.ts'
+import type { KeyCertificate } from './types.ts'
 import { KeyVault } from './vault.ts'
 
 export interface OwnKeysComponents {
@@ -20,6 +21,8 @@ export interface OwnKeysComponents {
   readonly hosts: (agent: string) => boolean
   /** Publishes an agent's newest certificate, or withdraws it. */
   readonly announce: (agent: string, blob: Uint8Array | undefined) => void
+  /** Receives the public half of a key just before the private half is deleted. */
+  readonly expired: (certificate: KeyCertificate) => void
 }
 
 interface Held {
@@ -47,13 +50,14 @@ export class OwnKeys {
   /** Loads the keys stored by earlier runs. */
   async open(): Promise<void> {
     const now = this.#components.clock.now()
-    const over: string[] = []
+    const expired: KeyCertificate[] = []
     for await (const { agent, algorithm, secret, from, use, renewal, until } of this.#vault.kept()) {
       const pair = this.#pair({ agent, algorithm }, secret, { from, use, renewal, until })
-      if (this.#isExpired(pair, now)) over.push(pair.certificate.id)
+      if (this.#isExpired(pair, now)) expired.push(pair.certificate)
       else this.#hold(agent, pair)
     }
-    this.#vault.forget(over)
+    for (const certificate of expired) this.#components.expired(certificate)
+    this.#vault.forget(expired.map(({ id }) => id))
     this.#scheduleMaintenance()
   }
 
@@ -78,10 +82,15 @@ export class OwnKeys {
   }
 
   byId(id: string): KeyPair | undefined {
+    const pair = this.held(id)
+    return pair === undefined || this.#isExpired(pair, this.#components.clock.now()) ? undefined : pair
+  }
+
+  /** Like `byId`, but also finds an expired key that has not been deleted yet. */
+  held(id: string): KeyPair | undefined {
     const closed = this.#dormant.agentOf(id)
     if (closed !== undefined) this.#activate(closed)
-    const pair = this.#byId.get(id)
-    return pair === undefined || this.#isExpired(pair, this.#components.clock.now()) ? undefined : pair
+    return this.#byId.get(id)
   }
 
   good(): KeyPair[] {
@@ -199,7 +208,10 @@ export class OwnKeys {
       this.#activate(agent)
     }
     for (const [agent, held] of [...this.#held]) {
-      for (const pair of [...held.ring]) if (this.#isExpired(pair, now)) this.#remove(pair)
+      for (const pair of [...held.ring].filter((one) => this.#isExpired(one, now))) {
+        this.#components.expired(pair.certificate)
+        this.#remove(pair)
+      }
       if (hosts(agent)) {
         const use = held.ring.successorDue(now, options)
         if (use !== undefined) this.#make(agent, now, use)

@@ -8,7 +8,7 @@ import type { Clock } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 import { RetryingWriter } from '../../storage/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
-import { RevocationList, type SignedRevocation } from './core/revocations.ts'
+import { expiryOf, RevocationList, type SignedRevocation } from './core/revocations.ts'
 import { type HostKey, isSignedBy } from './host-key.ts'
 
 export interface RevocationStoreComponents {
@@ -87,7 +87,7 @@ export class RevocationStore {
     const now = clock.now()
     return blobs.filter((blob) => {
       const { said, signer, input, signature } = readRevocation(blob)
-      if (said.until <= now || this.#list.knows(said)) return false
+      if (expiryOf(said) <= now || this.#list.knows(said)) return false
       const isNonMember = said.issuer === said.peer && !isMember(said.issuer)
       if ((isNonMember && !this.#list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
       if (!isSignedBy(signer, input, signature))

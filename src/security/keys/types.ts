@@ -55,3 +55,19 @@ export interface Keys {
    */
   of(peer: string, agent: string, options?: FindOptions): Promise<KeyCertificate>
 }
+
+/** What publications need in addition, because they are retained for longer than their keys are valid. */
+export interface PublicationKeys extends Keys {
+  /** Whether the host, or that key of one of its agents, is revoked. `key` is an id or its prefix. */
+  isRevoked(peer: string, key?: string): boolean
+  /** Like `admit`, but accepts an expired certificate. The caller must decide whether it applies. */
+  admitExpired(blob: Uint8Array): KeyCertificate
+  /** A local or recently used certificate. It may have expired. */
+  cached(id: string): KeyCertificate | undefined
+  /** A stored certificate. It may have expired. */
+  archived(id: string): KeyCertificate | undefined
+  /** Stores a certificate that has signed a publication, so that it outlives its key. */
+  archive(certificate: KeyCertificate): void
+  /** Resolves when the writes of all local keys have settled. */
+  stored(): Promise<void>
+}

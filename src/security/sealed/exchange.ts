@@ -13,6 +13,7 @@ import type {
   SealedMessage,
   Who
 } from '../../../protocols/sealed/messages.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Clock } from '../../base/ports.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
@@ -26,17 +27,25 @@ export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
   /** A rejection is sent to the peer. `ERR_LIMIT` sends nothing, so that the peer retries. */
-  readonly answer: (peer: string, question: SealedRequest) => Promise<SealedResponse>
+  readonly answer: (peer: string, question: SealedRequest, features: readonly string[]) => Promise<SealedResponse>
 }
 
 interface PendingRequest {
   readonly peer: string
   readonly question: SealedRequest
+  /** Monotonic ms. */
+  readonly askedAt: number
   readonly answered: PromiseWithResolvers<SealedResponse>
 }
 
 /** Concurrent requests per peer, each of which may cost a 2 ms key agreement. The peer retries any excess. */
 const MAX_CONCURRENT_REQUESTS = 64
+const MAX_SILENT_PEERS = 4_096
+
+/** The code that a peer gave for refusing a request, if the error is such a refusal. */
+export function refusalCodeOf(error: unknown): unknown {
+  return error instanceof MeshError ? error.details?.['refusal'] : undefined
+}
 
 export class SealedExchange implements LinkHandler {
   readonly protocol = SEALED
@@ -46,6 +55,8 @@ export class SealedExchange implements LinkHandler {
   readonly #wakeup: Wakeup
   readonly #asked = new Map<number, PendingRequest>()
   readonly #answering = new Map<string, number>()
+  /** When the first request that timed out was sent, for each peer that has not been heard from since. */
+  readonly #silentSince = new BoundedMap<string, number>(MAX_SILENT_PEERS)
   #last = 0
 
   constructor(components: ExchangeComponents) {
@@ -64,12 +75,19 @@ export class SealedExchange implements LinkHandler {
   ask(peer: string, question: SealedRequest, timeoutMs: number): Promise<SealedResponse> {
     const call = ++this.#last
     const answered = Promise.withResolvers<SealedResponse>()
-    this.#asked.set(call, { peer, question, answered })
+    this.#asked.set(call, { peer, question, answered, askedAt: this.#components.clock.monotonic() })
     this.#handle({ kind: 'call', call, peer, timeoutMs })
     return answered.promise
   }
 
+  /** How long the peer has left requests unanswered, in ms. It is 0 until a request times out. */
+  silentFor(peer: string): number {
+    const since = this.#silentSince.get(peer)
+    return since === undefined ? 0 : this.#components.clock.monotonic() - since
+  }
+
   reachable(peer: string): void {
+    this.#silentSince.delete(peer)
     if (this.#asked.size > 0) this.#handle({ kind: 'reachable', peer })
   }
 
@@ -81,14 +99,15 @@ export class SealedExchange implements LinkHandler {
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     const message = decodeSealedMessage(kind, body)
+    this.#silentSince.delete(link.peer)
     if (message.kind === 'ask' || message.kind === 'leave' || message.kind === 'who') void this.#answer(link, message)
     else if (this.#asked.get(message.ask)?.peer === link.peer) this.#take(message)
   }
 
   #take(answer: KeyAnswer | KeyRefusal | Left | Certificate): void {
     const { answered } = this.#end(answer.ask)!
-    if (answer.kind === 'refusal') answered.reject(new MeshError('ERR_FORBIDDEN', answer.message))
-    else answered.resolve(answer)
+    if (answer.kind !== 'refusal') answered.resolve(answer)
+    else answered.reject(new MeshError('ERR_FORBIDDEN', answer.message, { details: { refusal: answer.code } }))
   }
 
   async #answer(link: Link, { ask, ...question }: KeyAsk | Leave | Who): Promise<void> {
@@ -97,7 +116,9 @@ export class SealedExchange implements LinkHandler {
     if (answering >= MAX_CONCURRENT_REQUESTS) return
     this.#answering.set(peer, answering + 1)
     try {
-      send(link, { ...(await this.#components.answer(peer, question as SealedRequest)), ask } as SealedMessage)
+      const features = Array.isArray(link.reader?.features) ? link.reader.features : []
+      const answer = await this.#components.answer(peer, question as SealedRequest, features)
+      send(link, { ...answer, ask } as SealedMessage)
     } catch (error) {
       const { code = 'ERR_UNTRUSTED', message } = error as MeshError
       if (code !== 'ERR_LIMIT') send(link, { kind: 'refusal', ask, code, message })
@@ -123,7 +144,8 @@ export class SealedExchange implements LinkHandler {
           if (!(error instanceof MeshError)) throw error
         }
       } else {
-        const { peer, answered } = this.#asked.get(effect.call)!
+        const { peer, answered, askedAt } = this.#asked.get(effect.call)!
+        if (!this.#silentSince.has(peer)) this.#silentSince.set(peer, askedAt)
         this.#asked.delete(effect.call)
         answered.reject(
           new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not answer a key request in time`, { details: { peer } })

@@ -3,23 +3,24 @@
 import nodeCrypto, { hkdfSync } from 'node:crypto'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { ID_PREFIX_LENGTH } from '../../../protocols/keys/constants.ts'
 import { GROUP_ID_BYTES, KEY_BYTES, MAX_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
 import type { Group, KeyAsk, Leave } from '../../../protocols/sealed/messages.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
-import type { KeyCertificate, Keys } from '../keys/types.ts'
+import type { KeyCertificate, PublicationKeys } from '../keys/types.ts'
 import { decrypt, encrypt } from './aead.ts'
 import { GroupKeys } from './core/group-keys.ts'
-import type { SealedRequest, SealedResponse } from './exchange.ts'
+import { refusalCodeOf, type SealedRequest, type SealedResponse } from './exchange.ts'
 import { PromiseCache } from './promise-cache.ts'
 
 export interface GroupSecretsComponents {
   readonly self: string
   readonly clock: Pick<Clock, 'now' | 'monotonic'>
   readonly rng: Pick<RandomSource, 'bytes'>
-  readonly keys: Pick<Keys, 'own' | 'admit' | 'isGood'>
+  readonly keys: Pick<PublicationKeys, 'own' | 'admit' | 'isGood'>
   /** The 32-byte host secret from which all group keys derive. Stable across restarts. */
   readonly root: Uint8Array
   /** How long a key is used, in ms. */
@@ -78,7 +79,11 @@ export class GroupSecrets {
   constructor(components: GroupSecretsComponents) {
     this.#components = components
     this.#quota = new PeerQuota(CERTIFICATE_RATE, components.clock.monotonic())
-    const draw = (): string => Buffer.from(components.rng.bytes(GROUP_ID_BYTES)).toString('latin1')
+    const draw = (agentKey: string): string => {
+      const id = Buffer.from(components.rng.bytes(GROUP_ID_BYTES))
+      id.write(agentKey.slice(0, ID_PREFIX_LENGTH), 'base64url')
+      return id.toString('latin1')
+    }
     this.#groups = new GroupKeys(draw, {
       rotateAfter: components.rotateAfter,
       messages: MAX_SEALED,
@@ -92,7 +97,8 @@ export class GroupSecrets {
   next(group: Group): { id: Uint8Array; number: number; key: Uint8Array } {
     const now = this.#components.clock.now()
     if (Math.abs(now - this.#reviewed) >= REVIEW_MS) this.review()
-    const { id, number } = this.#groups.next(nameOf(group), now)
+    const agentKey = this.#components.keys.own(group.agent).certificate.id
+    const { id, number } = this.#groups.next(nameOf(group), now, agentKey)
     return { id: Buffer.from(id, 'latin1'), number, key: this.#derive(group, id) }
   }
 
@@ -192,7 +198,15 @@ export class GroupSecrets {
     const { self, keys, ask } = this.#components
     const { certificate, agreement } = keys.own(reader)
     if (peer === self) return this.#grant(group, id, certificate)
-    const answer = await ask(peer, { kind: 'ask', ...group, id, certificate: certificate.blob })
+    let answer: SealedResponse
+    try {
+      answer = await ask(peer, { kind: 'ask', ...group, id, certificate: certificate.blob })
+    } catch (error) {
+      // The reader's own key may have expired or been revoked while the request waited.
+      const isOutdated = refusalCodeOf(error) === 'ERR_UNTRUSTED' && keys.own(reader).certificate.id !== certificate.id
+      if (isOutdated) return this.#fetch(reader, peer, group, id)
+      throw error
+    }
     const { enc, nonce, sealed } = answer as Extract<SealedResponse, { kind: 'key' }>
     const secret = await this.#secrets.get(Buffer.from(enc).toString('latin1'), () =>
       agreed(agreement, enc, infoOf(peer, certificate))
@@ -214,6 +228,11 @@ export class GroupSecrets {
       else ask(peer, { kind: 'leave', agent, topic, reader }).catch(() => {})
     }
   }
+}
+
+/** The prefix of the agent key's id that a group key belongs to. Ids of earlier releases are random and match none. */
+export function agentKeyOf(groupKeyId: Uint8Array): string {
+  return Buffer.from(groupKeyId).toString('base64url').slice(0, ID_PREFIX_LENGTH)
 }
 
 function nameOf({ agent, topic }: Group): string {

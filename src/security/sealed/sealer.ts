@@ -11,14 +11,14 @@ import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { Clock } from '../../base/ports.ts'
 import { unpooled } from '../../base/unpooled.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
-import type { Keys } from '../keys/types.ts'
+import type { PublicationKeys } from '../keys/types.ts'
 import { encrypt } from './aead.ts'
 import type { GroupSecrets } from './group-secrets.ts'
 
 export interface SealerComponents {
   readonly self: string
   readonly clock: Pick<Clock, 'now' | 'endOfTurn'>
-  readonly keys: Pick<Keys, 'own'>
+  readonly keys: Pick<PublicationKeys, 'own' | 'archive' | 'stored'>
   readonly secrets: Pick<GroupSecrets, 'next'>
 }
 
@@ -46,6 +46,11 @@ export class Sealer {
     return this.#turns.size === 0
   }
 
+  /** Resolves when the signing keys are on disk. A stored message whose key is lost in a crash cannot be verified. */
+  keysStored(): Promise<void> {
+    return this.#components.keys.stored()
+  }
+
   /**
    * Applies the `Protection` flags. Resolves when the draft can be sent, or returns undefined if it can be sent now. To
    * preserve order, unsigned messages wait behind the agent's pending signatures.
@@ -54,6 +59,8 @@ export class Sealer {
     const turn = this.#turns.get(agent)
     if (protection === 0) return turn?.left.promise
     const [isSigned, isEncrypted] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
+    // A key that is created on first use must not be younger than the message.
+    if (isSigned && turn === undefined) this.#components.keys.own(agent)
     const time = turn?.time ?? Math.floor(this.#components.clock.now())
     // A signature already authenticates the sender.
     const seal = isSigned && !isEncrypted ? undefined : this.#seal(agent, topic, draft, time, isEncrypted)
@@ -97,6 +104,7 @@ export class Sealer {
     const leaves = Buffer.from(batch.map(({ draft }) => leafText(draft)).join(''), 'latin1')
     const levels = levelsOf(leaves)
     const own = this.#components.keys.own(agent)
+    this.#components.keys.archive(own.certificate)
     const signature = own.sign(signingInput(levels.at(-1)!, contextOf(this.#components.self, agent, time)))
     for (const [index, { draft, seal }] of batch.entries()) {
       const signed = { key: own.certificate.id, signature, size: batch.length, index, branch: branchIn(levels, index) }

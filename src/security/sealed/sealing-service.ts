@@ -2,22 +2,26 @@
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
+import { EXPIRED_KEYS_FEATURE, REVOKED } from '../../../protocols/sealed/constants.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
-import type { KeyCertificate, Keys } from '../keys/types.ts'
+import type { KeyCertificate, PublicationKeys } from '../keys/types.ts'
 import { SealedExchange, type SealedRequest, type SealedResponse } from './exchange.ts'
-import { GroupSecrets } from './group-secrets.ts'
+import { agentKeyOf, GroupSecrets } from './group-secrets.ts'
 import { Opener } from './opener.ts'
 import { Sealer } from './sealer.ts'
+import { SignerResolver } from './signer-resolver.ts'
 
 export interface SealingServiceComponents {
   readonly clock: Clock
   readonly rng: RandomSource
   readonly links: Links
   readonly membership: Membership
-  readonly keys: Keys
+  readonly keys: PublicationKeys
   readonly limit: DecodeLimit
+  /** Tolerated clock difference in ms. */
+  readonly clockSkew: number
   /** A 32-byte host secret that is stable across restarts. */
   readonly root: Uint8Array
   /** Group key lifetime in ms. Default one hour. A key also rotates when a reader leaves. */
@@ -39,23 +43,32 @@ export class SealingService {
   readonly opener: Opener
   readonly secrets: GroupSecrets
   readonly #exchange: SealedExchange
-  readonly #keys: Keys
+  readonly #keys: PublicationKeys
+  readonly #self: string
   readonly #unsubscribe: () => void
 
   constructor(components: SealingServiceComponents) {
     const { clock, links, membership, keys, rotateAfter = ROTATE_AFTER_MS } = components
-    const self = membership.self.peer
+    const self = (this.#self = membership.self.peer)
     this.#keys = keys
-    const ask = (peer: string, question: SealedRequest): Promise<SealedResponse> =>
-      this.#exchange.ask(peer, question, KEY_TIMEOUT_MS)
-    this.#exchange = new SealedExchange({ clock, links, answer: (peer, question) => this.#answer(peer, question) })
+    const ask = (peer: string, question: SealedRequest, timeoutMs = KEY_TIMEOUT_MS): Promise<SealedResponse> =>
+      this.#exchange.ask(peer, question, timeoutMs)
+    const members = (): string[] =>
+      Array.from(membership.members(), ({ record }) => record.peer).filter((peer) => peer !== self)
+    this.#exchange = new SealedExchange({ clock, links, answer: (...request) => this.#answer(...request) })
     this.secrets = new GroupSecrets({ ...components, self, rotateAfter, ask })
     this.sealer = new Sealer({ self, clock, keys, secrets: this.secrets })
-    this.opener = new Opener({ self, limit: components.limit, keys, secrets: this.secrets, ask })
+    const signers = new SignerResolver({ self, clock, keys, ask, members })
+    this.opener = new Opener({ ...components, self, signers, secrets: this.secrets })
     this.#unsubscribe = membership.subscribe((event) => {
       if (event.kind === 'member-down') this.secrets.gone(event.member.record.peer)
       else if (event.kind === 'member-up') this.#exchange.reachable(event.member.record.peer)
     })
+  }
+
+  /** How long a publisher has left key requests unanswered, in ms. */
+  silentFor(peer: string): number {
+    return this.#exchange.silentFor(peer)
   }
 
   stop(): void {
@@ -63,11 +76,23 @@ export class SealingService {
     this.#exchange.stop()
   }
 
-  async #answer(peer: string, question: SealedRequest): Promise<SealedResponse> {
+  async #answer(peer: string, question: SealedRequest, features: readonly string[]): Promise<SealedResponse> {
+    if (question.kind === 'leave') {
+      this.secrets.left(peer, question)
+      return { kind: 'left' }
+    }
+    // The reader may not have received the revocation yet.
+    if (this.#keys.isRevoked(this.#self, question.kind === 'ask' ? agentKeyOf(question.id) : question.key)) {
+      return { kind: 'refusal', code: REVOKED, message: "The publishing agent's key was revoked." }
+    }
     if (question.kind === 'ask') return this.secrets.give(peer, question)
-    if (question.kind === 'who')
-      return { kind: 'certificate', blob: this.#keys.ownById(question.key)?.certificate.blob }
-    this.secrets.left(peer, question)
-    return { kind: 'left' }
+    return { kind: 'certificate', blob: this.#certificate(question.key, features)?.blob }
+  }
+
+  /** An earlier release takes a message with an expired certificate for a forgery, and one with none for unsigned. */
+  #certificate(key: string, features: readonly string[]): KeyCertificate | undefined {
+    if (!features.includes(EXPIRED_KEYS_FEATURE)) return this.#keys.ownById(key)?.certificate
+    const certificate = this.#keys.cached(key) ?? this.#keys.archived(key)
+    return certificate && !this.#keys.isRevoked(certificate.peer, key) ? certificate : undefined
   }
 }

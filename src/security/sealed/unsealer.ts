@@ -1,11 +1,14 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { decodeProtection } from '../../../protocols/sealed/protection.ts'
+import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import { describeProtection } from '../../base/core/protection.ts'
 import type { Clock } from '../../base/ports.ts'
 import { agentOf, authorOf } from '../../messaging/source.ts'
 import type { ProtectionPolicy } from '../core/policy.ts'
 import type { RefusalReason } from './core/refusal.ts'
+import { KeyLoss } from './key-loss.ts'
 import { KeyWaiter } from './key-waiter.ts'
 import type { Author, Opener } from './opener.ts'
 
@@ -14,14 +17,28 @@ export interface UnsealerComponents {
   readonly opener: Pick<Opener, 'open' | 'reveal'>
   readonly policy: ProtectionPolicy
   readonly refused: (peer: string, reason: RefusalReason) => void
+  /** How long a publisher has left key requests unanswered, in ms. */
+  readonly silentFor: (peer: string) => number
+  /** The maximum age of publication log entries, in ms. */
+  readonly retention: number
 }
+
+export interface OpenOptions {
+  /** A key that expired after this wall-clock time still verifies the message. The default suits live traffic. */
+  readonly backlogSince?: number | undefined
+  /** Checks the access rules again, once the signing key is verified. It reports a denial itself. */
+  readonly mayDeliver?: ((message: Message, publisher: string) => boolean) | undefined
+}
+
+/** After this long without an answer, a publisher counts as gone. Queue groups wait as long for a member. */
+const GONE_AFTER_MS = 600_000
 
 /** Verifies and decrypts publications and rumours, and rejects those that lack the required protection. */
 export class Unsealer {
   readonly #components: UnsealerComponents
   readonly #waiter: KeyWaiter
   /** Messages being opened, with their publishers. */
-  readonly #opening = new Map<Promise<void>, string>()
+  readonly #opening = new Map<Promise<unknown>, string>()
 
   constructor(components: UnsealerComponents) {
     this.#components = components
@@ -51,21 +68,43 @@ export class Unsealer {
     return Promise.allSettled(pending)
   }
 
-  #open(message: WireMessage, reader: string, author: Author): Promise<void> {
-    const opening = this.#components.opener.open(message, reader, author)
+  /** Whether the publisher has been silent for so long that its messages must be reported as missing. */
+  isGone(peer: string): boolean {
+    return this.#components.silentFor(peer) >= GONE_AFTER_MS
+  }
+
+  /** Whether a protected message is so old that its publisher's log would have dropped it. */
+  isPastRetention(message: WireMessage): boolean {
+    const { clock, retention } = this.#components
+    return clock.now() - decodeProtection(message.declaredSecurity!.proof!).time >= retention
+  }
+
+  #open(message: WireMessage, reader: string, author: Author, backlogSince?: number): Promise<MeshError | undefined> {
+    const opening = this.#components.opener.open(message, reader, author, backlogSince)
     const done = (): boolean => this.#opening.delete(opening)
     this.#opening.set(opening, author.peer)
     opening.then(done, done)
     return opening
   }
 
-  /** Resolves with undefined on success, or with the reason for refusal. Never rejects. */
-  async open(message: WireMessage, reader: string, author: Author): Promise<MeshError | undefined> {
+  /**
+   * Resolves with undefined on success, or with the reason for refusal. Never rejects. A message whose signature can no
+   * longer be verified passes as unsigned, unless the policy or the access rules depend on the signature.
+   */
+  async open(
+    message: WireMessage,
+    reader: string,
+    author: Author,
+    { backlogSince, mayDeliver }: OpenOptions = {}
+  ): Promise<MeshError | undefined> {
     const { policy, refused } = this.#components
     try {
-      if (message.declaredSecurity?.proof !== undefined) await this.#open(message, reader, author)
+      const isProtected = message.declaredSecurity?.proof !== undefined
+      const unverified = isProtected ? await this.#open(message, reader, author, backlogSince) : undefined
       const lacks = policy.demands(message.type, message.routing?.topic ?? '') & ~(message.proven?.protection ?? 0)
-      if (lacks === 0) return undefined
+      if (lacks === 0 && mayDeliver?.(message, author.peer) !== false) return undefined
+      if (unverified !== undefined && (lacks & Protection.encrypted) === 0) throw unverified
+      if (lacks === 0) return new MeshError('ERR_FORBIDDEN', `${author.agent} of ${author.peer} may not publish this`)
       throw new MeshError(
         'ERR_UNTRUSTED',
         `a message of type ${message.type} must be ${describeProtection(lacks)}, and is not`
@@ -73,7 +112,7 @@ export class Unsealer {
     } catch (error) {
       const refusal =
         error instanceof MeshError ? error : new MeshError('ERR_MALFORMED', 'unreadable', { cause: error })
-      refused(author.peer, REASONS[refusal.code] ?? 'sealed')
+      refused(author.peer, reasonOf(refusal))
       return refusal
     }
   }
@@ -86,13 +125,19 @@ export class Unsealer {
     message: WireMessage,
     reader: string,
     author: Author,
-    isKept = false
+    isKept = false,
+    options?: OpenOptions
   ): Promise<MeshError | undefined> {
     const { peer } = author
     const late = (): MeshError =>
       new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not supply its keys in time`, { details: { peer } })
-    return this.#waiter.with(peer, () => this.open(message, reader, author), late, isKept)
+    return this.#waiter.with(peer, () => this.open(message, reader, author, options), late, isKept)
   }
+}
+
+function reasonOf(refusal: MeshError): RefusalReason {
+  if (refusal instanceof KeyLoss && refusal.reason !== 'unreachable') return refusal.reason
+  return REASONS[refusal.code] ?? 'sealed'
 }
 
 const REASONS: Readonly<Record<string, RefusalReason>> = {

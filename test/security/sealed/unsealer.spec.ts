@@ -8,14 +8,16 @@ describe('Unsealer', () => {
     const time = new VirtualTime()
     const opener = {
       open: (_message: WireMessage, _reader: string, { peer }: { peer: string }) =>
-        peer === 'silent' ? new Promise<void>(() => {}) : Promise.resolve()
+        peer === 'silent' ? new Promise<undefined>(() => {}) : Promise.resolve(undefined)
     }
     const policy = { demands: () => 0 } as never
     const unsealing = new Unsealer({
       clock: time.clock(),
       opener: { ...opener, reveal: assert.fail as never },
       policy,
-      refused: () => {}
+      refused: () => {},
+      silentFor: () => 0,
+      retention: 0
     })
     const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const open = (peer: string) =>
@@ -30,13 +32,15 @@ describe('Unsealer', () => {
   it('opens messages with cached keys even after the wait budget is spent', async () => {
     const time = new VirtualTime()
     let silent = true
-    const opener = { open: () => (silent ? new Promise<void>(() => {}) : Promise.resolve()) }
+    const opener = { open: () => (silent ? new Promise<undefined>(() => {}) : Promise.resolve(undefined)) }
     const policy = { demands: () => 0 } as never
     const unsealing = new Unsealer({
       clock: time.clock(),
       opener: { ...opener, reveal: assert.fail as never },
       policy,
-      refused: () => {}
+      refused: () => {},
+      silentFor: () => 0,
+      retention: 0
     })
     const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const author = { peer: 'host', agent: 'shop' }

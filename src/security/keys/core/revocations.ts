@@ -1,5 +1,6 @@
 /** The bounded, replicated set of revoked keys and hosts. */
 
+import { ID_PREFIX_LENGTH, REVOCATION_MS } from '../../../../protocols/keys/constants.ts'
 import type { Revocation } from '../../../../protocols/keys/messages.ts'
 import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
 
@@ -17,11 +18,16 @@ export interface SignedRevocation extends Revocation {
   readonly isNonMember: boolean
 }
 
+/** When a revocation may be forgotten. Earlier releases let `until` end with the key, whose messages last longer. */
+export function expiryOf({ at, until }: Revocation): number {
+  return Math.max(until, at + REVOCATION_MS)
+}
+
 /** Entries stay until they expire, so hosts converge in any order. Per issuer and key, the latest expiry wins. */
 export class RevocationList {
   /** By issuer, then by subject. */
   readonly #issuers = new Map<string, Map<string, SignedRevocation>>()
-  /** Number of issuers per revoked subject. */
+  /** Number of entries per revoked subject. A key counts under its id and under the id's prefix. */
   readonly #subjects = new Map<string, number>()
   #size = 0
   #nonMembers = 0
@@ -40,7 +46,7 @@ export class RevocationList {
     for (const entries of this.#issuers.values()) yield* entries.values()
   }
 
-  /** Whether the host, or that key of one of its agents, is revoked. */
+  /** Whether the host, or that key of one of its agents, is revoked. `key` is an id or its prefix. */
   has(peer: string, key?: string): boolean {
     if (this.#size === 0) return false
     return this.#subjects.has(subjectOf(peer)) || (key !== undefined && this.#subjects.has(subjectOf(peer, key)))
@@ -70,7 +76,7 @@ export class RevocationList {
     this.#issuers.set(revocation.issuer, entries)
     const subject = subjectOf(revocation.peer, revocation.key)
     entries.set(subject, revocation)
-    this.#subjects.set(subject, (this.#subjects.get(subject) ?? 0) + 1)
+    this.#count(revocation, 1)
     this.#size++
     if (isNonMember) this.#nonMembers++
     this.#fingerprint = withMember(this.#fingerprint, revocationFingerprint(revocation))
@@ -83,17 +89,23 @@ export class RevocationList {
     if (entries?.get(subject) !== revocation) return
     entries.delete(subject)
     if (entries.size === 0) this.#issuers.delete(revocation.issuer)
-    const left = this.#subjects.get(subject)! - 1
-    if (left === 0) this.#subjects.delete(subject)
-    else this.#subjects.set(subject, left)
+    this.#count(revocation, -1)
     this.#size--
     if (revocation.isNonMember) this.#nonMembers--
     this.#fingerprint = withoutMember(this.#fingerprint, revocationFingerprint(revocation))
   }
 
+  #count({ peer, key }: Revocation, change: number): void {
+    for (const subject of new Set([subjectOf(peer, key), subjectOf(peer, key?.slice(0, ID_PREFIX_LENGTH))])) {
+      const count = (this.#subjects.get(subject) ?? 0) + change
+      if (count === 0) this.#subjects.delete(subject)
+      else this.#subjects.set(subject, count)
+    }
+  }
+
   /** Removes and returns expired entries. */
   expire(now: number): SignedRevocation[] {
-    const over = [...this].filter(({ until }) => until <= now)
+    const over = [...this].filter((revocation) => expiryOf(revocation) <= now)
     for (const revocation of over) this.remove(revocation)
     return over
   }
@@ -103,8 +115,11 @@ export class RevocationList {
     return [...this.#issuers.values()].reduce((largest, entries) => (entries.size >= largest.size ? entries : largest))
   }
 
+  /** A host's revocation covers many keys, so it is evicted last. */
   #dropSoonest(entries: Map<string, SignedRevocation>, dropped: (revocation: SignedRevocation) => void): void {
-    const soonest = [...entries.values()].reduce((first, one) => (one.until < first.until ? one : first))
+    const ofKeys = [...entries.values()].filter(({ key }) => key !== undefined)
+    const candidates = ofKeys.length > 0 ? ofKeys : [...entries.values()]
+    const soonest = candidates.reduce((first, one) => (one.until < first.until ? one : first))
     this.remove(soonest)
     dropped(soonest)
   }

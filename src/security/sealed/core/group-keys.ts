@@ -17,6 +17,8 @@ export interface GroupKeyOptions {
 
 interface Current<R> {
   readonly id: string
+  /** The id of the publishing agent's key. */
+  readonly agentKey: string
   /** Wall-clock ms. */
   readonly since: number
   used: number
@@ -30,25 +32,30 @@ interface Current<R> {
  * publication uses a new key.
  */
 export class GroupKeys<R extends Reader> {
-  readonly #draw: () => string
+  readonly #draw: (agentKey: string) => string
   readonly #options: GroupKeyOptions
   /** Least recently used first. */
   readonly #current = new Map<string, Current<R>>()
 
   /** `draw` returns a unique key id. */
-  constructor(draw: () => string, options: GroupKeyOptions) {
+  constructor(draw: (agentKey: string) => string, options: GroupKeyOptions) {
     this.#draw = draw
     this.#options = options
   }
 
-  /** The key for the next message, and the message's number under it. `now`: wall-clock ms. */
-  next(group: string, now: number): { id: string; number: number } {
+  /**
+   * The key for the next message, and the message's number under it. `now`: wall-clock ms. A group key is used with
+   * only one `agentKey`, so that revoking the latter covers exactly its messages.
+   */
+  next(group: string, now: number, agentKey = ''): { id: string; number: number } {
     const { rotateAfter, messages, groups } = this.#options
     let current = this.#current.get(group)
     this.#current.delete(group)
     // The absolute difference stops a backwards clock step from extending a key's life.
     const isOver = current !== undefined && (current.used >= messages || Math.abs(now - current.since) >= rotateAfter)
-    if (current === undefined || isOver) current = { id: this.#draw(), since: now, used: 0, readers: new Map() }
+    if (current?.agentKey !== agentKey || isOver) {
+      current = { id: this.#draw(agentKey), agentKey, since: now, used: 0, readers: new Map() }
+    }
     this.#current.set(group, current)
     if (this.#current.size > groups) this.#current.delete(this.#current.keys().next().value!)
     return { id: current.id, number: current.used++ }

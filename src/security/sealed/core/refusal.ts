@@ -1,6 +1,9 @@
 /** Reasons for rejecting an inbound publication or rumour. */
 
-/** `sealed` means that this node was not given the message's key, and `too-large` refers to `limits.decodedBytes`. */
+/**
+ * `sealed` means that this node was not given the message's key, and `too-large` refers to `limits.decodedBytes`. A
+ * signing key is `revoked`, no longer available (`unknown-key`), or not valid when the message arrived (`invalid-key`).
+ */
 export type RefusalReason =
   | 'forged'
   | 'stale'
@@ -9,3 +12,6 @@ export type RefusalReason =
   | 'sealed'
   | 'too-many-patterns'
   | 'too-large'
+  | 'revoked'
+  | 'unknown-key'
+  | 'invalid-key'

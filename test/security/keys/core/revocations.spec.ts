@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { REVOCATION_MS } from '../../../../protocols/keys/constants.ts'
 import { RevocationList, type SignedRevocation } from '../../../../src/security/keys/core/revocations.ts'
 
 const blob = new Uint8Array()
@@ -28,16 +29,32 @@ describe('RevocationList', () => {
 
   it('revokes a key or a whole host until expiry', () => {
     const list = new RevocationList()
-    list.add(revocation('a', 'k', 10), never)
-    list.add(revocation('b', undefined, 20), never)
+    list.add(revocation('a', 'k', REVOCATION_MS + 10), never)
+    list.add(revocation('b', undefined, REVOCATION_MS + 20), never)
     assert.deepEqual(
       [list.has('a', 'k'), list.has('a', 'l'), list.has('a'), list.has('b', 'x')],
       [true, false, false, true]
     )
-    assert.equal(list.expire(10).length, 1)
+    assert.equal(list.expire(REVOCATION_MS + 10).length, 1)
     assert.equal(list.has('a', 'k'), false)
-    assert.equal(list.expire(20).length, 1)
+    assert.equal(list.expire(REVOCATION_MS + 20).length, 1)
     assert.deepEqual([list.size, list.fingerprint], [0, 0])
+  })
+
+  it("keeps an earlier release's revocation beyond the key's expiry, and finds it by prefix", () => {
+    const list = new RevocationList()
+    list.add(revocation('a', '0123456789abcdefghijkl', 10), never)
+    assert.deepEqual(list.expire(REVOCATION_MS), [])
+    assert.deepEqual([list.has('a', '01234567'), list.has('b', '01234567')], [true, false])
+    assert.equal(list.expire(REVOCATION_MS + 1).length, 1)
+    assert.equal(list.has('a', '01234567'), false)
+  })
+
+  it("evicts an issuer's revocations of keys before those of hosts", () => {
+    const list = new RevocationList()
+    list.add(revocation('admin', undefined, 10), never)
+    for (let i = 0; i < 300; i++) list.add(revocation('admin', `k${i}`), () => {})
+    assert.ok(list.has('admin'))
   })
 
   it("limits each issuer, so that none evicts another's entries", () => {

@@ -1,0 +1,70 @@
+/** Finds the certificate that a publication was signed with, even if it has expired or its host is away. */
+
+import type { Clock } from '../../base/ports.ts'
+import { untrusted } from '../keys/certificate.ts'
+import type { KeyCertificate, PublicationKeys } from '../keys/types.ts'
+import type { SealedRequest, SealedResponse } from './exchange.ts'
+import { PromiseCache } from './promise-cache.ts'
+
+export interface SignerResolverComponents {
+  readonly self: string
+  readonly clock: Pick<Clock, 'after'>
+  readonly keys: Pick<PublicationKeys, 'admitExpired' | 'cached' | 'archived'>
+  readonly ask: (peer: string, question: SealedRequest, timeoutMs?: number) => Promise<SealedResponse>
+  /** The other live members. */
+  readonly members: () => string[]
+}
+
+const MAX_CACHED = 4_096
+/** How long the publisher has to answer before other sources are used. */
+const HEAD_START_MS = 1_000
+const MEMBER_TIMEOUT_MS = 2_000
+
+/**
+ * The publisher is asked first, because it may know of a revocation that has not reached this node. A certificate is
+ * signed by its host, so the local archive or any other member can supply it while the publisher does not answer.
+ */
+export class SignerResolver {
+  readonly #components: SignerResolverComponents
+  /** By host and key id, so that one host's answer cannot poison another's entry. */
+  readonly #lookups = new PromiseCache<KeyCertificate | undefined>(MAX_CACHED)
+
+  constructor(components: SignerResolverComponents) {
+    this.#components = components
+  }
+
+  /**
+   * Resolves with undefined if the publisher does not have the key. Rejects with `ERR_PEER_UNREACHABLE`, with the
+   * publisher's refusal, or with `ERR_UNTRUSTED` for an invalid certificate.
+   */
+  find(peer: string, key: string): KeyCertificate | Promise<KeyCertificate | undefined> {
+    return this.#components.keys.cached(key) ?? this.#lookups.get(`${peer} ${key}`, () => this.#lookUp(peer, key))
+  }
+
+  async #lookUp(peer: string, key: string): Promise<KeyCertificate | undefined> {
+    const { self, clock, keys } = this.#components
+    if (peer === self) return keys.archived(key)
+    const { promise, resolve, reject } = Promise.withResolvers<KeyCertificate | undefined>()
+    const timer = clock.after(HEAD_START_MS, () => this.#findElsewhere(peer, key).then(resolve, () => {}))
+    this.#ask(peer, key).then((certificate) => resolve(certificate ?? keys.archived(key)), reject)
+    return promise.finally(() => timer.cancel())
+  }
+
+  /** Rejects if no source has it. */
+  async #findElsewhere(publisher: string, key: string): Promise<KeyCertificate> {
+    const { keys, members } = this.#components
+    const archived = keys.archived(key)
+    if (archived !== undefined) return archived
+    const others = members().filter((peer) => peer !== publisher)
+    return Promise.any(others.map(async (peer) => (await this.#ask(peer, key, MEMBER_TIMEOUT_MS)) ?? Promise.reject()))
+  }
+
+  async #ask(peer: string, key: string, timeoutMs?: number): Promise<KeyCertificate | undefined> {
+    const { ask, keys } = this.#components
+    const answer = await ask(peer, { kind: 'who', key }, timeoutMs)
+    if (answer.kind !== 'certificate' || answer.blob === undefined) return undefined
+    const certificate = keys.admitExpired(answer.blob)
+    if (certificate.id === key) return certificate
+    throw untrusted(`${peer} sent the certificate of another key for ${key}`, { peer, key })
+  }
+}
