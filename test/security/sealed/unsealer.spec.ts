@@ -19,7 +19,7 @@ describe('Unsealer', () => {
       silentFor: () => 0,
       retention: 0
     })
-    const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
+    const message = { type: 'news', declaredSecurity: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const open = (peer: string) =>
       time.run(unsealing.openWithinBudget(message, 'clerk', { peer, agent: 'shop' }), 100_000)
     for (let i = 0; i < 100; i++) {
@@ -42,7 +42,7 @@ describe('Unsealer', () => {
       silentFor: () => 0,
       retention: 0
     })
-    const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
+    const message = { type: 'news', declaredSecurity: { proof: new Uint8Array(1) } } as unknown as WireMessage
     const author = { peer: 'host', agent: 'shop' }
     const open = () => time.run(unsealing.openWithinBudget(message, 'clerk', author, true), 100_000)
     for (let i = 0; i < 3; i++) assert.equal((await open())?.code, 'ERR_PEER_UNREACHABLE')
