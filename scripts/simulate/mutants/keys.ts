@@ -53,6 +53,7 @@ export const keys: readonly Mutant[] = [
     name: 'the certificates of expired keys are not stored',
     guarantee: 'subscriptions report every gap',
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/security/keys/certificate-archive.ts',
     find: '{ key: keyOf(section, id), value: blob }, ',
     replace: ''
@@ -61,6 +62,7 @@ export const keys: readonly Mutant[] = [
     name: 'an expired key does not verify log entries',
     guarantee: 'subscriptions report every gap',
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/pubsub/subscription/reliable-subscription.ts',
     find: 'retainedSince() : STORED',
     replace: 'retainedSince() : this.#components.clock.now()'
@@ -69,6 +71,7 @@ export const keys: readonly Mutant[] = [
     name: 'a publisher does not supply expired certificates',
     guarantee: 'subscriptions report every gap',
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/security/sealed/sealing-service.ts',
     find: 'this.#keys.cached(key) ?? this.#keys.archived(key)',
     replace: 'this.#keys.byId(key)'
@@ -77,6 +80,7 @@ export const keys: readonly Mutant[] = [
     name: 'publications under a revoked key are skipped without an error',
     guarantee: 'subscriptions report every gap',
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/pubsub/subscription/key-gaps.ts',
     find: 'const isReported = this.#runs.has(publisher)',
     replace: 'const isReported = true'
@@ -85,6 +89,7 @@ export const keys: readonly Mutant[] = [
     name: 'revocation does not cover encrypted or authenticated publications',
     guarantee,
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/security/sealed/opener.ts',
     find: '(seal !== undefined && keys.isRevoked(author.peer, agentKeyOf(seal.id)))',
     replace: 'false'
@@ -93,6 +98,7 @@ export const keys: readonly Mutant[] = [
     name: 'revocation does not cover cached certificates',
     guarantee,
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/security/sealed/opener.ts',
     find: '(signature !== undefined && keys.isRevoked(author.peer, signature.key))',
     replace: 'false'
@@ -101,6 +107,7 @@ export const keys: readonly Mutant[] = [
     name: "a group key outlasts its agent's key",
     guarantee,
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/security/sealed/core/group-keys.ts',
     find: 'current?.agentKey !== agentKey',
     replace: 'current === undefined'
@@ -109,6 +116,7 @@ export const keys: readonly Mutant[] = [
     name: 'an expired key cannot be revoked',
     guarantee,
     scenario: 'protected-backlogs',
+    soon: true,
     file: 'src/security/keys/driver.ts',
     find: 'this.cached(keyOrPeer) ?? this.archived(keyOrPeer)',
     replace: 'this.byId(keyOrPeer)'

@@ -18,8 +18,8 @@ export interface SecurityOptions {
   /** How often agent keys are rotated. Default 604,800,000 (7 days), as for signed prekeys in X3DH, §3.2. */
   rotateAfter?: Duration | undefined
   /**
-   * How long a key stays valid after rotation. Messages protected by it are lost if they remain in flight or stored for
-   * longer. Default 86,400,000 (24 hours), the same as `limits.idRetention`.
+   * How long a key stays valid after rotation. After that it verifies only retained publications.
+   * Default 86,400,000 (24 hours), the same as `limits.idRetention`.
    */
   overlap?: Duration | undefined
   /** The tolerated difference between node clocks. A larger one emits `clock-skew`. Default 60,000. */
