@@ -13,6 +13,20 @@ const LAYERS = Object.values({
   node: ['node', 'dashboard', 'cli', 'testing']
 }).flat()
 
+/** The folders of src/pubsub/ that all ways build on, lowest first. */
+const PUBSUB_SHARED = ['core', 'common', 'interest', 'subscription']
+
+/** The ways of src/pubsub/, each with the other ways that it may import. */
+const PUBSUB_WAYS = {
+  local: [],
+  direct: [],
+  broadcast: [],
+  log: [],
+  queue: [],
+  reliable: ['local', 'log'],
+  replicated: ['queue']
+}
+
 /** Paths under src/ that may use sockets, files, cryptography or libp2p directly. */
 const IO_ALLOWED = [
   'base/ports', // types only
@@ -37,6 +51,33 @@ const REPLICATED_STATE = '^src/consensus/core/state/'
 const PROTOCOL_TYPES = '^protocols/(errors|[^/]+/(messages?|constants))\\.ts$'
 
 const inFolders = (folders) => `^src/(${folders.join('|')})/`
+const inPubsub = (folders) => `^src/pubsub/(${folders.join('|')})/`
+
+/** The files directly in src/pubsub/ use the ways. Of those files, a way imports only its contract, way.ts. */
+const pubsubRules = [
+  ...PUBSUB_SHARED.map((folder, index) => ({
+    name: `no-upward-import-from-pubsub-${folder}`,
+    from: { path: inPubsub([folder]), pathNot: '^src/pubsub/common/types\\.ts$' },
+    to: { path: '^src/pubsub/', pathNot: inPubsub(PUBSUB_SHARED.slice(0, index + 1)) }
+  })),
+  ...Object.entries(PUBSUB_WAYS).map(([way, others]) => ({
+    name: `no-unlisted-import-from-pubsub-${way}`,
+    from: { path: inPubsub([way]) },
+    to: { path: '^src/pubsub/', pathNot: [inPubsub([...PUBSUB_SHARED, way, ...others]), '^src/pubsub/way\\.ts$'] }
+  })),
+  {
+    name: 'no-unlisted-pubsub-folder',
+    comment: 'Add the new folder to PUBSUB_SHARED or PUBSUB_WAYS.',
+    from: { path: '^src/pubsub/[^/]+/', pathNot: inPubsub([...PUBSUB_SHARED, ...Object.keys(PUBSUB_WAYS)]) },
+    to: {}
+  },
+  {
+    name: 'pubsub-paths-know-no-way',
+    comment: 'The send and receive paths reach the ways only through way.ts.',
+    from: { path: '^src/pubsub/(way|context|publisher|receiver|topic-routes|route-steps|publish-buffer)\\.ts$' },
+    to: { path: inPubsub(Object.keys(PUBSUB_WAYS)) }
+  }
+]
 
 const rules = [
   { name: 'no-cycles', from: {}, to: { circular: true } },
@@ -45,6 +86,7 @@ const rules = [
     from: { path: inFolders([layer]), pathNot: COMMAND_SERVER },
     to: { path: '^src/', pathNot: inFolders(LAYERS.slice(0, index + 1)) }
   })),
+  ...pubsubRules,
   {
     name: 'no-unlisted-folder',
     comment: 'Add the new folder to LAYERS.',

@@ -165,11 +165,14 @@ export interface TestMeshOptions extends WorldOptions {
   /** The uniformly distributed announcement delay, in ms. */
   rumour?: readonly [number, number]
   window?: { frames: number; bytes: number }
+  /** Replaces `createPubSub` on the first node. */
+  createFirst?: typeof createPubSub
 }
 
 /** A full mesh of `count` nodes, with real drivers and links on a simulated network. */
 export async function createTestMesh(count: number, options: TestMeshOptions = {}): Promise<TestMesh> {
-  const { limits = {}, rumour = [1, 200], window = { frames: 1_024, bytes: 2 ** 20 }, ...conditions } = options
+  const { createFirst = createPubSub, ...rest } = options
+  const { limits = {}, rumour = [1, 200], window = { frames: 1_024, bytes: 2 ** 20 }, ...conditions } = rest
   const world = new World(conditions)
   const rng = (await world.place('rumours')).rng
   const rumours = new Rumours(world, () => rumour[0] + rng.random() * (rumour[1] - rumour[0]))
@@ -207,7 +210,8 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
       dropped: () => {},
       spilled: () => {}
     }
-    const pubsub = createPubSub({ membership, links, broadcast, host, clock, rng, codec, emit, overflow, limits })
+    const create = i === 0 ? createFirst : createPubSub
+    const pubsub = create({ membership, links, broadcast, host, clock, rng, codec, emit, overflow, limits })
     nodes.push({ name, peer: host.peer, place, membership, links, pubsub, events })
   }
   await world.time.run(connect(nodes), 60_000)

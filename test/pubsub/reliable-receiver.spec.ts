@@ -16,7 +16,7 @@ describe('the at-least-once receiver', () => {
       local: new LocalSubscriptions<ReliableSubscription>(1),
       publishers: 10,
       view: { incarnationOf: () => 1 },
-      replica: { messages: 1, bytes: 1 },
+      createReplica: () => undefined,
       pressure: { on: () => false },
       arrivals: { holds: () => false }
     } as unknown as ReliableReceiverComponents)

@@ -63,8 +63,8 @@ export interface LogLimits {
   /** Silence after which a reader repeats its request, in ms. Default 5,000. */
   poll: number
   /**
-   * The replica that a durable subscription keeps of each publisher for other subscribers. Default 1,024 messages and 1
-   * MiB, within 16 MiB per node.
+   * The replica that a durable subscription keeps of each publisher for other subscribers. Default 1,024 messages and
+   * 1 MiB. The replica of a reliable stream has the same size and 16 times the messages. All share 32 MiB per node.
    */
   replica: { messages: number; bytes: number }
   /** Maximum open readers per peer. Further requests are ignored. Default 10,000. */

@@ -11,6 +11,7 @@ import type { Store } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogProgress, PubSubEvent, SubscribeOptions } from '../common/types.ts'
 import { runOf } from '../core/log-history.ts'
+import type { Feed } from '../subscription/feed.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import { CursorStore } from './cursor-store.ts'
 import type { FollowedLog } from './followed-log.ts'
@@ -18,7 +19,7 @@ import { GapRepair, type LogGap } from './gap-repair.ts'
 import { LogFeed } from './log-feed.ts'
 import { LogReplicas } from './log-replicas.ts'
 import { logStartOf } from './log-start.ts'
-import type { Feed, ReadableLog } from './types.ts'
+import type { ReadableLog } from './types.ts'
 
 export interface LogClientComponents {
   clock: Clock
@@ -34,7 +35,7 @@ export class LogClient {
   readonly #unsubscribe: () => void
   readonly #feeds = new Set<LogFeed | GapRepair>()
   readonly #readers = new Map<number, FollowedLog>()
-  readonly #replicas = new LogReplicas()
+  readonly replicas = new LogReplicas()
   /** The agent and name of each open durable subscription. */
   readonly #names = new Set<string>()
   #store: Store | undefined
@@ -92,7 +93,7 @@ export class LogClient {
       register: (make) => this.#register(make),
       unregister: ({ reader, replica }) => {
         this.#readers.delete(reader.id)
-        if (replica !== undefined) this.#replicas.forget(replica)
+        if (replica !== undefined) this.replicas.forget(replica)
       }
     })
     this.#feeds.add(feed)
@@ -186,7 +187,7 @@ export class LogClient {
   entries(peer: string, frame: Entries): void {
     const log = this.#readers.get(frame.reader)
     log?.entries(peer, frame)
-    if (log?.replica !== undefined) this.#replicas.extended(log.replica)
+    if (log?.replica !== undefined) this.replicas.extended(log.replica)
   }
 
   /** The publishers that subscriptions here have read and that left after `since` (wall-clock ms). */

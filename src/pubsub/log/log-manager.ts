@@ -27,6 +27,7 @@ import type { LogGap } from './gap-repair.ts'
 import { LogClient } from './log-client.ts'
 import { LogServer } from './log-server.ts'
 import { PublicationLog } from './publication-log.ts'
+import { StreamReplica } from './stream-replica.ts'
 import type { ReadableLog } from './types.ts'
 
 export interface LogManagerComponents {
@@ -181,6 +182,11 @@ export class LogManager {
     subscription.ready = Promise.race([feed.ready, closed])
     // A caller that does not await `ready` gets the error from its loop.
     subscription.ready.catch((error) => subscription.fail(error))
+  }
+
+  /** Creates the replica of a reliable stream that starts after sequence number `base`. */
+  streamReplica(incarnation: number, base: number): StreamReplica {
+    return new StreamReplica(this.#client.replicas, this.#c.limits.replica, incarnation, base)
   }
 
   /** Fills a gap in a stream. Resolves with the sequence number that the subscription reached. */

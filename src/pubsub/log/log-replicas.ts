@@ -2,9 +2,12 @@
 
 import type { LogReplica } from './log-replica.ts'
 
-const MAX_REPLICA_BYTES = 16 * 2 ** 20
+const MAX_REPLICA_BYTES = 32 * 2 ** 20
 
-/** Every durable subscription has a replica of every publisher that it reads, so per-replica limits are not enough. */
+/**
+ * Every durable subscription has a replica of every publisher that it reads, and so has every incoming reliable stream.
+ * Limits on each replica are therefore not enough.
+ */
 export class LogReplicas {
   /** The size of each replica, least recently extended first. */
   readonly #sizes = new Map<LogReplica, number>()

@@ -1,7 +1,6 @@
 /** Interfaces shared by publication logs, their replicas and their readers. */
 
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
-import type { LogOffset, LogProgress } from '../common/types.ts'
 
 /** All entries in `(after, to]`. */
 export interface Chunk {
@@ -34,19 +33,4 @@ export interface ReadableLog {
   /** Returns a sequence number below all entries published at or after `time` (wall-clock ms). */
   before(time: number): number
   scan(after: number): LogScan
-}
-
-/** A subscription's handle on its log readers. */
-export interface Feed {
-  readonly ready: Promise<void>
-  /** The number of entries known to be in publishers' logs and not yet fetched. */
-  unfetched(): number
-  offsets(): LogProgress[]
-  settled(offset: LogOffset, bytes: number | undefined): void
-  close(): Promise<void>
-  /**
-   * Deletes the stored cursors after `closed`, reserving the name until then. Rejects with `ERR_STORAGE`, or
-   * `ERR_ALREADY_REGISTERED` if another subscription has taken the name.
-   */
-  forget(closed: Promise<void>): Promise<void>
 }

@@ -13,11 +13,10 @@ import { covers } from '../../base/core/topic-pattern.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Link } from '../../links/types.ts'
 import type { PubSubStats } from '../common/stats.ts'
-import type { LogTailLimits } from '../core/log-tail.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { InterestView } from '../interest/interest-view.ts'
 import type { LogGap } from '../log/gap-repair.ts'
-import { StreamReplica } from '../log/stream-replica.ts'
+import type { StreamReplica } from '../log/stream-replica.ts'
 import type { ReadableLog } from '../log/types.ts'
 import type { Backpressure } from '../subscription/backpressure.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
@@ -38,12 +37,9 @@ export interface ReliableReceiverComponents {
   lost(publisher: string, batches: number | undefined): void
   /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
   repair(subscription: ReliableSubscription, gap: LogGap): Promise<number>
-  /** Limits of the replica kept for each publisher. */
-  replica: LogTailLimits
+  /** Creates a replica that starts after sequence number `base`. */
+  createReplica(incarnation: number, base: number): StreamReplica
 }
-
-/** Limit on all stream replicas together. */
-const MAX_REPLICA_BYTES = 16 * 2 ** 20
 
 /**
  * Delivers each publisher's batches in order, without duplicates while the stream is tracked. Acknowledges once per
@@ -54,8 +50,6 @@ export class ReliableReceiver {
   /** Least recently heard first. */
   readonly #inbound = new Map<string, ReliableInbound>()
   readonly #due = new Set<string>()
-  /** The total size of the replicas. */
-  #replicaBytes = 0
   readonly repair: ReliableRepair
 
   constructor(components: ReliableReceiverComponents) {
@@ -135,7 +129,7 @@ export class ReliableReceiver {
     if (!inbound.complete) {
       if (inbound.reached === undefined) this.#begin(inbound, numbered)
       else if (!this.repair.ensureComplete(publisher, inbound, numbered, before)) return false
-      this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, before))
+      this.#setReplica(inbound, this.#c.createReplica(epoch, before))
     }
     inbound.replica?.knows(interest, before)
     if (number < inbound.next) return true
@@ -143,7 +137,7 @@ export class ReliableReceiver {
       // Some subscriptions have part of this batch from replicas, so each reads its own remainder from the log.
       if (!this.repair.ensureComplete(publisher, inbound, numbered, last)) return false
       inbound.next++
-      this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, last))
+      this.#setReplica(inbound, this.#c.createReplica(epoch, last))
       return true
     }
     this.#reach(inbound, numbered)
@@ -161,27 +155,12 @@ export class ReliableReceiver {
     reached!.log = numbered.log
     reached!.sequence = numbered.last
     reached!.time = time
-    if (replica === undefined) return
-    const before = replica.bytes
-    replica.extend(numbered, time)
-    this.#replicaBytes += replica.bytes - before
-    if (this.#replicaBytes > MAX_REPLICA_BYTES) this.#trimReplicas()
+    replica?.extend(numbered, time)
   }
 
   #setReplica(inbound: ReliableInbound, replica: StreamReplica | undefined): void {
-    this.#replicaBytes -= inbound.replica?.bytes ?? 0
+    inbound.replica?.discard()
     inbound.replica = replica
-  }
-
-  /** Trims replicas, starting with the least recently heard publisher. */
-  #trimReplicas(): void {
-    for (const { replica } of this.#inbound.values()) {
-      while (replica !== undefined && replica.bytes > 0 && this.#replicaBytes > MAX_REPLICA_BYTES) {
-        const before = replica.bytes
-        replica.drop()
-        this.#replicaBytes += replica.bytes - before
-      }
-    }
   }
 
   /** Returns the replica of that epoch if it is complete for the pattern. */

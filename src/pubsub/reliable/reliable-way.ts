@@ -34,7 +34,7 @@ export function createReliableWay(context: WayContext, logs: LogManager, channel
     local,
     pressure,
     publishers: limits.publishers,
-    replica: limits.log.replica,
+    createReplica: (incarnation, base) => logs.streamReplica(incarnation, base),
     lost: (publisher, packets) => emit({ kind: 'lost', publisher, channel: undefined, packets }),
     repair: (subscription, gap) => logs.repair(subscription, gap)
   })

@@ -1,5 +1,5 @@
 import type { Subscription } from '../common/types.ts'
-import type { Feed } from '../log/types.ts'
+import type { Feed } from './feed.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
 import type { Publication } from './subscription-spill.ts'
 

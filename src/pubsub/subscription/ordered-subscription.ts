@@ -1,6 +1,6 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { LogOffset } from '../common/types.ts'
-import type { Feed } from '../log/types.ts'
+import type { Feed } from './feed.ts'
 
 /** The interface that a subscription offers to total-order readers. */
 export interface OrderedSubscription {

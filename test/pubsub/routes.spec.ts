@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict'
+import { PubSubAssembly } from '../../src/pubsub/assembly.ts'
+import { DEFAULT_LIMITS, type PubSubLimits } from '../../src/pubsub/common/limits.ts'
+import type { Publication, WayName } from '../../src/pubsub/common/publication.ts'
+import type { PubSub, SubscribeOptions } from '../../src/pubsub/common/types.ts'
+import type { TopicRoutes } from '../../src/pubsub/topic-routes.ts'
+import { collect, createTestMesh, message } from './mesh.ts'
+
+const RELIABLE = { delivery: 'at-least-once' } as const
+
+/** A mesh of two nodes. The first is the publisher, with its components exposed. */
+async function createPair(limits: Partial<PubSubLimits> = {}) {
+  let assembly!: PubSubAssembly
+  const mesh = await createTestMesh(2, {
+    limits,
+    createFirst: (components) => (assembly = new PubSubAssembly(components)) as unknown as PubSub
+  })
+  const { time } = mesh.world
+  const subscribe = async (where: 'here' | 'there', pattern: string, options: SubscribeOptions = {}) => {
+    const subscription =
+      where === 'here'
+        ? assembly.subscriptions.open(pattern, options, '', () => {})
+        : mesh.nodes[1]!.pubsub.subscribe(pattern, options)
+    await time.run(subscription.ready, 10_000)
+    return subscription
+  }
+  const { publisher, routes } = assembly.context
+  const submit = (data: string, fields: Partial<Publication> = {}) =>
+    publisher.submit(Object.assign(publisher.encode(message('orders', data)), fields), undefined, { timeout: 0 })
+  const waysOf = (topic: string) => (routes as TopicRoutes).of(topic).legs.map(({ sender }) => sender.name)
+  return { time, assembly, subscribe, submit, waysOf, [Symbol.asyncDispose]: mesh.stop }
+}
+
+describe('the route of a topic', () => {
+  it('names only the ways that have subscribers, and follows their changes', async () => {
+    await using pair = await createPair()
+    const { time, subscribe, waysOf } = pair
+    const kinds: [WayName, 'here' | 'there', SubscribeOptions][] = [
+      ['direct', 'there', {}],
+      ['reliable', 'there', RELIABLE],
+      ['local', 'here', {}],
+      ['reliable-local', 'here', RELIABLE]
+    ]
+    for (const [way, where, options] of kinds) {
+      assert.deepEqual(waysOf('orders'), ['log'])
+      const subscription = await subscribe(where, 'orders', options)
+      assert.deepEqual([waysOf('orders'), waysOf('alerts')], [['log', way], ['log']])
+      await subscription.close()
+      await time.advance(1_000)
+    }
+    await subscribe('there', 'orders', { queue: 'billing' })
+    assert.deepEqual([waysOf('orders'), waysOf('alerts')], [['log', 'queue'], ['log']])
+  })
+
+  it('can be restricted to some ways and queue groups for one publication', async () => {
+    await using pair = await createPair()
+    const { time, assembly, subscribe, submit } = pair
+    const seen = {
+      local: collect(await subscribe('here', 'orders')),
+      direct: collect(await subscribe('there', 'orders')),
+      reliableLocal: collect(await subscribe('here', 'orders', RELIABLE)),
+      reliable: collect(await subscribe('there', 'orders', RELIABLE)),
+      billing: collect(await subscribe('there', 'orders', { queue: 'billing' })),
+      audit: collect(await subscribe('there', 'orders', { queue: 'audit' }))
+    }
+    const restricted = await submit('restricted', { ways: ['direct', 'local', 'queue'], skippedQueues: ['audit'] })
+    await submit('skipping', { skippedQueues: ['billing'] })
+    await submit('plain')
+    await time.advance(1_000)
+    const { local, remote, groups, sequence } = restricted
+    assert.deepEqual({ local, remote, groups, sequence }, { local: 1, remote: 1, groups: 1, sequence: 0 })
+    assert.equal(assembly.log.logs.log.newest, 2)
+    assert.deepEqual(
+      Object.fromEntries(Object.entries(seen).map(([name, messages]) => [name, messages.map(({ data }) => data)])),
+      {
+        local: ['restricted', 'skipping', 'plain'],
+        direct: ['restricted', 'skipping', 'plain'],
+        reliableLocal: ['skipping', 'plain'],
+        reliable: ['skipping', 'plain'],
+        billing: ['restricted', 'plain'],
+        audit: ['skipping', 'plain']
+      }
+    )
+  })
+
+  it('is not blocked by the full backlog of a skipped queue group', async () => {
+    await using pair = await createPair({ queue: { ...DEFAULT_LIMITS.queue, messages: 1 } })
+    await pair.subscribe('there', 'orders', { queue: 'audit', ...RELIABLE })
+    await pair.submit('first')
+    assert.throws(() => pair.submit('second'), { code: 'ERR_BACKPRESSURE' })
+    assert.equal((await pair.submit('third', { skippedQueues: ['audit'] })).groups, 0)
+  })
+})
