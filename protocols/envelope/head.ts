@@ -10,6 +10,8 @@ import { Slab } from './slab.ts'
 /** The flags, slot 0, a length of two bytes and the set. */
 export const MAX_HEAD_BYTES = 4 + MAX_INTERNED_BYTES
 
+const OPTIONAL_FIELDS = Flag.literalId | Flag.time | Flag.trace | Flag.extra | Flag.stamp
+
 const CHUNK_BYTES = 32_768
 const MAX_POOLED_BYTES = CHUNK_BYTES >> 2
 
@@ -18,12 +20,14 @@ const slab = new Slab(CHUNK_BYTES)
 /** The bytes that messages share. Heads are compared by identity. */
 export class Head {
   readonly bytes: Uint8Array
+  readonly flags: number
   /** The decoded set, which a decoder caches here. */
   attributes: AttributeSet | undefined = undefined
 
   /** Copies `bytes`. */
   constructor(bytes: Uint8Array) {
     this.bytes = new Uint8Array(bytes)
+    this.flags = bytes[0]!
   }
 
   /** Whether `message` starts with this head. */
@@ -33,12 +37,27 @@ export class Head {
   }
 }
 
+/** An encoded message. With a `head`, `rest` follows it. Otherwise `rest` is the whole message. */
+export interface SplitMessage {
+  readonly head: Head | undefined
+  readonly rest: Uint8Array
+}
+
 /** The length of the head that `message` starts with, or 0 if it has none that can be shared. */
 export function headLength(message: Uint8Array): number {
   if (message.length < 4 || (message[0]! & Flag.define) === 0 || message[1] !== 0) return 0
   const low = message[2]!
   const length = low < 0x80 ? 3 + low : 4 + (low & 0x7f) + (message[3]! << 7)
   return length <= message.length && length <= MAX_HEAD_BYTES ? length : 0
+}
+
+/** The offset of the data in `rest` if only a compact id precedes it, as in most messages. Otherwise 0. */
+export function dataOffset(head: Head, rest: Uint8Array): number {
+  if ((head.flags & OPTIONAL_FIELDS) !== 0) return 0
+  let at = 0
+  while (rest[at++]! >= 0x80);
+  while (rest[at++]! >= 0x80);
+  return at
 }
 
 /** The size of the whole message. */

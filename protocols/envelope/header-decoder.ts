@@ -15,6 +15,7 @@ import {
 } from './attributes.ts'
 import { inflatedLength } from './compression.ts'
 import { MAX_COMPRESSIBLE } from './constants.ts'
+import type { Head } from './head.ts'
 import type { Reading } from './header-encoder.ts'
 import * as layout from './header-layout.ts'
 import type { Extra } from './outgoing.ts'
@@ -75,7 +76,24 @@ export class HeaderDecoder {
     let attributes = this.#slots[slot]
     if ((flags & Flag.define) !== 0) attributes = this.#define(slot)
     if (attributes === undefined) throw new MeshError('ERR_MALFORMED', `slot ${slot} holds no attribute set`)
+    return this.#readRest(body, flags, attributes)
+  }
 
+  /** Standalone headers only: like `read` for a message that is split after its head. */
+  readSplit(head: Head, rest: Uint8Array): WireMessage {
+    if (head.attributes === undefined) {
+      // The set follows the flags and slot 0.
+      this.#cursor.open(head.bytes).position = 2
+      head.attributes = this.#define(0)
+    }
+    this.#cursor.open(rest)
+    this.#ms = this.#counter = 0
+    this.#stamps = undefined
+    return this.#readRest(rest, head.flags, head.attributes)
+  }
+
+  #readRest(body: Uint8Array, flags: number, attributes: AttributeSet): WireMessage {
+    const cursor = this.#cursor
     let id: string | undefined
     if ((flags & Flag.literalId) === 0) {
       if (attributes.lineage === undefined) throw new MeshError('ERR_MALFORMED', 'a compact id has no lineage')

@@ -29,9 +29,12 @@ export class Slab {
     return this.#used
   }
 
-  /** Returns the reserved bytes up to the offset `end`. Arrays are aligned to 8 bytes, for typed array views. */
-  commit(end: number): Uint8Array {
-    const from = this.#used
+  /**
+   * Returns the reserved bytes up to the offset `end`, without the first `padding`. Reservations are aligned to 8
+   * bytes, for typed array views.
+   */
+  commit(end: number, padding = 0): Uint8Array {
+    const from = this.#used + padding
     this.#used = (end + 7) & ~7
     return new Uint8Array(this.#memory, from, end - from)
   }

@@ -1,12 +1,15 @@
 /** Encodes and decodes messages that do not depend on a link's header state. */
 
 import type { MeshError } from '../errors.ts'
+import type { AttributeSet } from './attributes.ts'
 import { type DecodeLimit, mayExceed } from './decoded-size/check.ts'
+import { Head, headLength, type SplitMessage } from './head.ts'
 import { HeaderDecoder } from './header-decoder.ts'
 import { HeaderEncoder } from './header-encoder.ts'
-import { FORMAT_MASK, FORMAT_SHIFT } from './header-layout.ts'
+import { Flag, FORMAT_MASK, FORMAT_SHIFT, LAST_FLAGGED } from './header-layout.ts'
 import type { Outgoing } from './outgoing.ts'
 import { Slab } from './slab.ts'
+import { MAX_VARINT, writeSigned } from './varint.ts'
 import type { WireMessage } from './wire-message.ts'
 
 /**
@@ -31,6 +34,37 @@ export function encodeBehind(head: Uint8Array, length: number, message: Outgoing
   return slab.commit(encoder.write(buffer, from + length, message))
 }
 
+/** Like `encodeStandalone`, but messages with the same attribute set and flags share their head. */
+export function encodeSplit(message: Outgoing): SplitMessage {
+  const { attributes, code, data } = message
+  let known = heads.get(attributes)
+  const head = isBare(message) ? known?.[Flag.define | (code << FORMAT_SHIFT)] : undefined
+  if (head !== undefined && data.length <= LARGEST) {
+    const from = slab.reserve(2 * MAX_VARINT + data.length)
+    const { buffer } = slab
+    const at = writeSigned(buffer, writeSigned(buffer, from, message.ms), message.counter)
+    buffer.set(data, at)
+    return { head, rest: slab.commit(at + data.length) }
+  }
+  const whole = encodeStandalone(message)
+  const length = headLength(whole)
+  if (length === 0) return { head: undefined, rest: whole }
+  if (known === undefined) heads.set(attributes, (known = []))
+  return {
+    head: (known[whole[0]!] ??= new Head(whole.subarray(0, length))),
+    rest: new Uint8Array(whole.buffer, whole.byteOffset + length, whole.length - length)
+  }
+}
+
+/** Whether the header ends with a compact id. */
+function isBare({ id, time, trace, extra, stamp, code }: Outgoing): boolean {
+  const hasNoField = id === undefined && time === undefined && trace === undefined && extra === undefined
+  return hasNoField && stamp === undefined && code <= LAST_FLAGGED
+}
+
+/** The heads of each set, by their flags. */
+const heads = new WeakMap<AttributeSet, (Head | undefined)[]>()
+
 const CHUNK_BYTES = 32_768
 const LARGEST = CHUNK_BYTES >> 2
 
@@ -46,17 +80,17 @@ export class StandaloneDecoder {
     this.#decoder = new HeaderDecoder('standalone', mostInflated)
   }
 
-  /** Throws `ERR_MALFORMED`. */
-  decode(bytes: Uint8Array): WireMessage {
-    return this.#decoder.read(bytes)
+  /** With a `head`, `bytes` are the rest of the message. Throws `ERR_MALFORMED`. */
+  decode(bytes: Uint8Array, head?: Head): WireMessage {
+    return head === undefined ? this.#decoder.read(bytes) : this.#decoder.readSplit(head, bytes)
   }
 
   /** Returns the error if the message's data fails the check. A malformed header is left for `decode` to report. */
-  refusal(bytes: Uint8Array, limit: DecodeLimit): MeshError | undefined {
-    if (!mayExceed(bytes.length, limit) && isUncompressed(bytes)) return undefined
+  refusal(bytes: Uint8Array, limit: DecodeLimit, head?: Head): MeshError | undefined {
+    if (!mayExceed(bytes.length, limit) && isUncompressed(head === undefined ? bytes[0]! : head.flags)) return undefined
     let message: WireMessage | undefined
     try {
-      message = this.decode(bytes)
+      message = this.decode(bytes, head)
       message.check(limit)
       return undefined
     } catch (error) {
@@ -66,8 +100,7 @@ export class StandaloneDecoder {
   }
 }
 
-/** Reads only the flags. The formats that they can name are not compressed, and have no compression of their own. */
-function isUncompressed(bytes: Uint8Array): boolean {
-  const code = (bytes[0]! >> FORMAT_SHIFT) & FORMAT_MASK
-  return code !== 0
+/** The formats that the flags can name are not compressed, and have no compression of their own. */
+function isUncompressed(flags: number): boolean {
+  return ((flags >> FORMAT_SHIFT) & FORMAT_MASK) !== 0
 }

@@ -18,7 +18,7 @@ import type {
   TraceContext
 } from './message.ts'
 import { nextSpan, rootTrace, traceOf } from './message-trace.ts'
-import type { Extra, Outgoing } from './outgoing.ts'
+import { DataCode, type Extra, type Outgoing } from './outgoing.ts'
 import { PLAIN_FORM } from './plain-form.ts'
 import { checkPayload, formatOf, isCompressed, needsCheck, readData, readDataCopy } from './read-data.ts'
 import { isSampled, TraceFlag } from './trace.ts'
@@ -141,6 +141,19 @@ export class WireMessage implements Message {
         : readData(body.subarray(this.#dataAt), this.#code)
     }
     return this.#data
+  }
+
+  /** Decodes the data of a message whose bytes no other reader has. Aligned raw bytes are not copied. */
+  decodeOwned(): void {
+    const body = this.#body
+    const at = body.byteOffset + this.#dataAt
+    if (this.#code !== DataCode.bytes || (at & 7) !== 0) void this.data
+    else this.#data = new Uint8Array(body.buffer, at, body.length - this.#dataAt)
+  }
+
+  /** Decodes the data of a message whose bytes other readers have too, so that it shares no memory with them. */
+  decodeShared(): void {
+    this.#data = readDataCopy(this.#body, this.#dataAt, this.#code)
   }
 
   /** Whether the data is long enough that it could exceed the limit. */

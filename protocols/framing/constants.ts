@@ -24,6 +24,12 @@ export const BATCH_BYTES = 65_507
 /** Maximum number of counted frames in a batch. It bounds how far a sender may overshoot its credit. */
 export const BATCH_FRAMES = 1024
 
+/**
+ * The most that the frames of one batch may grow when the receiver expands them. Credit counts the expanded size, so
+ * this also bounds how far a sender may overshoot.
+ */
+export const BATCH_EXPANSION = 524_288
+
 /** Credit available before the peer's hello arrives. An estimate that fits a first burst of small messages. */
 export const INITIAL_CREDIT = { frames: 1024, bytes: 262_144 } as const
 

@@ -18,6 +18,8 @@ export class FrameReader {
   readonly #spent: (part: Uint8Array) => void
   #parts: Uint8Array[] = []
   #held = 0
+  /** While set, `push` parses no further frame. */
+  paused = false
 
   /**
    * @param maxFrame maximum size of a frame's kind and body, in bytes
@@ -41,18 +43,19 @@ export class FrameReader {
 
   /**
    * Parses a chunk. Throws `ERR_MALFORMED`, `ERR_MESSAGE_TOO_LARGE` or the error of `onFrame`; the reader is unusable
-   * afterwards.
+   * afterwards. If `onFrame` pauses the reader, it returns the rest of the chunk, which must be pushed again.
    */
-  push(bytes: Uint8Array): void {
+  push(bytes: Uint8Array): Uint8Array | undefined {
     // Each frame needs a view, and a Uint8Array view costs a third of a Buffer view.
     const chunk = plain(bytes)
     let at = 0
     if (this.#held > 0) {
       at = this.#complete(chunk)
-      if (at < 0) return
+      if (at < 0) return undefined
     }
     const { length } = chunk
     while (at < length) {
+      if (this.paused) return chunk.subarray(at)
       const frame = this.#parseLength(chunk, at)
       if (frame === 0 || this.#bodyAt + frame > length) break
       const start = this.#bodyAt
@@ -60,6 +63,7 @@ export class FrameReader {
       this.#onFrame(chunk[start]!, chunk.subarray(start + 1, at))
     }
     if (at < length) this.#hold(at === 0 ? chunk : chunk.subarray(at))
+    return undefined
   }
 
   /** Offset just after the most recently parsed length prefix. */

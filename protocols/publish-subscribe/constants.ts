@@ -48,6 +48,8 @@ export const COMPACT_FEATURE = 'compact-publications'
 export const HEAD_SLOTS = 256
 /** The most that a compact batch may grow when its heads are written out. */
 export const MAX_BATCH_EXPANSION = 524_288
+/** How many records back a record on disk may find its head. */
+export const MAX_RECORD_DISTANCE = 1_024
 /** The value of the `queue-groups` entry. Publishers from version 2 bound retries and read the state `unread`. */
 export const QUEUE_GROUPS_VERSION = 2
 /** Fits a causal stamp with 64 dependencies. */

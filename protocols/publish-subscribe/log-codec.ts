@@ -2,7 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
+import { MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_RECORD_DISTANCE, MAX_TOPIC_BYTES } from './constants.ts'
 import type { DepartedLogs, Entries, Fetch, LogEntry, LogHistory, LogRecord, StartPosition } from './messages.ts'
 
 /** A start position is encoded as its index. */
@@ -155,19 +155,26 @@ export function decodeDeparted(body: Uint8Array): DepartedLogs {
 
 /**
  * Encodes a record for disk. Its position in the log implies its sequence number. An empty text, which is never a
- * topic, announces the run.
+ * topic, announces the run, and a second one the distance.
  */
-export function encodeRecord({ time, run, topic, bytes }: Omit<LogRecord, 'sequence'>): Uint8Array {
+export function encodeRecord({ time, run, distance, topic, bytes }: Omit<LogRecord, 'sequence'>): Uint8Array {
   const writer = new ByteWriter(bytes.length + 72).number(time)
   if (run !== undefined) writer.text('').number(run)
-  return writer.text(topic).raw(bytes).view()
+  if (distance !== undefined) writer.text('').number(distance)
+  if (!distance) writer.text(topic)
+  return writer.raw(bytes).view()
 }
 
 /** `bytes` are a view into `record`. Throws `ERR_MALFORMED`. */
 export function decodeRecord(sequence: number, record: Uint8Array): LogRecord {
   const from = new ByteReader(record)
   const time = from.number()
-  const topic = from.text(MAX_TOPIC_BYTES)
+  let topic = from.text(MAX_TOPIC_BYTES)
   if (topic !== '') return { sequence, time, topic, bytes: from.rest() }
-  return { sequence, time, run: from.number(), topic: from.text(MAX_TOPIC_BYTES), bytes: from.rest() }
+  const run = from.number()
+  topic = from.text(MAX_TOPIC_BYTES)
+  if (topic !== '') return { sequence, time, run, topic, bytes: from.rest() }
+  const distance = from.number(MAX_RECORD_DISTANCE)
+  if (distance === 0) topic = from.text(MAX_TOPIC_BYTES, 1)
+  return { sequence, time, run, distance, topic, bytes: from.rest() }
 }

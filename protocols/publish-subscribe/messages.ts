@@ -145,6 +145,11 @@ export interface LogEntry {
 export interface LogRecord extends LogEntry {
   /** The random id of the process run that wrote it. Absent in records of version 0.1.0, which count as run 0. */
   readonly run?: number
+  /**
+   * 0 if later records may use this one's topic and head. Above 0, it uses those of the record that many numbers back:
+   * `topic` is empty and `bytes` are the rest of the message. Requires `run`.
+   */
+  readonly distance?: number | undefined
 }
 
 /** The last known entry of one process run in a log. */

@@ -1,6 +1,6 @@
 /** Credit-based flow control for links, with cumulative limits like QUIC's MAX_DATA (RFC 9000 §4.1). */
 
-import { BATCH_BYTES, BATCH_FRAMES, INITIAL_CREDIT } from '../../protocols/framing/constants.ts'
+import { BATCH_BYTES, BATCH_EXPANSION, BATCH_FRAMES, INITIAL_CREDIT } from '../../protocols/framing/constants.ts'
 import type { Credit } from '../../protocols/framing/messages.ts'
 
 /** A batch is sent only while both counts are below their limits, so at most one batch or frame overshoots. */
@@ -41,6 +41,7 @@ export class ReceiveCredit {
   readonly #windowFrames: number
   readonly #windowBytes: number
   readonly #slackBytes: number
+  #expansionSlack = 0
   #receivedFrames = 0
   #receivedBytes = 0
   #consumedFrames = 0
@@ -79,10 +80,18 @@ export class ReceiveCredit {
   receive(bytes: number): boolean {
     this.#receivedFrames++
     this.#receivedBytes += bytes
-    return (
-      this.#receivedFrames <= this.#grantedFrames + BATCH_FRAMES &&
-      this.#receivedBytes <= this.#grantedBytes + this.#slackBytes
-    )
+    return this.#receivedFrames <= this.#grantedFrames + BATCH_FRAMES && this.#isWithinBytes
+  }
+
+  /** Like `receive`, for the bytes that the last frame gains when it is expanded. */
+  expand(bytes: number): boolean {
+    this.#expansionSlack = BATCH_EXPANSION
+    this.#receivedBytes += bytes
+    return this.#isWithinBytes
+  }
+
+  get #isWithinBytes(): boolean {
+    return this.#receivedBytes <= this.#grantedBytes + this.#slackBytes + this.#expansionSlack
   }
 
   /** The new limits, once half a window has been consumed since the last grant. */

@@ -8,7 +8,7 @@ import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../p
 import type { Hello } from '../../protocols/framing/messages.ts'
 import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
-import { RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
+import { COMPACT_FEATURE, RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
 import { REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
 import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
@@ -99,6 +99,7 @@ export class LinkTable implements Links, LinkOwner {
         INTERRUPTIONS_FEATURE,
         TYPED_ARRAYS_FEATURE,
         RUNS_FEATURE,
+        COMPACT_FEATURE,
         REPLICATED_JOBS_FEATURE
       ]
     }

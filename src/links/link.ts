@@ -174,7 +174,10 @@ export class StreamLink implements Link {
     this.attachedAt = this.#owner.clock.monotonic()
     channel.onBytes = (chunk) => this.#receiver.push(chunk)
     channel.onDrain = () => this.#sender.unblocked()
-    channel.onClose = (error) => this.#close(error)
+    channel.onClose = (error) => {
+      this.#receiver.finish()
+      this.#close(error)
+    }
     this.#sender.attach(channel)
   }
 
@@ -184,6 +187,10 @@ export class StreamLink implements Link {
     if (counted) return this.#sender.send(kind, body)
     this.#sender.sendUrgent(kind, body)
     return this.writable
+  }
+
+  sendCompact(kind: number, start: Uint8Array, body: Uint8Array, expansion: number): boolean {
+    return this.#sender.sendCompact(kind, start, body, expansion)
   }
 
   /**
@@ -236,6 +243,10 @@ export class StreamLink implements Link {
   }
 
   // ---- receiving ---------------------------------------------------------------------------------------------------
+
+  expanded(bytes: number): void {
+    this.#receiver.expanded(bytes)
+  }
 
   consumed(bytes: number): void {
     const credit = this.#receiver.credit.consume(bytes)

@@ -1,7 +1,7 @@
 /** The receiving half of a link: parses frames, enforces credit and dispatches them. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { COUNTED, FIRST_PROTOCOL_KIND, Kind } from '../../protocols/framing/constants.ts'
+import { BATCH_BYTES, COUNTED, FIRST_PROTOCOL_KIND, Kind } from '../../protocols/framing/constants.ts'
 import { FrameReader, type OnFrame } from '../../protocols/framing/frame-reader.ts'
 import type { Credit } from '../../protocols/framing/messages.ts'
 import { paceCollector } from '../base/collector-pacing.ts'
@@ -12,6 +12,9 @@ import type { Link, LinkHandler } from './types.ts'
 
 /** A link reports that its peer is alive at most this often, which is far more than failure detection needs. */
 const HEARD_INTERVAL_MS = 1
+
+/** A link pauses after this much expansion. One read from a socket returns about as many bytes. */
+const BURST_BYTES = BATCH_BYTES / 2
 
 export interface LinkReceiverOwner {
   readonly clock: Clock
@@ -43,6 +46,10 @@ export class LinkReceiver {
   readonly #handler: LinkHandler
   readonly #control: OnFrame
   readonly #reader: FrameReader
+  /** The expansion since the last pause. */
+  #burst = 0
+  /** The chunks that arrived during a pause. */
+  readonly #unread: Uint8Array[] = []
 
   /** `control` handles link-level frames. If it throws, the link is aborted. */
   constructor(owner: LinkReceiverOwner, link: ReceiverLink, handler: LinkHandler, control: OnFrame) {
@@ -64,14 +71,47 @@ export class LinkReceiver {
       this.#reportedAt = this.heardAt
       this.#owner.heard(link.peer)
     }
+    if (this.#reader.paused) this.#unread.push(chunk)
+    else this.#read(chunk)
+  }
+
+  #read(chunk: Uint8Array): void {
     try {
-      this.#reader.push(chunk)
+      const rest = this.#reader.push(chunk)
+      if (rest !== undefined) this.#unread.unshift(rest)
     } catch (error) {
-      link.abort(error as Error)
+      this.#link.abort(error as Error)
       return
     }
     if (this.#reader.held === 0) this.unfinishedSince = -1
     else if (this.unfinishedSince < 0) this.unfinishedSince = this.heardAt
+  }
+
+  /**
+   * See `Link.expanded`. One read can hold thousands of compact messages, which would overflow the queue of a loop that
+   * keeps up. So the link pauses until pending promise jobs have run, which is still before the next I/O event.
+   */
+  expanded(bytes: number): void {
+    if (!this.credit.expand(bytes))
+      throw new MeshError('ERR_PROTOCOL', `${this.#link.peer} exceeded its flow-control credit`)
+    this.#burst += bytes
+    if (this.#burst < BURST_BYTES || this.#reader.paused) return
+    this.#reader.paused = true
+    queueMicrotask(() => process.nextTick(() => this.#resume()))
+  }
+
+  #resume(): void {
+    this.#reader.paused = false
+    this.#burst = 0
+    while (this.#unread.length > 0 && !this.#reader.paused) {
+      if (this.#link.closed) this.#unread.length = 0
+      else this.#read(this.#unread.shift()!)
+    }
+  }
+
+  /** Handles every frame that has arrived, because the stream has ended. */
+  finish(): void {
+    while (this.#unread.length > 0) this.#resume()
   }
 
   #frame(kind: number, body: Uint8Array): void {

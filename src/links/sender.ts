@@ -1,7 +1,7 @@
 /** The sending half of a link: packs frames into batches and applies backpressure. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { BATCH_BYTES, BATCH_FRAMES, COUNTED } from '../../protocols/framing/constants.ts'
+import { BATCH_BYTES, BATCH_EXPANSION, BATCH_FRAMES, COUNTED } from '../../protocols/framing/constants.ts'
 import { FrameWriter } from '../../protocols/framing/frame-writer.ts'
 import type { Credit, Hello } from '../../protocols/framing/messages.ts'
 import { paceCollector } from '../base/collector-pacing.ts'
@@ -33,6 +33,8 @@ export class LinkSender implements Flushable {
   /** Counted frames in the batch being built, and their bytes. */
   #frames = 0
   #counted = 0
+  /** The part of `#counted` that is not sent. */
+  #expansion = 0
   #scheduled = false
   #flushedIn = -1
   #drained: PromiseWithResolvers<void> | undefined
@@ -119,6 +121,17 @@ export class LinkSender implements Flushable {
     return this.end(at + body.length, true)
   }
 
+  /** Sends `start` and `body` as one frame, which uses credit for `expansion` more bytes. Throws like `begin`. */
+  sendCompact(kind: number, start: Uint8Array, body: Uint8Array, expansion: number): boolean {
+    if (this.#expansion > 0 && this.#expansion + expansion > BATCH_EXPANSION) this.#seal()
+    const at = this.begin(kind | COUNTED, start.length + body.length)
+    this.buffer.set(start, at)
+    this.buffer.set(body, at + start.length)
+    this.#counted += expansion
+    this.#expansion += expansion
+    return this.end(at + start.length + body.length, true)
+  }
+
   /** Sends a frame in order without using credit. Never throws. */
   sendInOrder(kind: number, body: Uint8Array): void {
     if (this.closed) return
@@ -198,6 +211,7 @@ export class LinkSender implements Flushable {
     this.#transmitter.queue.add(this.#writer.seal(), this.#frames, this.#counted, this.#link.security?.evidence())
     this.#frames = 0
     this.#counted = 0
+    this.#expansion = 0
   }
 
   #schedule(): void {

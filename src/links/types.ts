@@ -20,6 +20,8 @@ export interface Link {
   readonly closed: boolean
   /** The peer's hello, once it is known. */
   readonly reader?: Hello | undefined
+  /** The hello that has arrived on this link. Unlike `reader`, it cannot be that of an earlier process. */
+  readonly remote?: Hello | undefined
   /** While false, nothing has been transmitted. */
   readonly attached: boolean
   /** True while there is credit and queue capacity for another counted frame. */
@@ -31,6 +33,11 @@ export interface Link {
    */
   send(kind: number, body: Uint8Array, counted: boolean): boolean
   /**
+   * Like `send` for a counted frame that consists of `start` and `body`, and grows by `expansion` bytes at the
+   * receiver. Credit counts the expanded size.
+   */
+  sendCompact(kind: number, start: Uint8Array, body: Uint8Array, expansion: number): boolean
+  /**
    * Sends a frame in order without using credit. Suits frames that are too large for the urgent queue. Never throws.
    */
   sendInOrder(kind: number, body: Uint8Array): void
@@ -38,6 +45,11 @@ export interface Link {
   drained(): Promise<void>
   /** Flushes the current batch without waiting for the end of the event-loop iteration. */
   flush(): void
+  /**
+   * Charges the expansion of the compact frame that is being handled, which `consumed` must return with its body.
+   * Throws `ERR_PROTOCOL` if the peer has exceeded its credit.
+   */
+  expanded(bytes: number): void
   /** Returns the credit for one processed counted frame with a body of `bytes` bytes. */
   consumed(bytes: number): void
   /** Resets the stream. Violations are counted by `error.code`. */

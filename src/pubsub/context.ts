@@ -2,6 +2,7 @@
 
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { Acknowledgements } from './common/acknowledgements.ts'
+import { CompactFrames } from './common/compact-frames.ts'
 import { IncidentReporter } from './common/incident-reporter.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import { PublisherLinks } from './common/publisher-links.ts'
@@ -47,6 +48,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
       dropped: (peer, reason) => incidents.undelivered(peer, reason)
     }),
     acknowledgements: new Acknowledgements(clock),
+    compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission),
     local: new LocalSubscriptions(limits.topics),
     reliableLocal: new LocalSubscriptions(limits.topics),

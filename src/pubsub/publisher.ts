@@ -6,7 +6,7 @@ import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import type { PubSubLimits } from './common/limits.ts'
-import type { Dispatched, Publication, Tokens } from './common/publication.ts'
+import { type Dispatched, Publication, type Tokens } from './common/publication.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
 import { explainRoute, type ReaderLists, type RouteExplanation } from './core/explain.ts'
@@ -57,28 +57,15 @@ export class Publisher implements WayPublisher {
     const topic = message.routing?.topic
     if (topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'The publication has no routing.topic.')
     routes.of(topic)
-    const bytes = codec.encode(message)
-    if (bytes.length > limits.messageBytes) {
+    const ordered = order !== undefined && message.guarantee?.ordering === 'causal'
+    const publication = new Publication(topic, codec.encode(message), ordered)
+    if (publication.size > limits.messageBytes) {
       throw new MeshError(
         'ERR_MESSAGE_TOO_LARGE',
-        `The publication has ${bytes.length} bytes; the limit is ${limits.messageBytes}.`
+        `The publication has ${publication.size} bytes; the limit is ${limits.messageBytes}.`
       )
     }
-    return {
-      topic,
-      bytes,
-      ordered: order !== undefined && message.guarantee?.ordering === 'causal',
-      ways: undefined,
-      skippedQueues: undefined,
-      tokens: undefined,
-      stamp: undefined,
-      causalNumber: 0,
-      path: 'local',
-      local: 0,
-      remote: 0,
-      groups: 0,
-      sequence: 0
-    }
+    return publication
   }
 
   /** The number of announced subscriptions to the topic. Throws `ERR_INVALID_TOPIC`. */
@@ -155,11 +142,11 @@ export class Publisher implements WayPublisher {
 
   #wait(publication: Publication, timeout: number | undefined, signal: AbortSignal | undefined): Promise<Dispatched> {
     const { clock, limits } = this.#c
-    const { topic, bytes } = publication
+    const { topic, size } = publication
     const { promise, resolve, reject } = Promise.withResolvers<Dispatched>()
     const waiting = {
       topic,
-      size: bytes.length + WAITING_OVERHEAD,
+      size: size + WAITING_OVERHEAD,
       cancelled: false,
       canResume: () => this.#canSend(this.#routeOf(publication), publication),
       resume: () => resolve(this.#dispatch(this.#routeOf(publication), publication)),

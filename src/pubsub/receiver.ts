@@ -7,7 +7,7 @@ import type { Link, LinkHandler } from '../links/types.ts'
 import type { FrameHandler, Way, WayContext } from './way.ts'
 
 export interface PubSubReceiverComponents
-  extends Pick<WayContext, 'clock' | 'order' | 'pressure' | 'outbound' | 'acknowledgements'> {
+  extends Pick<WayContext, 'clock' | 'order' | 'pressure' | 'outbound' | 'compactFrames' | 'acknowledgements'> {
   readonly ways: readonly Way[]
   prefetchKeys(publisher: string): Promise<unknown> | undefined
   /** Answers the sync once the publisher's packets on the broadcast channel are delivered up to `number`. */
@@ -45,7 +45,7 @@ export class PubSubReceiver implements LinkHandler {
     const handler = this.#handlers.get(kind)
     if (handler === undefined) throw new MeshError('ERR_PROTOCOL', `Unknown publish-subscribe frame kind ${kind}.`)
     handler(link, body)
-    if (this.counted.has(kind)) this.#c.pressure.credit(link, body.length)
+    if (this.counted.has(kind)) this.#c.pressure.credit(link, body.length + this.#c.compactFrames.takeExpansion(link))
   }
 
   closed(link: Link): void {

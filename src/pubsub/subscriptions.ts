@@ -69,7 +69,7 @@ export class Subscriptions {
         if (publication.publisher !== publisher || this.#yielded.has(publication)) continue
         this.#yielded.add(publication)
         try {
-          yield [subscription.owner, this.#c.codec.header(publication.bytes, publisher)]
+          yield [subscription.owner, this.#c.codec.header(publication.bytes, publisher, publication.head)]
         } catch {
           // The subscription counts it as malformed when it is read.
         }

@@ -14,6 +14,7 @@ import { type QueueIterator, QueueSubscription } from './queue/queue-subscriptio
 import { STORED } from './subscription/backlog.ts'
 import { KeyGaps } from './subscription/key-gaps.ts'
 import type { Postponement, ReliableIterator } from './subscription/pending-key-queue.ts'
+import type { PollingIterator } from './subscription/subscription.ts'
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
 export interface ReadObserver {
@@ -32,7 +33,7 @@ export interface UnsealedSubscriptionComponents {
   readonly reading?: (() => ReadObserver) | undefined
 }
 
-type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIterator>
+type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIterator & PollingIterator>
 
 /**
  * Opens each message just before delivery, and skips those that are forged or not meant for the reader. Messages stay
@@ -134,7 +135,8 @@ export class UnsealedSubscription implements Subscription {
     let returns = 0
     const next = (): Promise<IteratorResult<Message>> => {
       reading?.ended()
-      return inner.next().then(opened)
+      const value = inner.poll?.()
+      return value === undefined ? inner.next().then(opened) : Promise.resolve(opened({ done: false, value }))
     }
     const deliver = (result: IteratorResult<Message>) => {
       this.#gaps.delivered(result.value)

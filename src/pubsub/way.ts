@@ -5,10 +5,12 @@
 
 import type { DeliveryPath } from '../../protocols/causality/constants.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
+import type { HeadTable } from '../../protocols/publish-subscribe/head-slots.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { Link } from '../links/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { Acknowledgements } from './common/acknowledgements.ts'
+import type { CompactFrames } from './common/compact-frames.ts'
 import type { IncidentReporter } from './common/incident-reporter.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import type { Dispatched, Publication, Tokens, WayName } from './common/publication.ts'
@@ -124,6 +126,7 @@ export interface WayContext extends Omit<PubSubComponents, 'limits' | 'admission
   readonly announcer: InterestAnnouncer
   readonly outbound: PublisherLinks
   readonly acknowledgements: Acknowledgements
+  readonly compactFrames: CompactFrames
   readonly arrivals: PublicationDispatcher
   /** This node's at-most-once subscriptions. */
   readonly local: LocalSubscriptions<LocalSubscription>
@@ -132,7 +135,7 @@ export interface WayContext extends Omit<PubSubComponents, 'limits' | 'admission
   /** Backpressure from at-most-once subscriptions, which withholds link credit. */
   readonly pressure: Backpressure
   /** Each also gets every incoming at-most-once batch, and returns how many subscriptions it reached. */
-  readonly batchListeners: Set<(publisher: string, batch: Uint8Array) => number>
+  readonly batchListeners: Set<(publisher: string, batch: Uint8Array, heads?: HeadTable) => number>
   readonly publisher: WayPublisher
   readonly routes: WayRoutes
 }

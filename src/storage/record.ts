@@ -14,7 +14,11 @@ import zlib from 'node:zlib'
  * the witness: all records up to it had been synced. A hole at or below a witness is damage to acknowledged data. A
  * hole above every witness may be a write torn by a crash.
  */
-export const FORMAT = 1
+export const BASE_FORMAT = 1
+/** The same layout. It marks a publication log whose records share heads, so that earlier releases refuse it. */
+export const SHARED_HEADS_FORMAT = 2
+/** The newest format that this version reads. */
+export const FORMAT = SHARED_HEADS_FORMAT
 export const HEADER_BYTES = 24
 
 const RECORD_MAGIC = 0xb7e3_9c5a
@@ -24,10 +28,10 @@ const SEGMENT_MAGIC = 0xb7e3_9c53
 export const RECORD_MARK = Buffer.alloc(4)
 RECORD_MARK.writeUInt32LE(RECORD_MAGIC)
 
-export function segmentHeader(first: number, stamp = 0): Buffer {
+export function segmentHeader(first: number, stamp = 0, format = BASE_FORMAT): Buffer {
   const header = Buffer.alloc(HEADER_BYTES)
   header.writeUInt32LE(SEGMENT_MAGIC, 0)
-  header.writeUInt32LE(FORMAT, 8)
+  header.writeUInt32LE(format, 8)
   header.writeUInt32LE(stamp, 12)
   header.writeDoubleLE(first, 16)
   header.writeUInt32LE(zlib.crc32(header.subarray(8)), 4)

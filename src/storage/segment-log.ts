@@ -73,6 +73,8 @@ export class SegmentLog {
   #closed = false
   /** The next write begins a new segment. */
   #rollOver = false
+  /** The format of new segments, unless it is the base format. */
+  #format: number | undefined
   /** Damaged ranges that were reported, as `<segment>:<offset>`. */
   readonly #reported = new Set<string>()
 
@@ -100,6 +102,11 @@ export class SegmentLog {
   /** The total size of all segments. */
   get bytes(): number {
     return this.#segments.bytes
+  }
+
+  /** The size of the group that the next record joins. A group is written to one segment. */
+  get openBytes(): number {
+    return this.#open.size
   }
 
   /** Oldest first. The last is the active segment. */
@@ -138,6 +145,12 @@ export class SegmentLog {
   /** Makes the next write begin a new segment, so that the current one can be dropped. */
   rollOver(): void {
     this.#rollOver = true
+  }
+
+  /** Writes the open group and all later ones to segments of this format. */
+  raiseFormat(format: number): void {
+    this.#format = format
+    this.rollOver()
   }
 
   /**
@@ -294,7 +307,7 @@ export class SegmentLog {
   async #begin(first: number): Promise<void> {
     this.#current = undefined
     this.#rollOver = false
-    this.#current = await this.#segments.add(first)
+    this.#current = await this.#segments.add(first, this.#format)
   }
 
   /**

@@ -20,7 +20,7 @@ interface Gossiper extends TestNode {
 }
 
 const TOPIC = 'config.changed'
-const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data))
+const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data)).rest
 
 describe('the gossip of a node', () => {
   let mesh: TestMesh

@@ -223,6 +223,10 @@ export class FakeHost implements Host, Links {
       sendInOrder: send,
       drained: async () => {},
       flush: () => {},
+      sendCompact: () => {
+        throw new Error('Membership sends no compact frames.')
+      },
+      expanded: () => {},
       consumed: () => {},
       abort: (error) => {
         this.aborted.push(error as MeshError)

@@ -20,7 +20,7 @@ async function packet(
   data: unknown
 ): Promise<Uint8Array> {
   const writer = new BatchWriter()
-  writer.add(topic, codec.encode(message(topic, data)))
+  writer.add(topic, codec.encode(message(topic, data)).rest)
   const fields = {
     publisher: by.peer,
     epoch: 1,

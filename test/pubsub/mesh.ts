@@ -10,7 +10,7 @@ import { createPubSub } from '../../src/pubsub/pubsub.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 export const codec: MessageCodec = {
-  encode: (message) => encode(message, 'messagepack'),
+  encode: (message) => ({ head: undefined, rest: encode(message, 'messagepack') }),
   decode: (bytes) => decode(bytes, 'messagepack'),
   header: (bytes) => decode(bytes, 'messagepack'),
   refusal: () => undefined

@@ -15,6 +15,7 @@ import { until } from '../kit/until.ts'
 
 /** Epoch 5, number 1, no dependencies. */
 const STAMP = Uint8Array.of(DestinationKind.topic, 1, 5)
+const MESSAGE = { head: undefined, rest: Uint8Array.of(1) }
 
 describe('runs of publications', () => {
   /** Publishes to peers with these features. Returns each batch as `S` for a stamp and `=` for a shared one. */
@@ -37,8 +38,8 @@ describe('runs of publications', () => {
     links.ready(targets.peers)
     const publisher = new DirectPublisher(links, emptyStats())
     for (const [topic, version] of messages) {
-      if (publisher.extendRun(targets, topic, Uint8Array.of(1), version)) continue
-      publisher.add(targets, topic, Uint8Array.of(1), STAMP, undefined)
+      if (publisher.extendRun(targets, topic, MESSAGE, version)) continue
+      publisher.add(targets, topic, MESSAGE, STAMP, undefined)
       publisher.beginRun(topic, version)
     }
     publisher.flush()

@@ -212,10 +212,10 @@ describe('a damaged log', () => {
     const [file] = fixture.files
     const handle = await fixture.run(disk.open(file!))
     const header = Buffer.from(await fixture.run(handle.read(0, HEADER_BYTES)))
-    header.writeUInt32LE(2, 8)
+    header.writeUInt32LE(3, 8)
     header.writeUInt32LE(crc32(header.subarray(8)), 4)
     await fixture.run(handle.write(header, 0))
-    await assert.rejects(fixture.open(), { code: 'ERR_STORAGE', message: /newer version \(format 2/ })
+    await assert.rejects(fixture.open(), { code: 'ERR_STORAGE', message: /newer version \(format 3/ })
     assert.deepEqual(fixture.files, [file])
   })
 })

@@ -394,7 +394,9 @@ export const delivery: readonly Target[] = [
     write: log.encodeRecord,
     values: [
       { sequence: 4, time: 1_700, topic: 'news', bytes: bytes(1) },
-      { sequence: 4, time: 1_700, run: 77, topic: 'news', bytes: bytes(1) }
+      { sequence: 4, time: 1_700, run: 77, topic: 'news', bytes: bytes(1) },
+      { sequence: 4, time: 1_700, run: 77, distance: 0, topic: 'news', bytes: bytes(1, 0, 1, 7, 1) },
+      { sequence: 4, time: 1_700, run: 77, distance: 3, topic: '', bytes: bytes(1) }
     ]
   })
 ]

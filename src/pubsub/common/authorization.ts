@@ -1,3 +1,4 @@
+import type { Head } from '../../../protocols/envelope/head.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { decodeProtection } from '../../../protocols/sealed/protection.ts'
@@ -15,9 +16,9 @@ export function topicAuthorizer(
   self: string
 ): TopicAuthorizer {
   return {
-    mayDeliver: (publisher, topic, bytes) => {
+    mayDeliver: (publisher, topic, bytes, head) => {
       if (authority.open || publisher === self) return true
-      const message = read(codec, bytes, publisher)
+      const message = read(codec, bytes, publisher, head)
       // The subscription will count it as malformed.
       if (message === undefined) return true
       const from = principalOf(message, publisher)
@@ -44,9 +45,14 @@ export function provenMayPublish(authority: Authorizer, message: Message, publis
   return authority.refusal('publish', from, routing?.topic ?? '', type, security?.delegation) === undefined
 }
 
-function read(codec: Pick<MessageCodec, 'header'>, bytes: Uint8Array, publisher: string): WireMessage | undefined {
+function read(
+  codec: Pick<MessageCodec, 'header'>,
+  bytes: Uint8Array,
+  publisher: string,
+  head: Head | undefined
+): WireMessage | undefined {
   try {
-    return codec.header(bytes, publisher) as WireMessage
+    return codec.header(bytes, publisher, head) as WireMessage
   } catch {
     return undefined
   }

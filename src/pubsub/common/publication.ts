@@ -1,5 +1,6 @@
 /** A publication on its way through the publisher. */
 
+import { type Head, join, joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
 import type { PublishResult } from '../../messaging/types.ts'
 
 /** The ways that take publications. `reliable-local` serves at-least-once subscriptions on the publishing node. */
@@ -25,9 +26,10 @@ export interface Dispatched {
 }
 
 /** An encoded publication. One object carries it through all ways and collects the result, so submit it only once. */
-export interface Publication extends Dispatched {
+export class Publication implements Dispatched, SplitMessage {
   readonly topic: string
-  readonly bytes: Uint8Array
+  readonly head: Head | undefined
+  readonly rest: Uint8Array
   /** Whether it is causally ordered. */
   readonly ordered: boolean
   /**
@@ -42,5 +44,28 @@ export interface Publication extends Dispatched {
   /** The encoded causal stamp, which all copies share. */
   stamp: Uint8Array | undefined
   /** The sequence number in `stamp`, or 0. */
-  causalNumber: number
+  causalNumber = 0
+  path: PublishResult['path'] = 'local'
+  local = 0
+  remote = 0
+  groups = 0
+  sequence = 0
+  #bytes: Uint8Array | undefined
+
+  constructor(topic: string, { head, rest }: SplitMessage, ordered: boolean) {
+    this.topic = topic
+    this.head = head
+    this.rest = rest
+    this.ordered = ordered
+  }
+
+  /** The length of `bytes`. */
+  get size(): number {
+    return joinedLength(this.head, this.rest)
+  }
+
+  /** The whole message. The first read copies it, so a hot path uses `head` and `rest`. */
+  get bytes(): Uint8Array {
+    return (this.#bytes ??= join(this.head, this.rest))
+  }
 }

@@ -1,8 +1,10 @@
 /** The links that this node publishes over, and their flow control. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { type BatchWriter, convertBatch } from '../../../protocols/publish-subscribe/batch.ts'
 import { encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
-import { FRAME, PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
+import { COMPACT_FEATURE, FRAME, PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
+import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link, Links } from '../../links/types.ts'
 
@@ -13,6 +15,8 @@ interface Peer {
   /** The link blocked for too long, so its frames are dropped until it drains. */
   stalled: boolean
   timer: Timer | undefined
+  /** The heads that this link has defined. Undefined until its peer is known to read compact batches. */
+  heads: HeadTable | undefined
 }
 
 export interface PublisherLinksListener {
@@ -51,7 +55,7 @@ export class PublisherLinks {
     known?.timer?.cancel()
     const link = this.#open(peer)
     if (link === undefined) return undefined
-    const fresh = { link, waiting: false, stalled: false, timer: undefined }
+    const fresh = { link, waiting: false, stalled: false, timer: undefined, heads: undefined }
     this.#peers.set(peer, fresh)
     return fresh
   }
@@ -84,6 +88,10 @@ export class PublisherLinks {
     })
   }
 
+  anyReadsCompact(peers: readonly string[]): boolean {
+    return peers.some((name) => headsOf(this.#peers.get(name)) !== undefined)
+  }
+
   #wait(peer: Peer): void {
     if (peer.waiting) return
     peer.waiting = true
@@ -104,12 +112,57 @@ export class PublisherLinks {
   send(peers: readonly string[], kind: number, body: Uint8Array): number {
     let sent = 0
     for (const name of peers) {
-      const peer = this.#peer(name)
-      if (peer === undefined) this.onDropped(name, 'ERR_STOPPED')
-      else if (peer.stalled && !peer.link.writable) this.onDropped(name, 'stalled')
-      else if (this.#frame(name, peer.link, kind, body, true)) sent++
+      const peer = this.#accepting(name)
+      if (peer !== undefined && this.#frame(name, peer.link, kind, body, true)) sent++
     }
     return sent
+  }
+
+  /**
+   * Like `send` for the writer's compact batch. A peer that cannot read it gets the plain form. `framed` adds the fields
+   * that precede the batch. Returns how many peers accepted it, and the total bytes.
+   */
+  sendCompact(
+    peers: readonly string[],
+    kind: number,
+    writer: BatchWriter,
+    framed: (batch: Uint8Array) => Uint8Array
+  ): { peers: number; bytes: number } {
+    const sent = { peers: 0, bytes: 0 }
+    const messages = writer.messages()
+    let bare: Uint8Array | undefined
+    let plain: Uint8Array | undefined
+    for (const name of peers) {
+      const peer = this.#accepting(name)
+      if (peer === undefined) continue
+      const heads = headsOf(peer)
+      try {
+        if (heads === undefined) {
+          plain ??= framed(convertBatch(writer.finish(), { compact: false }))
+          peer.link.send(kind, plain, true)
+          sent.bytes += plain.length
+        } else {
+          const start = writer.isKnownTo(heads)
+            ? (bare ??= framed(writer.startFor(heads)))
+            : framed(writer.startFor(heads))
+          peer.link.sendCompact(kind, start, messages, writer.expansion)
+          writer.sentTo(heads)
+          sent.bytes += start.length + messages.length
+        }
+        sent.peers++
+      } catch (error) {
+        this.onDropped(name, reasonOf(error))
+      }
+    }
+    return sent
+  }
+
+  /** Returns undefined, and reports a dropped frame, if the peer takes none now. */
+  #accepting(name: string): Peer | undefined {
+    const peer = this.#peer(name)
+    if (peer !== undefined && !(peer.stalled && !peer.link.writable)) return peer
+    this.onDropped(name, peer === undefined ? 'ERR_STOPPED' : 'stalled')
+    return undefined
   }
 
   /** Sends a flow-controlled frame only if the link is writable. Otherwise retry after `writable` is called. */
@@ -145,7 +198,7 @@ export class PublisherLinks {
       link.send(kind, body, counted)
       return true
     } catch (error) {
-      this.onDropped(peer, (error as { code?: string }).code ?? 'ERR_LINK_CLOSED')
+      this.onDropped(peer, reasonOf(error))
       return false
     }
   }
@@ -165,4 +218,15 @@ export class PublisherLinks {
   stop(): void {
     for (const peer of [...this.#peers.keys()]) this.forget(peer)
   }
+}
+
+function headsOf(peer: Peer | undefined): HeadTable | undefined {
+  if (peer === undefined || peer.heads !== undefined) return peer?.heads
+  const features = peer.link.remote?.features
+  if (Array.isArray(features) && features.includes(COMPACT_FEATURE)) peer.heads = []
+  return peer.heads
+}
+
+function reasonOf(error: unknown): string {
+  return (error as { code?: string }).code ?? 'ERR_LINK_CLOSED'
 }

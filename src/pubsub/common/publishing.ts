@@ -1,8 +1,9 @@
 /** Builds, encodes and decodes published messages. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { Head } from '../../../protocols/envelope/head.ts'
 import type { TraceContext } from '../../../protocols/envelope/message.ts'
-import { encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
+import { encodeSplit, encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { characteristicsOf } from '../../../protocols/envelope/taxonomy.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -35,8 +36,8 @@ export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedB
     checked = { publisher, attributes }
     return true
   }
-  const header = (bytes: Uint8Array, publisher: string): WireMessage => {
-    const message = decoder.decode(bytes)
+  const header = (bytes: Uint8Array, publisher: string, head?: Head): WireMessage => {
+    const message = decoder.decode(bytes, head)
     if (isOf(publisher, message.attributes)) return message
     throw new MeshError(
       'ERR_UNTRUSTED',
@@ -44,18 +45,20 @@ export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedB
     )
   }
   return {
-    encode: (message) => encodeStandalone((message as PublishedMessage).draft),
+    encode: (message) => encodeSplit((message as PublishedMessage).draft),
     header,
-    refusal: (bytes, publisher) => {
-      const refusal = publisher === self ? undefined : decoder.refusal(bytes, limits)
+    refusal: (bytes, publisher, head) => {
+      const refusal = publisher === self ? undefined : decoder.refusal(bytes, limits, head)
       // `decode` rejects another node's source before it reads the data.
-      return refusal && isOf(publisher, decoder.decode(bytes).attributes) ? refusal : undefined
+      return refusal && isOf(publisher, decoder.decode(bytes, head).attributes) ? refusal : undefined
     },
-    decode: (bytes, publisher) => {
-      const message = header(bytes, publisher)
+    decode: (bytes, publisher, head, owned) => {
+      const message = header(bytes, publisher, head)
       // A protected message needs its original bytes for verification.
       if (message.declaredSecurity !== undefined) return message
-      void message.data
+      if (owned) message.decodeOwned()
+      else if (owned === false) message.decodeShared()
+      else void message.data
       // Queued messages stay in their compressed form.
       return message.compressed ? message.detach() : message
     }

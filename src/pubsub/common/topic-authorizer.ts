@@ -1,7 +1,9 @@
+import type { Head } from '../../../protocols/envelope/head.ts'
+
 /** The access checks that pubsub applies to remote publishers and subscribers. */
 export interface TopicAuthorizer {
-  /** Whether the publication may be delivered locally. Reports a refusal. */
-  mayDeliver(publisher: string, topic: string, bytes: Uint8Array): boolean
+  /** Whether the publication may be delivered locally. Reports a refusal. With a `head`, `bytes` follow it. */
+  mayDeliver(publisher: string, topic: string, bytes: Uint8Array, head?: Head): boolean
   /** Whether the peer may receive every topic that the pattern matches. */
   reads(peer: string, pattern: string): boolean
   /** Calls the listener when the rules change. */

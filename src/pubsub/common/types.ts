@@ -1,5 +1,6 @@
 /** Options, results, events and interfaces of publish-subscribe. */
 
+import type { Head, SplitMessage } from '../../../protocols/envelope/head.ts'
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
@@ -27,16 +28,16 @@ import type { TopicAuthorizer } from './topic-authorizer.ts'
  * Encodes messages for batches. `decode` returns a new object each time, which isolates subscribers from each other.
  */
 export interface MessageCodec {
-  encode(message: Message): Uint8Array
+  encode(message: Message): SplitMessage
   /**
-   * `publisher` is the authenticated peer ID. Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` if the message claims another
-   * source.
+   * `publisher` is the authenticated peer ID. With a `head`, `bytes` are the rest of the message. `owned` lets the data
+   * use the memory of `bytes`. Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` if the message claims another source.
    */
-  decode(bytes: Uint8Array, publisher: string): Message
+  decode(bytes: Uint8Array, publisher: string, head?: Head, owned?: boolean): Message
   /** Like `decode`, but the data is decoded only if it is read. */
-  header(bytes: Uint8Array, publisher: string): Message
+  header(bytes: Uint8Array, publisher: string, head?: Head): Message
   /** Returns the error if the data of another node's publication exceeds `limits.decodedBytes`. */
-  refusal(bytes: Uint8Array, publisher: string): MeshError | undefined
+  refusal(bytes: Uint8Array, publisher: string, head?: Head): MeshError | undefined
 }
 
 export interface PubSubComponents {

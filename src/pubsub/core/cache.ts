@@ -3,6 +3,9 @@ import { BoundedMap } from '../../base/core/bounded-map.ts'
 /** Bounded FIFO cache of per-topic results. An entry is valid only for the generation in which it was computed. */
 export class TopicCache<T> {
   readonly #entries: BoundedMap<string, { generation: number; value: T }>
+  /** The entry that was read last. Consecutive publications usually share their topic. */
+  #lastTopic: string | undefined
+  #last: { generation: number; value: T } | undefined
 
   constructor(limit: number) {
     this.#entries = new BoundedMap(limit)
@@ -13,12 +16,17 @@ export class TopicCache<T> {
   }
 
   get(topic: string, generation: number): T | undefined {
-    const entry = this.#entries.get(topic)
+    if (topic !== this.#lastTopic) {
+      this.#lastTopic = topic
+      this.#last = this.#entries.get(topic)
+    }
+    const entry = this.#last
     return entry !== undefined && entry.generation === generation ? entry.value : undefined
   }
 
   clear(): void {
     this.#entries.clear()
+    this.#lastTopic = this.#last = undefined
   }
 
   /** Returns the cached value regardless of its generation. */
@@ -27,7 +35,9 @@ export class TopicCache<T> {
   }
 
   set(topic: string, generation: number, value: T): T {
-    this.#entries.touch(topic, { generation, value })
+    this.#lastTopic = topic
+    this.#last = { generation, value }
+    this.#entries.touch(topic, this.#last)
     return value
   }
 }

@@ -1,5 +1,6 @@
 /** The in-memory tail of a publication log. */
 
+import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 
 export interface LogTailLimits {
@@ -14,7 +15,7 @@ const HEADROOM = 17 / 16
 
 /**
  * Consecutive entries in columnar form, with all payloads in one buffer. An object per entry would cost more in garbage
- * collection than publishing does.
+ * collection than publishing does. A head is not copied, and counts once towards the capacity.
  */
 class Block {
   /** The most bytes that it takes. The arrays grow on demand, because many logs only ever hold a few entries. */
@@ -26,6 +27,9 @@ class Block {
   readonly #sequences: number[] = [0]
   readonly #times: number[] = [0]
   readonly #topics: string[] = ['']
+  readonly #heads: (Head | undefined)[] = [undefined]
+  readonly #distinctHeads = new Set<Head>()
+  #headBytes = 0
   length = 0
 
   constructor(messages: number, bytes: number) {
@@ -34,8 +38,15 @@ class Block {
   }
 
   /** The size of the first `count` payloads. */
-  used(count: number): number {
+  #used(count: number): number {
     return count === 0 ? 0 : this.#ends[count - 1]!
+  }
+
+  /** The size of the entries from index `first` on, each with its head. */
+  sizeFrom(first: number): number {
+    let size = this.#used(this.length) - this.#used(first)
+    for (let i = first; i < this.length; i++) size += this.#heads[i]?.bytes.length ?? 0
+    return size
   }
 
   /** The highest sequence number. */
@@ -43,12 +54,22 @@ class Block {
     return this.#sequences[this.length - 1]!
   }
 
-  fits(bytes: number): boolean {
-    return this.length < this.#maxMessages && this.used(this.length) + bytes <= this.capacity
+  fits(bytes: number, head: Head | undefined): boolean {
+    const needed = this.#used(this.length) + this.#headBytes + bytes + (this.#isNew(head) ? head!.bytes.length : 0)
+    return this.length < this.#maxMessages && needed <= this.capacity
   }
 
-  add(sequence: number, time: number, topic: string, bytes: Uint8Array): void {
-    const from = this.used(this.length)
+  #isNew(head: Head | undefined): boolean {
+    if (head === undefined || (this.length > 0 && head === this.#heads[this.length - 1])) return false
+    return !this.#distinctHeads.has(head)
+  }
+
+  add(sequence: number, time: number, topic: string, bytes: Uint8Array, head: Head | undefined): void {
+    if (this.#isNew(head)) {
+      this.#distinctHeads.add(head!)
+      this.#headBytes += head!.bytes.length
+    }
+    const from = this.#used(this.length)
     if (from + bytes.length > this.#bytes.length) this.#grow(from + bytes.length)
     this.#bytes.set(bytes, from)
     const i = this.length++
@@ -56,6 +77,14 @@ class Block {
     this.#sequences[i] = sequence
     this.#times[i] = time
     this.#topics[i] = topic
+    this.#heads[i] = head
+  }
+
+  /** Empties the block for reuse. */
+  clear(): void {
+    this.#heads.fill(undefined)
+    this.#distinctHeads.clear()
+    this.length = this.#headBytes = 0
   }
 
   /** Doubles the buffer, up to the size that the full block is expected to need. */
@@ -72,7 +101,11 @@ class Block {
 
   /** Returns a copy, because blocks are reused. */
   at(i: number): LogEntry {
-    const bytes = this.#bytes.slice(this.used(i), this.#ends[i])
+    const head = this.#heads[i]
+    const rest = this.#bytes.subarray(this.#used(i), this.#ends[i])
+    const bytes = new Uint8Array(joinedLength(head, rest))
+    if (head !== undefined) bytes.set(head.bytes)
+    bytes.set(rest, bytes.length - rest.length)
     return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
   }
 
@@ -125,11 +158,11 @@ export class LogTail {
     this.base = last
   }
 
-  /** Copies `bytes`. */
-  push(sequence: number, time: number, topic: string, bytes: Uint8Array): void {
+  /** Copies `bytes`. With a `head`, they are the rest of the message. */
+  push(sequence: number, time: number, topic: string, bytes: Uint8Array, head?: Head): void {
     let block = this.#blocks.at(-1)
-    if (!block?.fits(bytes.length)) this.#blocks.push((block = this.#fresh(bytes.length)))
-    block.add(sequence, time, topic, bytes)
+    if (!block?.fits(bytes.length, head)) this.#blocks.push((block = this.#fresh(joinedLength(head, bytes))))
+    block.add(sequence, time, topic, bytes, head)
     this.#messages++
     while (this.#blocks.length > 1 && (this.#messages > this.#limits.messages || this.#bytes > this.#limits.bytes)) {
       this.#drop()
@@ -140,7 +173,6 @@ export class LogTail {
     const size = Math.max(bytes, this.#blockBytes)
     const spare = this.#spare?.capacity === size ? this.#spare : new Block(this.#blockMessages, size)
     this.#spare = undefined
-    spare.length = 0
     this.#bytes += size
     return spare
   }
@@ -150,6 +182,7 @@ export class LogTail {
     this.#messages -= oldest.length
     this.#bytes -= oldest.capacity
     this.base = oldest.last
+    oldest.clear()
     this.#spare = oldest
   }
 
@@ -188,7 +221,7 @@ export class LogTail {
     let size = 0
     for (const block of this.#blocks) {
       const first = block.behind(last)
-      size += block.used(block.length) - block.used(first) + (block.length - first) * overhead
+      size += block.sizeFrom(first) + (block.length - first) * overhead
     }
     return size
   }

@@ -1,4 +1,6 @@
-import { BatchWriter, encodeAsked, SAME_STAMP } from '../../../protocols/publish-subscribe/codec.ts'
+import { joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
+import { BatchWriter, SAME_STAMP } from '../../../protocols/publish-subscribe/batch.ts'
+import { encodeAsked } from '../../../protocols/publish-subscribe/codec.ts'
 import {
   FRAME,
   MAX_BATCH_BYTES,
@@ -25,7 +27,10 @@ interface Run {
 export class DirectPublisher {
   readonly #outbound: PublisherLinks
   readonly #stats: PubSubStats
-  #writer = new BatchWriter()
+  readonly #compact = new BatchWriter({ compact: true })
+  #plain = new BatchWriter()
+  /** The one of the two that holds the open batch. */
+  #writer = this.#plain
   /** The receivers of the batch in `#writer`. Undefined while it is empty. */
   #targets: Targets | undefined
   #run: Run | undefined
@@ -39,16 +44,20 @@ export class DirectPublisher {
   add(
     targets: Targets,
     topic: string,
-    bytes: Uint8Array,
+    message: SplitMessage,
     stamp: Uint8Array | undefined,
     token: number | undefined
   ): void {
-    const apart = token !== undefined || this.#targets !== targets || !this.#fits(bytes)
-    if (apart) this.flush()
+    const apart = token !== undefined || this.#targets !== targets || !this.#fits(message)
+    if (apart) {
+      this.flush()
+      const isCompact = this.#fits(message) && this.#outbound.anyReadsCompact(targets.peers)
+      this.#writer = isCompact ? this.#compact : this.#plain
+    }
     this.#targets = targets
     this.#run = undefined
     const writer = this.#writer
-    writer.add(topic, bytes, stamp)
+    writer.add(topic, message.rest, stamp, message.head)
     if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
   }
 
@@ -61,31 +70,40 @@ export class DirectPublisher {
    * Adds a publication under the previous one's stamp, if nothing has happened in between and it fits the batch. A run
    * travels in one frame and is delivered in one step, so causal order can treat it as a single message.
    */
-  extendRun(targets: Targets, topic: string, bytes: Uint8Array, version: number): boolean {
+  extendRun(targets: Targets, topic: string, message: SplitMessage, version: number): boolean {
     const run = this.#run
     if (run?.version !== version || run.topic !== topic || targets !== this.#targets) return false
-    if (!this.#fits(bytes)) return false
+    if (!this.#fits(message)) return false
     run.readable ??= this.#outbound.support(targets.peers, RUNS_FEATURE)
-    if (run.readable) this.#writer.add(topic, bytes, SAME_STAMP)
+    if (run.readable) this.#writer.add(topic, message.rest, SAME_STAMP, message.head)
     return run.readable
   }
 
-  #fits(bytes: Uint8Array): boolean {
-    return this.#writer.count < MAX_BATCH_MESSAGES && this.#writer.length + bytes.length <= MAX_BATCH_BYTES
+  #fits({ head, rest }: SplitMessage): boolean {
+    return this.#writer.count < MAX_BATCH_MESSAGES && this.#writer.length + joinedLength(head, rest) <= MAX_BATCH_BYTES
   }
 
   flush(token?: number): void {
     const targets = this.#targets
     if (targets === undefined) return
     this.#targets = this.#run = undefined
+    const kind = token === undefined ? FRAME.messages : FRAME.asked
+    const framed = (batch: Uint8Array): Uint8Array => (token === undefined ? batch : encodeAsked(token, batch))
+    if (this.#writer === this.#compact) {
+      const { peers, bytes } = this.#outbound.sendCompact(targets.peers, kind, this.#compact, framed)
+      this.#compact.clear()
+      this.#count(peers, bytes)
+      return
+    }
     // Links copy the body, so the buffer is reused, unless a large message has grown it.
-    const body = this.#writer.take()
-    if (body.length > 2 * MAX_BATCH_BYTES) this.#writer = new BatchWriter()
-    const sent =
-      token === undefined
-        ? this.#outbound.send(targets.peers, FRAME.messages, body)
-        : this.#outbound.send(targets.peers, FRAME.asked, encodeAsked(token, body))
-    this.#stats.batches.direct += sent
-    this.#stats.bytes.direct += sent * body.length
+    const body = this.#plain.take()
+    if (body.length > 2 * MAX_BATCH_BYTES) this.#writer = this.#plain = new BatchWriter()
+    const peers = this.#outbound.send(targets.peers, kind, framed(body))
+    this.#count(peers, peers * body.length)
+  }
+
+  #count(batches: number, bytes: number): void {
+    this.#stats.batches.direct += batches
+    this.#stats.bytes.direct += bytes
   }
 }

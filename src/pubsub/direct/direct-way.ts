@@ -3,20 +3,21 @@
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { decodeAsked, encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import type { Link } from '../../links/types.ts'
 import type { Publication } from '../common/publication.ts'
 import { atMostOnceReaders } from '../core/explain.ts'
 import type { Route } from '../core/route.ts'
 import type { Way, WayContext, WaySender } from '../way.ts'
 import { DirectPublisher } from './direct-publisher.ts'
 
-export function createDirectWay({ outbound, stats, arrivals, local, batchListeners }: WayContext): Way {
+export function createDirectWay({ outbound, stats, arrivals, local, batchListeners, compactFrames }: WayContext): Way {
   const batches = new DirectPublisher(outbound, stats)
   const sender: WaySender<Route> = {
     name: 'direct',
     targets: (_topic, route) => (!route.broadcast && route.interested.length > 0 ? route : undefined),
     canTake: (route) => outbound.ready(route.linked.peers),
     add(route, publication) {
-      batches.add(route.linked, publication.topic, publication.bytes, publication.stamp, publication.tokens?.once)
+      batches.add(route.linked, publication.topic, publication, publication.stamp, publication.tokens?.once)
       record(route, publication)
     },
     flush: () => batches.flush(),
@@ -27,7 +28,7 @@ export function createDirectWay({ outbound, stats, arrivals, local, batchListene
       peers: (route) => route.linked.peers,
       beginRun: (_route, { topic }, version) => batches.beginRun(topic, version),
       extendRun(route, publication, version) {
-        const isAdded = batches.extendRun(route.linked, publication.topic, publication.bytes, version)
+        const isAdded = batches.extendRun(route.linked, publication.topic, publication, version)
         if (isAdded) record(route, publication)
         return isAdded
       }
@@ -35,19 +36,20 @@ export function createDirectWay({ outbound, stats, arrivals, local, batchListene
   }
 
   /** Returns the number of local subscriptions reached. */
-  const receive = (publisher: string, batch: Uint8Array): number => {
-    let reached = arrivals.batch(DeliveryPath.link, publisher, batch, local)
-    for (const listener of batchListeners) reached += listener(publisher, batch)
+  const receive = (link: Link, batch: Uint8Array): number => {
+    const heads = compactFrames.admit(link, batch)
+    let reached = arrivals.batch(DeliveryPath.link, link.peer, batch, local, heads)
+    for (const listener of batchListeners) reached += listener(link.peer, batch, heads)
     return reached
   }
 
   return {
     senders: [sender],
     frames: {
-      [FRAME.messages]: ({ peer }, body) => void receive(peer, body),
+      [FRAME.messages]: (link, body) => void receive(link, body),
       [FRAME.asked]: (link, body) => {
         const { token, batch } = decodeAsked(body)
-        const subscribers = receive(link.peer, batch)
+        const subscribers = receive(link, batch)
         link.send(FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }), false)
       }
     }

@@ -27,7 +27,7 @@ export function createLogWay(context: WayContext, ports: Pick<LogManagerComponen
     targets: () => logs.log,
     canTake: (log) => !log.full,
     add(log, publication) {
-      publication.sequence = log.append(publication.topic, publication.bytes)
+      publication.sequence = log.append(publication.topic, publication.rest, publication.head)
     }
   }
 

@@ -1,15 +1,18 @@
 /** The append-only log of this node's publications. */
 
-import { decodeRecord, encodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
+import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
+import { decodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
 import { openLog } from '../../storage/open-log.ts'
+import { HEADER_BYTES } from '../../storage/record.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
 import { LogTail } from '../core/log-tail.ts'
 import { Retention } from '../core/retention.ts'
 import { readEpoch } from './epoch.ts'
+import { RecordWriter } from './record-writer.ts'
 import { DiskScan, TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 
@@ -43,6 +46,7 @@ export class PublicationLog implements ReadableLog {
   readonly #recent: LogTail
   readonly #retention: Retention
   #disk: SegmentLog | undefined
+  #records: RecordWriter | undefined
   epoch: number
   /** The last sequence number assigned. */
   #newest = 0
@@ -101,12 +105,13 @@ export class PublicationLog implements ReadableLog {
         const { time, run = 0 } = decodeRecord(index, payload)
         this.#time = Math.max(time, this.#time)
         this.#advance(run, index)
-        this.#retention.add(index, this.#time, payload.length)
+        this.#retention.add(index, this.#time, HEADER_BYTES + payload.length)
       },
       onWritten: (_segment, _base, last) => this.#written(last),
       onFailed: (last) => this.#lost(last)
     })
     this.#disk = log
+    this.#records = new RecordWriter(log)
     this.#newest = this.last = this.began = this.#recent.base = log.last
     this.#trim()
   }
@@ -120,20 +125,19 @@ export class PublicationLog implements ReadableLog {
     else this.#history.push({ run, sequence })
   }
 
-  /** Returns the entry's sequence number. */
-  append(topic: string, bytes: Uint8Array): number {
+  /** Returns the entry's sequence number. With a `head`, `bytes` are the rest of the message. */
+  append(topic: string, bytes: Uint8Array, head?: Head): number {
     const time = (this.#time = Math.max(this.#time, Math.floor(this.#c.clock.now())))
     const sequence = ++this.#newest
     const run = (this.#run ??= this.#c.newRun())
-    this.#recent.push(sequence, time, topic, bytes)
-    if (this.#disk === undefined) {
+    this.#recent.push(sequence, time, topic, bytes, head)
+    if (this.#records === undefined) {
       this.#advance(run, sequence)
       if (this.eager) this.#schedule()
       return sequence
     }
-    this.#disk.append(encodeRecord({ time, run, topic, bytes }))
-    const size = bytes.length + RECORD_OVERHEAD_BYTES
-    this.#unwritten += size
+    const size = this.#records.append(time, run, topic, bytes, head)
+    this.#unwritten += joinedLength(head, bytes) + RECORD_OVERHEAD_BYTES
     if (this.#retention.add(sequence, time, size)) this.#trim()
     if (this.eager || this.#unwritten >= this.#c.limits.group) this.#schedule()
     else this.#timer ??= this.#c.clock.after(this.#c.limits.writeDelay, () => this.#write())

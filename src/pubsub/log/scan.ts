@@ -1,9 +1,9 @@
 /** Sequential scans of a publication log, in memory and on disk. */
 
-import { decodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { LogTail } from '../core/log-tail.ts'
+import { readEntries } from './record-reader.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
 /** Scans the in-memory tail, skipping entries that have been evicted. */
@@ -41,7 +41,7 @@ export class DiskScan implements LogScan {
   readonly #recent: LogTail
   readonly #disk: SegmentLog
   readonly #memory: TailScan
-  #records: AsyncGenerator<readonly [number, Uint8Array]> | undefined
+  #records: AsyncGenerator<LogEntry> | undefined
   /** An entry after a gap, saved for the next chunk. */
   #ahead: LogEntry | undefined
   #closed = false
@@ -113,9 +113,9 @@ export class DiskScan implements LogScan {
     for (const begun of [this.#records !== undefined, false]) {
       // An iterator opened now would never be closed.
       if (this.#closed) return undefined
-      this.#records ??= this.#disk.read(after + 1)
+      this.#records ??= readEntries(this.#disk, after + 1)
       const { done, value } = await this.#records.next()
-      if (!done) return decodeRecord(...value)
+      if (!done) return value
       this.#records = undefined
       // An older iterator misses later appends, so retry once with a new one.
       if (!begun) break

@@ -1,6 +1,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
+import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import { decodeAssignment, encodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
@@ -139,14 +140,18 @@ export class QueueMembers {
    * Offers a plain batch to the members if its publisher does not support queue groups. Returns how many took a
    * message.
    */
-  offerPlain(publisher: string, batch: Uint8Array): number {
+  offerPlain(publisher: string, batch: Uint8Array, heads?: HeadTable): number {
     if (this.#members.size === 0) return 0
     const known = this.#c.membership.member(publisher)
     if (known === undefined || known.version === 0 || known.entries.has(QUEUES_KEY)) return 0
     let reached = 0
-    readBatch(batch, (topic, bytes) => {
-      for (const member of this.#members.values()) if (member.offerShared(publisher, topic, bytes)) reached++
-    })
+    readBatch(
+      batch,
+      (topic, bytes) => {
+        for (const member of this.#members.values()) if (member.offerShared(publisher, topic, bytes)) reached++
+      },
+      heads
+    )
     return reached
   }
 

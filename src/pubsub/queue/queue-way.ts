@@ -45,7 +45,7 @@ export function createQueueWay(context: WayContext): QueueWay {
     gaveUp: (queue, task, charges) => letters.add(queue, task, charges, 'ERR_MAX_RETRIES')
   })
 
-  const offerPlain = (publisher: string, batch: Uint8Array) => members.offerPlain(publisher, batch)
+  const offerPlain = members.offerPlain.bind(members)
   const subscribe = ({ pattern, options, limits, owner, closed, left }: SubscribeRequest): Subscribed => {
     const subscribed = members.open(pattern, { ...options, queue: options.queue! }, limits, owner, (member) => {
       if (members.size === 0) batchListeners.delete(offerPlain)

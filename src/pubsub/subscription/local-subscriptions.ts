@@ -1,5 +1,6 @@
 /** Index from topics to local subscriptions. */
 
+import { type Head, join } from '../../../protocols/envelope/head.ts'
 import { PatternTrie } from '../../base/core/pattern-trie.ts'
 import { TopicCache } from '../core/cache.ts'
 import { RunCopier } from './run-copier.ts'
@@ -11,6 +12,8 @@ export interface Offered {
   /** Whether it has a filter. */
   readonly selective: boolean
   offer(publisher: string, topic: string, bytes: Uint8Array): void
+  /** Takes the place of `offer`, and saves a copy of the head. `owned` is true if no other subscription gets `bytes`. */
+  offerSplit?(publisher: string, topic: string, bytes: Uint8Array, head: Head | undefined, owned: boolean): void
 }
 
 interface Group<S> {
@@ -59,19 +62,27 @@ export class LocalSubscriptions<S extends Offered> {
     return this.#matches.set(topic, this.#generation, found)
   }
 
-  /** Offers the message to all matching subscriptions and returns their count. Copies `bytes` if `view` is true. */
-  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number {
+  /**
+   * Offers the message to all matching subscriptions and returns their count. Copies `bytes` once if `view` is true.
+   * With a `head`, they are the rest of the message.
+   */
+  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean, head?: Head): number {
     const matching = this.matching(topic)
     if (matching.length === 0) return 0
-    const own = view ? this.#copy(bytes, matching) : bytes
-    for (const subscription of matching) subscription.offer(publisher, topic, own)
+    const rest = view ? this.#copy(bytes, matching, head) : bytes
+    const owned = view && matching.length === 1
+    let whole: Uint8Array | undefined
+    for (const subscription of matching) {
+      if (subscription.offerSplit !== undefined) subscription.offerSplit(publisher, topic, rest, head, owned)
+      else subscription.offer(publisher, topic, (whole ??= join(head, rest)))
+    }
     return matching.length
   }
 
   /** A filter may keep one message of a run, which would keep its whole chunk alive. */
-  #copy(bytes: Uint8Array, matching: readonly S[]): Uint8Array {
+  #copy(bytes: Uint8Array, matching: readonly S[], head: Head | undefined): Uint8Array {
     for (const { selective } of matching) if (selective) return new Uint8Array(bytes)
-    return this.#copier.copy(bytes, matching)
+    return this.#copier.copy(bytes, matching, head)
   }
 
   all(): S[] {

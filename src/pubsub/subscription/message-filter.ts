@@ -36,9 +36,9 @@ export class MessageFilter {
    * Reports a publication whose data is too large to decode. It is called on arrival, so that the limit never applies
    * to what was spilled, and not for what a consensus group has committed.
    */
-  refuses({ publisher: peer, topic, bytes }: Publication): boolean {
+  refuses({ publisher: peer, topic, bytes, head }: Publication): boolean {
     const { codec, coalescer, emit } = this.#components
-    const error = codec.refusal(bytes, peer)
+    const error = codec.refusal(bytes, peer, head)
     if (error === undefined) return false
     this.counts.malformed++
     const message = `A publication to "${topic}" was not delivered. ${error.message}`
@@ -81,9 +81,9 @@ export class MessageFilter {
     return undefined
   }
 
-  decode({ publisher, topic, bytes }: Publication): Message | undefined {
+  decode({ publisher, topic, bytes, head, owned }: Publication): Message | undefined {
     try {
-      const message = this.#components.codec.decode(bytes, publisher)
+      const message = this.#components.codec.decode(bytes, publisher, head, owned)
       // The envelope must name the topic that was authorized.
       if (message.routing?.topic === topic) return message
     } catch (error) {

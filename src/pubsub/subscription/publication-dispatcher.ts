@@ -3,8 +3,10 @@
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { DeliveryPath, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
+import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { isSameStamp, readBatch, type Visit } from '../../../protocols/publish-subscribe/codec.ts'
+import { isSameStamp, readSplitBatch, type VisitSplit } from '../../../protocols/publish-subscribe/batch.ts'
+import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { PublicationSource } from '../../causality/core/order.ts'
 import type { CausalDriver } from '../../causality/driver.ts'
 import type { OrderedMessage } from '../../causality/ordered-message.ts'
@@ -14,7 +16,7 @@ import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 /** The local subscriptions with one delivery guarantee. */
 export interface Audience {
   matching(topic: string): readonly unknown[]
-  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number
+  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean, head?: Head): number
 }
 
 /** Consecutive publications under one causal stamp. They are held and delivered together. */
@@ -27,6 +29,7 @@ class OrderedRun implements OrderedMessage {
   readonly #audience: Audience
   readonly #stats: PubSubStats
   #messages: Uint8Array[] = []
+  readonly #heads: (Head | undefined)[] = []
   #view = true
   readonly #relieved: () => void
 
@@ -48,15 +51,16 @@ class OrderedRun implements OrderedMessage {
     return this.#messages.length
   }
 
-  add(bytes: Uint8Array): void {
+  add(bytes: Uint8Array, head: Head | undefined): void {
     this.#messages.push(bytes)
-    this.bytes += bytes.length
+    this.#heads.push(head)
+    this.bytes += joinedLength(head, bytes)
   }
 
   deliver(): void {
     const { producer, topic } = this.source
-    for (const bytes of this.#messages)
-      this.#stats.delivered += this.#audience.deliver(producer, topic, bytes, this.#view)
+    for (let i = 0; i < this.#messages.length; i++)
+      this.#stats.delivered += this.#audience.deliver(producer, topic, this.#messages[i]!, this.#view, this.#heads[i])
     if (!this.#view) this.#relieved()
   }
 
@@ -92,8 +96,11 @@ export class PublicationDispatcher {
     return this.#order?.holdsReliable(publisher) === true
   }
 
-  /** Returns the number of subscriptions reached. May throw `ERR_MALFORMED` after delivering part of the batch. */
-  batch(way: DeliveryPath, publisher: string, batch: Uint8Array, audience: Audience): number {
+  /**
+   * Returns the number of subscriptions reached. `heads` are those of the batch's link. May throw `ERR_MALFORMED` after
+   * delivering part of the batch.
+   */
+  batch(way: DeliveryPath, publisher: string, batch: Uint8Array, audience: Audience, heads?: HeadTable): number {
     let reached = 0
     let run: OrderedRun | undefined
     const endRun = (): void => {
@@ -101,13 +108,13 @@ export class PublicationDispatcher {
       run = undefined
       if (ended !== undefined) this.#order!.arrivePublication(ended.stamp, ended.source, ended, ended.bytes)
     }
-    const visit: Visit = (topic, bytes, stamp) => {
+    const visit: VisitSplit = (topic, bytes, stamp, head) => {
       const continues = isSameStamp(stamp)
       if (!continues) endRun()
       const { length } = audience.matching(topic)
-      const isAllowed = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes)
+      const isAllowed = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes, head)
       if (stamp.length === 0 || this.#order === undefined) {
-        const delivered = isAllowed ? audience.deliver(publisher, topic, bytes, true) : 0
+        const delivered = isAllowed ? audience.deliver(publisher, topic, bytes, true, head) : 0
         this.#stats.delivered += delivered
         reached += delivered
         return
@@ -120,10 +127,10 @@ export class PublicationDispatcher {
       // A refused message still advances the causal order, because others may depend on it.
       if (!isAllowed) return
       reached += length
-      run.add(bytes)
+      run.add(bytes, head)
     }
     try {
-      readBatch(batch, visit)
+      readSplitBatch(batch, visit, heads)
     } finally {
       endRun()
     }

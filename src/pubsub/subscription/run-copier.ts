@@ -1,5 +1,6 @@
 /** Copies received publications out of their read buffer. */
 
+import { dataOffset, type Head } from '../../../protocols/envelope/head.ts'
 import { Slab } from '../../../protocols/envelope/slab.ts'
 
 const MAX_CHUNK_BYTES = 16_384
@@ -14,15 +15,19 @@ export class RunCopier {
   #runBytes = 0
   readonly #slab = new Slab(0)
 
-  /** `audience` identifies the subscriptions that receive the copy. */
-  copy(bytes: Uint8Array, audience: object): Uint8Array {
+  /**
+   * `audience` identifies the subscriptions that receive the copy. With a `head`, `bytes` are the rest of the message,
+   * and the copy is placed so that its data is aligned to 8 bytes.
+   */
+  copy(bytes: Uint8Array, audience: object, head?: Head): Uint8Array {
     if (audience !== this.#audience) this.reset(audience)
     const { length } = bytes
     this.#runBytes += length
     if (length > MAX_CHUNK_BYTES / 4 || length === this.#runBytes) return new Uint8Array(bytes)
+    const padding = head === undefined ? 0 : -dataOffset(head, bytes) & 7
     const slab = this.#slab
     slab.chunkBytes = Math.min(this.#runBytes, MAX_CHUNK_BYTES)
-    const copy = slab.commit(slab.reserve(length) + length)
+    const copy = slab.commit(slab.reserve(padding + length) + padding + length, padding)
     copy.set(bytes)
     return copy
   }

@@ -1,6 +1,7 @@
 /** The disk queue of a subscription with `overflow: 'spill-to-disk'`. */
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { type Head, join, joinedLength } from '../../../protocols/envelope/head.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
@@ -11,7 +12,11 @@ export interface Publication {
   /** The publisher's peer ID. */
   publisher: string
   topic: string
+  /** The whole message, or what follows `head`. */
   bytes: Uint8Array
+  head?: Head | undefined
+  /** True if no other subscription has `bytes`, and false if one does. */
+  owned?: boolean | undefined
 }
 
 export interface SubscriptionSpillHost {
@@ -42,7 +47,7 @@ export class SubscriptionSpill {
     }
     this.#queue = host.open({
       stored: () => {},
-      failed: ({ bytes }) => host.lost(bytes.length),
+      failed: ({ head, bytes }) => host.lost(joinedLength(head, bytes)),
       lost: (records: readonly Uint8Array[], _error: MeshError) => lost(records),
       // A refill in progress will wake the readers itself.
       opened: () => {
@@ -65,7 +70,8 @@ export class SubscriptionSpill {
 
   /** Returns false if the disk queue is full. */
   push(publication: Publication): boolean {
-    const { publisher, topic, bytes } = publication
+    const { publisher, topic } = publication
+    const bytes = join(publication.head, publication.bytes)
     const record = new ByteWriter(bytes.length + 256).text(publisher).text(topic).raw(bytes).finish()
     return this.#queue.push(record, publication, false)
   }

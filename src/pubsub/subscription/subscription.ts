@@ -1,5 +1,6 @@
 /** An at-most-once subscription and its overflow strategies. */
 
+import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { BoundedQueue } from '../../base/core/bounded-queue.ts'
@@ -30,6 +31,20 @@ export interface SubscriptionComponents extends MessageFilterComponents {
 /** `message` is set if the filter has already decoded the bytes. */
 interface Queued extends Publication {
   message: Message | undefined
+}
+
+export interface PollingIterator extends BacklogIterator {
+  /** Returns the next message if one is queued. It saves a wrapper the promise of `next`. */
+  poll(): Message | undefined
+}
+
+function queued(publisher: string, topic: string, bytes: Uint8Array, head?: Head, owned?: boolean): Queued {
+  return { publisher, topic, bytes, head, owned, message: undefined }
+}
+
+/** Queue limits count each message with its head. */
+function sizeOf({ head, bytes }: Queued): number {
+  return joinedLength(head, bytes)
 }
 
 let serial = 0
@@ -117,7 +132,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     if (this.#closed) return false
     this.#stats.received++
     this.#backlogSince = STORED
-    this.#receive({ publisher, topic, bytes }, false)
+    this.#receive(queued(publisher, topic, bytes), false)
     return false
   }
 
@@ -130,30 +145,37 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
 
   /** Queues a message. `bytes` are shared and immutable. `isRemote` says whether link credit can slow the publisher. */
   offer(publisher: string, topic: string, bytes: Uint8Array, isRemote = true): void {
+    this.#offer(queued(publisher, topic, bytes), isRemote)
+  }
+
+  /** Like `offer`. See `Publication` for the parameters. */
+  offerSplit(publisher: string, topic: string, bytes: Uint8Array, head: Head | undefined, owned: boolean): void {
+    this.#offer(queued(publisher, topic, bytes, head, owned), true)
+  }
+
+  #offer(item: Queued, isRemote: boolean): void {
     if (this.#closed) return
     this.#stats.received++
     if (this.#queue.length + this.#restored.length === 0) this.#backlogSince = this.#components.pressure.backlogSince()
-    const publication = { publisher, topic, bytes }
-    if (!this.#messageFilter.refuses(publication)) this.#receive(publication, isRemote)
+    if (!this.#messageFilter.refuses(item)) this.#receive(item, isRemote)
   }
 
-  #receive(publication: Publication, isRemote: boolean): void {
-    const { publisher, topic, bytes } = publication
-    const message = this.#messageFilter.admit(publication)
+  #receive(item: Queued, isRemote: boolean): void {
+    const message = this.#messageFilter.admit(item)
     if (message === false) return
-    const item = { publisher, topic, bytes, message }
+    item.message = message
     if (this.#waiting.first !== undefined && !this.#spill?.active) {
       const next = this.#read(item)
       if (next !== undefined) this.#waiting.answer(next)
       return
     }
-    if (this.#rules.backpressure) this.#admit(publisher, item, isRemote)
-    else if (this.#spill?.active || !this.#queue.push(item, bytes.length)) this.#exceed(item)
+    if (this.#rules.backpressure) this.#admit(item, isRemote)
+    else if (this.#spill?.active || !this.#queue.push(item, sizeOf(item))) this.#exceed(item)
   }
 
   /** Spills or redirects a message that did not fit. */
   #exceed(item: Queued): void {
-    const { length } = item.bytes
+    const length = sizeOf(item)
     if (this.#rules.divertTo === undefined) return
     const dealtWith = this.#spill === undefined ? this.#sendOn(item) : this.#spill.push(item)
     if (!dealtWith) {
@@ -178,9 +200,9 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
       lost: (bytes) => this.#drop('spill-failed', bytes),
       restored: (publications) => {
         if (publications.length > 0) this.#backlogSince = STORED
-        for (const one of publications) {
-          const item = { ...one, message: undefined }
-          if (this.#restored.length > 0 || !this.#queue.push(item, item.bytes.length)) this.#restored.push(item)
+        for (const { publisher, topic, bytes } of publications) {
+          const item = queued(publisher, topic, bytes)
+          if (this.#restored.length > 0 || !this.#queue.push(item, sizeOf(item))) this.#restored.push(item)
         }
         this.#serve()
       }
@@ -196,11 +218,11 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     }
   }
 
-  #admit(publisher: string, item: Queued, isRemote: boolean): void {
-    const { length } = item.bytes
+  #admit(item: Queued, isRemote: boolean): void {
+    const length = sizeOf(item)
     const taken = this.#parked.length === 0 && this.#queue.push(item, length)
     if (!taken && (this.#overrun || !this.#parked.push(item, length))) this.#drop('rejected', length)
-    if (isRemote && this.appliesBackpressure) this.#components.pressure.press(publisher, this)
+    if (isRemote && this.appliesBackpressure) this.#components.pressure.press(item.publisher, this)
   }
 
   #drop(reason: string, bytes: number): void {
@@ -244,7 +266,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #relieve(): void {
-    while (this.#parked.length > 0 && this.#queue.push(this.#parked.peek()!, this.#parked.peek()!.bytes.length))
+    while (this.#parked.length > 0 && this.#queue.push(this.#parked.peek()!, sizeOf(this.#parked.peek()!)))
       this.#parked.shift()
     if (this.#queue.pressed) return
     this.#overrun = false
@@ -252,11 +274,13 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     this.onCapacity?.()
   }
 
-  [Symbol.asyncIterator](): BacklogIterator {
-    const iterator: BacklogIterator = {
+  [Symbol.asyncIterator](): PollingIterator {
+    const poll = (): Message | undefined => (this.#closed ? undefined : this.#take())
+    const iterator: PollingIterator = {
+      poll,
       backlogSince: () => this.#takenSince,
       next: () => {
-        const message = this.#closed ? undefined : this.#take()
+        const message = poll()
         if (message !== undefined) return Promise.resolve({ done: false, value: message })
         if (this.#closed) return Promise.resolve({ done: true, value: undefined })
         return this.#waiting.wait(iterator)
