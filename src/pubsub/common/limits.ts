@@ -64,7 +64,7 @@ export interface LogLimits {
   poll: number
   /**
    * The replica that a durable subscription keeps of each publisher for other subscribers. Default 1,024 messages and
-   * 1 MiB. The replica of a reliable stream has the same size and 16 times the messages. All share 32 MiB per node.
+   * 1 MiB. The replica of a reliable stream counts batches as messages. All replicas share 32 MiB per node.
    */
   replica: { messages: number; bytes: number }
   /** Maximum open readers per peer. Further requests are ignored. Default 10,000. */

@@ -4,8 +4,8 @@ import { TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 
 /**
- * In-memory replica of the latest entries that a durable subscription or a reliable stream received from a publisher.
- * Peers fetch from it when the publisher is gone.
+ * In-memory replica of the latest entries that a subscription read from a publisher. Peers fetch from it when the
+ * publisher is gone.
  */
 export class LogReplica implements ReadableLog {
   readonly #limits: LogTailLimits

@@ -1,6 +1,10 @@
 /** Limits the total memory of a node's log replicas. */
 
-import type { LogReplica } from './log-replica.ts'
+interface Replica {
+  readonly bytes: number
+  /** Discards all entries. */
+  clear(): void
+}
 
 const MAX_REPLICA_BYTES = 32 * 2 ** 20
 
@@ -10,7 +14,7 @@ const MAX_REPLICA_BYTES = 32 * 2 ** 20
  */
 export class LogReplicas {
   /** The size of each replica, least recently extended first. */
-  readonly #sizes = new Map<LogReplica, number>()
+  readonly #sizes = new Map<Replica, number>()
   readonly #maxBytes: number
   #bytes = 0
 
@@ -18,7 +22,7 @@ export class LogReplicas {
     this.#maxBytes = maxBytes
   }
 
-  extended(replica: LogReplica): void {
+  extended(replica: Replica): void {
     this.forget(replica)
     this.#sizes.set(replica, replica.bytes)
     this.#bytes += replica.bytes
@@ -29,7 +33,7 @@ export class LogReplicas {
     }
   }
 
-  forget(replica: LogReplica): void {
+  forget(replica: Replica): void {
     this.#bytes -= this.#sizes.get(replica) ?? 0
     this.#sizes.delete(replica)
   }

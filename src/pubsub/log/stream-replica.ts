@@ -1,16 +1,17 @@
-/** Feeds a log replica from a publisher's reliable stream. */
+/** In-memory replica of the latest batches from a publisher's at-least-once stream. */
 
 import { ByteReader } from '../../../protocols/envelope/bytes.ts'
-import { MeshError } from '../../../protocols/errors.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import type { LogEntry, NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { LogTailLimits } from '../core/log-tail.ts'
-import { LogReplica } from './log-replica.ts'
 import type { LogReplicas } from './log-replicas.ts'
-import type { ReadableLog } from './types.ts'
+import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
-/** A stream runs ahead of a slower subscriber by up to its window, which is in bytes and may hold many messages. */
-const MESSAGES_FACTOR = 16
+interface ReplicaBatch {
+  readonly numbered: NumberedBatch
+  /** Arrival time in wall-clock ms. */
+  readonly time: number
+}
 
 /**
  * Derives an epoch that no real log uses. Streamed sequence numbers are valid for one incarnation only, because a crash
@@ -21,31 +22,54 @@ export function epochOfIncarnation(incarnation: number): number {
 }
 
 /**
- * Peers fetch from the replica when the publisher is gone.
+ * Peers fetch from the replica when the publisher is gone. That is rare, so batches are stored unparsed.
  *
- * Invariant: between its first and last entry, it holds every message that this node subscribed to.
+ * Invariant: it holds every message in `(base, last]` that this node subscribed to.
  */
 export class StreamReplica {
   readonly epoch: number
-  readonly #replica: LogReplica
   readonly #replicas: LogReplicas
+  readonly #limits: LogTailLimits
+  readonly #batches: ReplicaBatch[] = []
   /** For each announcement number, the sequence number from which the publisher honoured it. */
   readonly #interests: { interest: number; base: number }[] = []
+  bytes = 0
+  base: number
+  last: number
 
   /** The replica starts after sequence number `base`, and counts against the memory limit of `replicas`. */
-  constructor(replicas: LogReplicas, { messages, bytes }: LogTailLimits, incarnation: number, base: number) {
-    this.epoch = epochOfIncarnation(incarnation)
+  constructor(replicas: LogReplicas, limits: LogTailLimits, incarnation: number, base: number) {
     this.#replicas = replicas
-    this.#replica = new LogReplica({ messages: messages * MESSAGES_FACTOR, bytes })
-    this.#replica.extend(this.epoch, base, base, [])
+    this.#limits = limits
+    this.epoch = epochOfIncarnation(incarnation)
+    this.base = this.last = base
   }
 
-  /** Appends the messages of the next batch. `time` is its arrival in wall-clock ms. */
+  /** Appends a copy of the next batch. */
   extend(numbered: NumberedBatch, time: number): void {
-    const entries = entriesOf(numbered, time)
-    // After a malformed batch, the replica starts afresh.
-    this.#replica.extend(this.epoch, entries ? this.#replica.last : numbered.last, numbered.last, entries ?? [])
-    this.#replicas.extended(this.#replica)
+    const batch = numbered.batch.slice()
+    this.#batches.push({ numbered: { ...numbered, numbers: numbered.numbers.slice(), batch }, time })
+    this.bytes += batch.length
+    this.last = numbered.last
+    while (this.bytes > this.#limits.bytes || this.#batches.length > this.#limits.messages) this.#drop()
+    this.#replicas.extended(this)
+  }
+
+  clear(): void {
+    while (this.#batches.length > 0) this.#drop()
+  }
+
+  /** Returns its share of the memory limit. */
+  discard(): void {
+    this.#replicas.forget(this)
+  }
+
+  /** Evicts the oldest batch. */
+  #drop(): void {
+    const oldest = this.#batches.shift()
+    if (oldest === undefined) return
+    this.bytes -= oldest.numbered.batch.length
+    this.base = oldest.numbered.last
   }
 
   /** Records that entries above `base` reflect all announcements up to number `interest`. */
@@ -57,40 +81,54 @@ export class StreamReplica {
   read(interest: number): ReadableLog | undefined {
     const known = this.#interests.find((one) => one.interest >= interest)
     if (known === undefined) return undefined
-    const replica = this.#replica
+    const replica = this
     return {
       epoch: this.epoch,
       get first() {
-        return Math.max(replica.first, known.base + 1)
+        return Math.max(replica.base, known.base) + 1
       },
       get last() {
         return replica.last
       },
       end: () => replica.last,
-      before: () => Math.max(replica.before(), known.base),
-      scan: (after) => replica.scan(after)
+      before: () => Math.max(replica.base, known.base),
+      scan: (after) => new BatchScan(replica, after)
     }
   }
 
-  /** Returns its share of the memory limit. */
-  discard(): void {
-    this.#replicas.forget(this.#replica)
+  between(after: number, bytes: number): Chunk {
+    const entries: LogEntry[] = []
+    let size = 0
+    for (const { numbered, time } of this.#batches) {
+      if (numbered.last <= after) continue
+      const numbers = new ByteReader(numbered.numbers)
+      let sequence = numbered.before
+      readBatch(numbered.batch, (topic, message) => {
+        sequence += numbers.number()
+        if (sequence <= after) return
+        entries.push({ sequence, time, topic, bytes: message })
+        size += message.length
+      })
+      if (size >= bytes) return { after, to: numbered.last, entries }
+    }
+    return { after, to: Math.max(after, this.last), entries }
   }
 }
 
-/** The entries are views of the batch. Returns undefined if it is malformed, which its delivery reports. */
-function entriesOf({ batch, before, numbers }: NumberedBatch, time: number): LogEntry[] | undefined {
-  const entries: LogEntry[] = []
-  const steps = new ByteReader(numbers)
-  let sequence = before
-  try {
-    readBatch(batch, (topic, bytes) => {
-      sequence += steps.number()
-      entries.push({ sequence, time, topic, bytes })
-    })
-  } catch (error) {
-    if (error instanceof MeshError) return undefined
-    throw error
+class BatchScan implements LogScan {
+  readonly #replica: StreamReplica
+  #at: number
+
+  constructor(replica: StreamReplica, after: number) {
+    this.#replica = replica
+    this.#at = after
   }
-  return entries
+
+  next(bytes: number): Chunk {
+    const chunk = this.#replica.between(Math.max(this.#at, this.#replica.base), bytes)
+    this.#at = chunk.to
+    return chunk
+  }
+
+  close(): void {}
 }

@@ -40,14 +40,6 @@ describe('the replica of a reliable stream', () => {
     assert.deepEqual(contentOf(replica), { after: 0, bytes: [1, 2, 8] })
   })
 
-  it('starts afresh after a malformed batch, so that it hides no gap', () => {
-    const replica = create(new LogReplicas())
-    replica.extend(batchOf(0, 2), 0)
-    replica.extend({ ...batchOf(2, 2), numbers: Uint8Array.of(1) }, 0)
-    replica.extend(batchOf(4, 1), 0)
-    assert.deepEqual(contentOf(replica), { after: 4, bytes: [5] })
-  })
-
   it('shares one memory limit with the replicas of durable subscriptions', () => {
     const replicas = new LogReplicas(BLOCK_BYTES)
     const streamed = create(replicas)
