@@ -24,7 +24,7 @@ const PUBSUB_WAYS = {
   log: [],
   queue: [],
   reliable: ['local', 'log'],
-  replicated: ['queue']
+  replicated: ['log', 'queue']
 }
 
 /** Paths under src/ that may use sockets, files, cryptography or libp2p directly. */

@@ -53,6 +53,8 @@ export interface DeliveryGuarantee {
   lease?: boolean | undefined
   /** The sender keeps the message on disk and waits for a receiver that is away. */
   durable?: boolean | undefined
+  /** Set on a publication that the control plane has stored. */
+  replicated?: boolean | undefined
   /** Set on a replicated job by the leader that sends it: its leadership, and the job's owner and submitter. */
   job?: { readonly epoch: number; readonly owner: string; readonly source: string; readonly zone?: string } | undefined
 }

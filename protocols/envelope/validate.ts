@@ -100,6 +100,7 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
     duplicateDetection: FLAG,
     lease: FLAG,
     durable: FLAG,
+    replicated: FLAG,
     job: rule('an epoch, an owner and a source', isJobMark)
   },
   routing: {

@@ -340,7 +340,7 @@ export class Agent {
     const { signal, ...own } = options
     checkWait({ signal })
     const open = (this.#subscriptions ??= new Set())
-    const leave = (): void => void subscription.close()
+    const leave = (): void => void subscription.close().catch(() => {})
     const subscription = this.#node.subscribe(this.#sends.source, pattern, own, (closed) => {
       open.delete(closed)
       signal?.removeEventListener('abort', leave)
@@ -418,14 +418,16 @@ export class Agent {
     if (typeof drain !== 'boolean') throw invalidOption('drain', 'true or false')
     const subscriptions = [...(this.#subscriptions ?? [])]
     const members = drain ? subscriptions.filter(({ busy }) => busy) : []
-    const closing = subscriptions.map((one) => (members.includes(one) ? one.finish() : void one.close()))
+    const closing = subscriptions.map((one) =>
+      members.includes(one) ? one.finish().catch(() => {}) : void one.close().catch(() => {})
+    )
     this.#closing ??= this.#close()
     const announced = this.#node.withDeadline(this.#closing, options)
     // A handler that closes its own agent would wait for itself.
     if (!drain || this.#inbox.active + members.length === 0 || currentAgent() === this.name) return announced
     const work = Promise.all([this.#inbox.finished(), ...closing])
     const finished = this.#node.withDeadline(work, { timeout, signal }).catch((error: MeshError) => {
-      for (const member of members) void member.close()
+      for (const member of members) member.close().catch(() => {})
       if (error.code !== 'ERR_TIMEOUT') throw error
     })
     await Promise.all([announced, finished])

@@ -131,6 +131,10 @@ export interface Limits {
   jobRetention: number
   /** Maximum size of the finished replicated jobs, counted in the same way. The oldest are evicted. Default 1 GiB. */
   finishedJobBytes: number
+  /** How long the control plane keeps a replicated publication. Default 604,800,000 ms (7 days). */
+  topicRetention: number
+  /** Maximum size of the replicated publications, plus 2 KiB for each batch. The oldest are evicted. Default 1 GiB. */
+  topicBytes: number
   /** Maximum dead letters kept. The oldest are evicted first. Default 10,000. */
   deadLetters: number
   /**
@@ -247,6 +251,8 @@ const members = v.strictObject(
     jobBacklogBytes: v.optional(whole('bytes', 2_048, 2 ** 40), 2 ** 33),
     jobRetention: v.optional(whole('milliseconds', 1, 2 ** 40), 604_800_000),
     finishedJobBytes: v.optional(whole('bytes', 2_048, 2 ** 40), 2 ** 30),
+    topicRetention: v.optional(whole('milliseconds', 1, 2 ** 40), 604_800_000),
+    topicBytes: v.optional(whole('bytes', 2_048, 2 ** 40), 2 ** 30),
     deadLetters: count('letters', 10_000),
     causalGapTimeout: ms(5_000),
     causalWaiting: count('messages', 8_192),

@@ -28,4 +28,6 @@ export interface CompanionLocator {
   unavailable(): MeshError
   /** Whether the peer may speak for this node's control plane. */
   admits(peer: string): boolean
+  /** Calls the listener when `members` may have changed. */
+  onChange(listener: () => void): void
 }

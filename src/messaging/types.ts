@@ -232,8 +232,10 @@ export interface PublishResult {
   id: string
   topic: string
   path: PublishPath
-  /** The sequence number, with total ordering. */
+  /** The sequence number, with total ordering or `durable: 'replicated'`. */
   sequence?: number
+  /** Set if an earlier replicated publication had the same `id` and data, so that this one was not stored. */
+  duplicate?: true
   /** The number of subscriptions reached if `acknowledged` is true, otherwise the number known. */
   subscribers: number
   /** The nodes that acknowledged, including this one. A log reader is listed as soon as it is sent the message. */

@@ -3,6 +3,7 @@ import type { ReplicaOptions } from '../consensus/replica/types.ts'
 import type { Gateway } from '../gateways/gateway.ts'
 import type { JobReplica } from '../jobs/replica/job-replica.ts'
 import type { ObserverModule } from '../monitoring/monitoring.ts'
+import type { TopicReplica } from '../pubsub/replicated/leader/topic-replica.ts'
 import type { HostKey } from '../security/keys/host-key.ts'
 import type { BackupResult, DataOptions } from '../storage/types.ts'
 import type { WatchedFile } from '../system/watched-file.ts'
@@ -46,8 +47,9 @@ export interface Platform {
   memory?: (() => number) | undefined
   /** The observer's code, for a platform that cannot wait for it to load. By default it is imported on first use. */
   observing?: ObserverModule | undefined
-  /** The same for the code that keeps replicated jobs. By default only members of the control plane import it. */
+  /** The same for the code that keeps replicated jobs and topics. By default only members of the control plane import it. */
   jobReplica?: typeof JobReplica | undefined
+  topicReplica?: typeof TopicReplica | undefined
   /** Where events are logged. A simulated node has none, and logs only to a configured logger. */
   logging?: LogConfig | undefined
   /** Observes every event synchronously, for tests. */

@@ -241,7 +241,11 @@ export class Services {
     this.sent = sending.sent
     const deliveryTier = { ...routingTier, ...sending }
 
-    this.pubsub = createPublishSubscribe(config, { ...deliveryTier, unsealing: later.unsealing })
+    this.pubsub = createPublishSubscribe(config, {
+      ...deliveryTier,
+      unsealing: later.unsealing,
+      topicReplica: platform.topicReplica
+    })
     const sealed = createSealing(config, routingTier)
     this.sealing = sealed.sealing
     this.unsealing = sealed.unsealing

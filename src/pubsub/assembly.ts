@@ -11,7 +11,7 @@ import { PublishAckTracker } from './publish-ack-tracker.ts'
 import { createQueueWay, type QueueWay } from './queue/queue-way.ts'
 import { PubSubReceiver } from './receiver.ts'
 import { createReliableWay, type ReliableWay } from './reliable/reliable-way.ts'
-import { createReplicatedWay, type ReplicatedWay } from './replicated/replicated-way.ts'
+import { ReplicatedWay } from './replicated/replicated-way.ts'
 import { Subscriptions } from './subscriptions.ts'
 import type { Way, WaySender } from './way.ts'
 
@@ -49,19 +49,25 @@ export class PubSubAssembly {
     const reliable: ReliableWay = (this.#reliable = createReliableWay(context, log.logs, broadcast.channels))
     const local = createLocalWay(context, broadcast.channels)
     const queue = (this.queue = createQueueWay(context))
-    const replicated = (this.replicated = createReplicatedWay(context, queue.dispatcher))
+    const replicated = (this.replicated = new ReplicatedWay(context, queue.dispatcher, log.logs))
     const ways: readonly Way[] = [log, createDirectWay(context), broadcast, reliable, local, queue, replicated]
     const senders: WaySender[] = ways.flatMap((way) => way.senders ?? [])
     this.#ways = ways
 
     const { ordered } = replicated
     const parts = { ...context, logs: log.logs, queues: queue.dispatcher, ordered: ordered?.publisher }
-    this.ackTracker = new PublishAckTracker({ ...parts, grace: context.limits.grace })
-    this.drain = new Drain({ ...parts, ways, broadcastPublisher: broadcast.publisher, queueMembers: queue.members })
+    this.ackTracker = new PublishAckTracker({ ...parts, replicated, grace: context.limits.grace })
+    this.drain = new Drain({
+      ...parts,
+      ways,
+      replicated,
+      broadcastPublisher: broadcast.publisher,
+      queueMembers: queue.members
+    })
     this.subscriptions = new Subscriptions({
       ...context,
-      ways: { local, reliable, log, queue },
-      ordered,
+      ways: { local, reliable, log, queue, replicated },
+      groups: replicated,
       opened: changed
     })
     this.#listen()

@@ -1,4 +1,5 @@
 import { StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
+import { CONTROL_PLANE } from '../base/core/control-plane.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Broadcast } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
@@ -19,7 +20,7 @@ import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { provenMayPublish, topicAuthorizer } from './common/authorization.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import { numberPublication, publicationCodec } from './common/publishing.ts'
-import type { PubSub, PubSubEvent } from './common/types.ts'
+import type { PubSub, PubSubEvent, Replication } from './common/types.ts'
 import { createPubSub } from './pubsub.ts'
 import { subscriptionOverflow } from './subscription/subscription-overflow.ts'
 
@@ -36,7 +37,9 @@ interface Components extends FeatureContext<PubSubEvent | StorageEvent> {
   router: Router
   messageBuilder: MessageBuilder
   delivery: DeliveryService
-  consensus: OrderingGroups
+  consensus: OrderingGroups & Replication['consensus']
+  store: Replication['store']
+  topicReplica: Replication['topicReplica']
   authority: Authorizer
   policy: ProtectionPolicy
   sent: SentLog
@@ -68,6 +71,13 @@ export function createPublishSubscribe(config: Config, components: Components): 
     admission,
     prefetchKeys: (publisher, unread) => components.unsealing().prefetch(publisher, unread),
     ordering: { groups, number: numberPublication, admission },
+    replication: {
+      limits,
+      consensus: groups,
+      store: components.store,
+      topicReplica: components.topicReplica,
+      mayVote: (peer) => components.authority.refusalOfHost('vote', peer, CONTROL_PLANE) === undefined
+    },
     published: (message, result) => components.sent.published((message as PublishedMessage).draft, result),
     deadLetter: (queue, bytes, error, attempts) =>
       letters.addPublication(queue, decoder.decode(bytes), error, attempts),

@@ -12,7 +12,8 @@ import type { LogManager } from './log/log-manager.ts'
 import type { Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
 import type { QueueMembers } from './queue/queue-members.ts'
-import type { OrderedPublisher } from './replicated/ordered-publisher.ts'
+import type { ReplicatedWay } from './replicated/replicated-way.ts'
+import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
 import type { Way } from './way.ts'
 
 export interface DrainComponents {
@@ -28,6 +29,7 @@ export interface DrainComponents {
   readonly logs: Pick<LogManager, 'reportHead'>
   readonly queues: Pick<QueueDispatcher, 'drain'>
   readonly queueMembers: Pick<QueueMembers, 'drain' | 'busy'>
+  readonly replicated: Pick<ReplicatedWay, 'finish' | 'busy'>
   readonly stopped: AbortSignal
 }
 
@@ -52,24 +54,30 @@ export class Drain {
     this.#stopped = new Promise((resolve) => components.stopped.addEventListener('abort', () => resolve()))
   }
 
+  /** Whether a loop is working on a message, or a replicated publication is not stored yet. */
+  get busy(): boolean {
+    return this.#c.queueMembers.busy || this.#c.replicated.busy
+  }
+
   /** Calls run one after another, and each covers what was published since the previous one. */
   run(): Promise<void> {
     this.#c.queueMembers.drain()
+    this.#c.replicated.finish()
     return (this.#running = this.#running.then(() => this.#drain()))
   }
 
   async #drain(): Promise<void> {
-    const { clock, queueMembers, queues, stopped } = this.#c
+    const { clock, queues, stopped } = this.#c
     // Signed publications are sent at the end of the event-loop iteration.
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     while (!stopped.aborted) {
       // A loop that is still working may publish its result, which needs another flush.
       if (this.#published() !== this.#flushed) {
-        const wasBusy = queueMembers.busy
+        const wasBusy = this.busy
         this.#flushed = this.#published()
         await this.#flush()
-        if (!wasBusy && !queueMembers.busy) return
-      } else if (queueMembers.busy) {
+        if (!wasBusy && !this.busy) return
+      } else if (this.busy) {
         queues.drain()
         await this.#pause()
       } else return

@@ -12,7 +12,8 @@ import type { LogManager } from './log/log-manager.ts'
 import { PendingPublish } from './pending-publish.ts'
 import type { Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
-import { isOrdered, type OrderedPublisher } from './replicated/ordered-publisher.ts'
+import type { ReplicatedWay } from './replicated/replicated-way.ts'
+import { isOrdered, type OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
 
 export interface PublishAckTrackerComponents {
   self: string
@@ -23,6 +24,7 @@ export interface PublishAckTrackerComponents {
   ordered: OrderedPublisher | undefined
   /** Log readers count as subscriptions. */
   logs: Pick<LogManager, 'readers' | 'watch'>
+  replicated: Pick<ReplicatedWay, 'topics'>
   grace: number
   queues: Pick<QueueDispatcher, 'count'>
 }
@@ -62,6 +64,8 @@ export class PublishAckTracker {
     try {
       const { promise } = reach.settled
       if (this.#known(topic) < wanted) await Promise.race([this.#subscribers(topic, wanted, promise), promise])
+      // The commit stands for the acknowledgements.
+      if (options.durable === 'replicated') return await this.#c.replicated.topics.publisher.publish(message, options)
       if (isOrdered(message)) await this.#askOrdered(reach, message, publication, options, timeout)
       else await this.#ask(reach, publication, options, timeout)
       return await reach.settled.promise

@@ -1,6 +1,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { authorOf } from '../messaging/source.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { PubSubAssembly } from './assembly.ts'
 import { checkPublish } from './common/options.ts'
@@ -16,7 +17,7 @@ import type {
 } from './common/types.ts'
 import type { RouteExplanation } from './core/explain.ts'
 import type { QueueGroupStatus } from './core/queue-group.ts'
-import { isOrdered } from './replicated/ordered-publisher.ts'
+import { isOrdered } from './replicated/total-order/ordered-publisher.ts'
 
 /**
  * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately
@@ -64,6 +65,8 @@ class MeshPubSub implements PubSub {
   #publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
     const { ackTracker, replicated, context } = this.#assembly
     const { ordered } = replicated
+    if (options.durable === 'replicated' && options.waitFor === undefined)
+      return replicated.topics.publisher.publish(message, options)
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
     if (wanted > 0) return ackTracker.publish(message, wanted, options)
     if (!isOrdered(message)) return context.publisher.publish(message, options)
@@ -100,7 +103,7 @@ class MeshPubSub implements PubSub {
   }
 
   get busy(): boolean {
-    return this.#assembly.queue.members.busy
+    return this.#assembly.drain.busy
   }
 
   drained(): Promise<void> {
@@ -112,16 +115,31 @@ class MeshPubSub implements PubSub {
   }
 
   backlogs(): [queue: string, messages: number][] {
-    return this.#assembly.queue.dispatcher.backlogs()
+    const { queue, replicated } = this.#assembly
+    const backlogs = new Map(queue.dispatcher.backlogs())
+    for (const [name, messages] of replicated.backlogs()) backlogs.set(name, (backlogs.get(name) ?? 0) + messages)
+    return [...backlogs]
   }
 
   queueStatuses(): [queue: string, status: QueueGroupStatus][] {
     return this.#assembly.queue.dispatcher.statuses()
   }
 
-  replay(queue: string, message: WireMessage): Promise<void> {
+  async replay(queue: string, message: WireMessage): Promise<void> {
     this.#check()
-    return this.#assembly.queue.letters.replay(queue, message)
+    const {
+      queue: { letters },
+      replicated
+    } = this.#assembly
+    // The leader of the topics group keeps the dead letters of replicated publications.
+    if (message.guarantee?.replicated && replicated.topics.isMember) {
+      const bytes = letters.withoutDeadline(message)
+      if (
+        await replicated.topics.publisher.replay(queue, authorOf(message.source).peer, message.routing!.topic!, bytes)
+      )
+        return
+    }
+    return letters.replay(queue, message)
   }
 
   flush(): void {

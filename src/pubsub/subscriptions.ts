@@ -3,17 +3,17 @@ import { MeshError } from '../../protocols/errors.ts'
 import { validatePattern } from '../base/core/topic.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
 import type { SubscribeOptions, Subscription, SubscriptionLag } from './common/types.ts'
-import type { OrderedPublications } from './replicated/ordered-publications.ts'
+import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
 import type { Way, WayContext } from './way.ts'
 
-type SubscriptionKind = 'local' | 'reliable' | 'log' | 'queue'
+type SubscriptionKind = 'local' | 'reliable' | 'log' | 'queue' | 'replicated'
 
 export interface SubscriptionsComponents extends Pick<WayContext, 'limits' | 'codec'> {
   /** The way that opens each kind of subscription. */
   readonly ways: Readonly<Record<SubscriptionKind, Required<Pick<Way, 'subscribe'>>>>
   /** Every subscription also reads the consensus groups, whatever its kind. */
-  readonly ordered: Pick<OrderedPublications, 'join' | 'leave' | 'forget'> | undefined
+  readonly groups: Pick<ReplicatedWay, 'join' | 'leave' | 'forget'>
   /** Called after a subscription was opened. */
   opened(): void
 }
@@ -35,7 +35,7 @@ export class Subscriptions {
     owner: string,
     onClosed: (subscription: Subscription) => void
   ): Subscription {
-    const { ways, ordered, opened } = this.#c
+    const { ways, groups, opened } = this.#c
     validatePattern(pattern)
     const limits = checkSubscribe(options)
     const { subscriptions: limit } = this.#c.limits
@@ -51,11 +51,11 @@ export class Subscriptions {
         this.#open.delete(closed)
         onClosed(closed)
       },
-      left: async (closed) => ordered?.leave(closed),
-      forgotten: async (closed) => (options.durable ? ordered?.forget(closed, options.name!) : undefined)
+      left: (closed) => groups.leave(closed),
+      forgotten: (closed) => groups.forget(closed, options)
     })
     this.#open.add(subscription)
-    subscription.ready = ordered?.join(subscription, options, announce) ?? announce()
+    subscription.ready = groups.join(subscription, options, announce)
     // Awaiting `ready` is optional.
     subscription.ready.catch((error) => failed?.(error))
     opened()
@@ -81,11 +81,11 @@ export class Subscriptions {
   lag(): SubscriptionLag[] {
     const lags = new Map<string, SubscriptionLag>()
     for (const subscription of this.#open) {
-      const { owner, pattern, feed } = subscription
+      const { owner, pattern } = subscription
       const key = `${pattern} ${owner}`
       const { queued, delivered, dropped } = subscription.stats()
       const sum = lags.get(key) ?? { owner, pattern, messages: 0, delivered: 0, dropped: 0 }
-      sum.messages += queued + (feed?.unfetched() ?? 0)
+      sum.messages += queued + (subscription.unfetched?.() ?? 0)
       sum.delivered += delivered
       sum.dropped += dropped
       lags.set(key, sum)
@@ -101,6 +101,7 @@ export class Subscriptions {
 
 function kindOf(options: SubscribeOptions): SubscriptionKind {
   if (options.queue !== undefined) return 'queue'
+  if (options.durable === 'replicated') return 'replicated'
   if (readsLogs(options)) return 'log'
   return deliveryOf(options) === 'at-least-once' ? 'reliable' : 'local'
 }

@@ -10,7 +10,7 @@ import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
 import { deliveryOf } from './common/options.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './common/types.ts'
-import { type QueueIterator, QueueSubscription } from './queue/queue-subscription.ts'
+import type { QueueIterator } from './queue/queue-subscription.ts'
 import { STORED } from './subscription/backlog.ts'
 import { KeyGaps } from './subscription/key-gaps.ts'
 import type { Postponement, ReliableIterator } from './subscription/pending-key-queue.ts'
@@ -47,7 +47,7 @@ type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIt
  * forgery causes only an event.
  */
 export class UnsealedSubscription implements Subscription {
-  readonly #inner: Subscription
+  readonly #inner: Subscription & { readonly busy?: boolean; finish?(): Promise<void> }
   readonly #components: UnsealedSubscriptionComponents
   readonly #reader: string
   readonly #filter: SubscribeOptions['filter']
@@ -90,14 +90,14 @@ export class UnsealedSubscription implements Subscription {
     return this.#inner.close()
   }
 
-  /** Whether a member of a queue group is working on a message. */
+  /** Whether a loop is working on a message that another process would have to repeat. */
   get busy(): boolean {
-    return this.#inner instanceof QueueSubscription && this.#inner.busy
+    return this.#inner.busy === true
   }
 
-  /** Closes the subscription. A member of a queue group first finishes its current messages. */
+  /** Closes the subscription once it is not `busy`. */
   finish(): Promise<void> {
-    return this.#inner instanceof QueueSubscription ? this.#inner.finish() : this.#inner.close()
+    return this.#inner.finish?.() ?? this.#inner.close()
   }
 
   /** Fails all loops and closes the subscription, after its reader has lost access. */

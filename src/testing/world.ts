@@ -2,6 +2,7 @@
 
 import type { Clock, ConnectionTransport, Datagrams, Disk, Network, RandomSource } from '../base/ports.ts'
 import { JobReplica } from '../jobs/replica/job-replica.ts'
+import { TopicReplica } from '../pubsub/replicated/leader/topic-replica.ts'
 import { HostKey } from '../security/keys/host-key.ts'
 import { type Broadcasts, SimulatedBroadcast } from './broadcast.ts'
 import type { SimulatedConnection } from './connection.ts'
@@ -30,6 +31,7 @@ export interface HostLocation {
 export interface HostSlot extends HostLocation {
   /** Virtual time cannot wait for an import. */
   readonly jobReplica: typeof JobReplica
+  readonly topicReplica: typeof TopicReplica
   address: string
 }
 
@@ -97,6 +99,7 @@ export class World {
       disk,
       marks,
       jobReplica: JobReplica,
+      topicReplica: TopicReplica,
       identity: new HostKey(identity.secret),
       address: addressOf(identity)
     }

@@ -99,6 +99,8 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         const refusal = authority.refusal('publish', by, topic, message.type, options.delegation)
         if (refusal !== undefined) throw refusal
       }
+      if (options.durable === 'replicated' && (protection !== 0 || options.delegation !== undefined))
+        throw protectedReplicationError(topic)
       if (protection !== 0 && isForeign(source)) throw externalClientError(source, topic)
       const sealed =
         protection === 0 && sealer.idle ? undefined : sealer.protect(agentOf(source), topic, message.draft, protection)
@@ -156,5 +158,14 @@ function externalClientError(source: string, topic: string): MeshError {
   return new MeshError(
     'ERR_UNTRUSTED',
     `Publications to ${topic} must be protected, which is impossible for the external client ${source}.`
+  )
+}
+
+/** Readers would need the publisher's keys, and it may be gone by then. */
+function protectedReplicationError(topic: string): MeshError {
+  const problem = `A replicated publication to "${topic}" cannot have a delegation or end-to-end protection`
+  return new MeshError(
+    'ERR_UNSUPPORTED',
+    `${problem}, which the options or security.policy ask for. Use durable: true.`
   )
 }

@@ -67,6 +67,7 @@ export class ControlPlane {
   readonly #distant: DistantNodes
   readonly #reporter: ControlPlaneReporter
   readonly #companions: Companion[] = []
+  readonly #listeners: (() => void)[] = []
   #id: string | undefined
   #formation: FormationDriver | undefined
   #group: Group | undefined
@@ -82,7 +83,11 @@ export class ControlPlane {
 
   constructor(components: ControlPlaneComponents) {
     this.#components = components
-    this.#announcements = new Announcements({ ...components, changed: this.#schedule })
+    const changed = (): void => {
+      this.#schedule()
+      for (const listener of this.#listeners) listener()
+    }
+    this.#announcements = new Announcements({ ...components, changed })
     this.#distant = new DistantNodes({ ...components, announcements: this.#announcements })
     this.#reporter = new ControlPlaneReporter(components)
   }
@@ -106,7 +111,8 @@ export class ControlPlane {
     return {
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
       admits: (peer) => this.#admits(peer),
-      unavailable: () => this.unavailable(name)
+      unavailable: () => this.unavailable(name),
+      onChange: (listener) => void this.#listeners.push(listener)
     }
   }
 

@@ -69,7 +69,7 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
     ),
     gauge(
       'phoenix_queue_backlog_messages',
-      'Publications of this node that wait for a member of a queue group',
+      'Publications that wait at this node for a queue group; replicated ones count on their leader',
       by('queue', pubsub.backlogs())
     ),
     gauge(

@@ -33,6 +33,7 @@ export function topicAuthorizer(
       return false
     },
     reads: (peer, pattern) => authority.refusalOfHost('subscribe', peer, pattern) === undefined,
+    hosts: (peer, agent) => !authority.refuses(agent, peer),
     onChange: (listener) => authority.onChange(listener)
   }
 }

@@ -1,6 +1,8 @@
 /** Errors and events for messages that a subscription can no longer get. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
+import type { Gap } from '../../../protocols/replicated-topics/messages.ts'
 import type { Missing } from '../../consensus/total-order/core/sequence-cursor.ts'
 import { keyOf, topicOf } from '../../consensus/total-order/sequences.ts'
 import type { OrderedEvent } from './ordered-types.ts'
@@ -27,4 +29,13 @@ export function gapError(group: string, { sequence, from, to }: Missing): MeshEr
   return new MeshError('ERR_GAP', `Group "${group}" no longer retains sequence numbers ${numbers}.`, {
     details: { group, ...what, from, to }
   })
+}
+
+/** The error for a gap in the replicated publications. */
+export function replicatedGapError({ reason, messages }: Gap): MeshError {
+  const problem =
+    reason === 'evicted'
+      ? `Up to ${messages} replicated publications were evicted before they were read. Read them sooner, or raise limits.topicRetention and limits.topicBytes on the voters.`
+      : "The control plane's data was lost or restored from a backup, so replicated publications may be missing or repeated."
+  return new MeshError('ERR_GAP', problem, { details: { publisher: REPLICATED_LOG, reason, messages } })
 }

@@ -2,12 +2,16 @@ import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { QueueDropReason, QueueWaitReason } from '../core/queue-group.ts'
 import type { PubSubStats } from './stats.ts'
-import type { PubSubComponents } from './types.ts'
+import type { PubSubComponents, PubSubEvent } from './types.ts'
 
 const WAIT_MESSAGES: Readonly<Record<QueueWaitReason, string>> = {
   'no-members': 'The group has no member. Publications are kept for 10 minutes after the last one left.',
   'backlog-full': 'The backlog is full, so publish() waits. Add members or publish more slowly.',
   'no-progress': 'No member has finished a publication for a minute. Check that their loops are running.'
+}
+
+export function waitingEvent(queue: string, reason: QueueWaitReason, messages: number): PubSubEvent {
+  return { kind: 'queue-waiting', queue, reason, messages, message: WAIT_MESSAGES[reason] }
 }
 
 /** Counts dropped and refused messages, and reports each kind at most once a second. */
@@ -34,7 +38,7 @@ export class IncidentReporter {
   }
 
   queueStalled(queue: string, reason: QueueWaitReason, messages: number): void {
-    this.#components.emit({ kind: 'queue-waiting', queue, reason, messages, message: WAIT_MESSAGES[reason] })
+    this.#components.emit(waitingEvent(queue, reason, messages))
   }
 
   refused(peer: string, reason: RefusalReason): void {

@@ -57,17 +57,23 @@ export function deliveryOf({ delivery, durable, from }: SubscribeOptions): 'at-m
 
 /** Whether the subscription fetches from publishers' logs instead of receiving pushed messages. */
 export function readsLogs({ durable, from }: SubscribeOptions): boolean {
-  return durable === true || from !== undefined
+  return Boolean(durable) || from !== undefined
 }
 
 const MAX_NAME_LENGTH = 128
 const FROM_KEYS = new Set(['time', 'sequence', 'publisher', 'after'])
 
+function checkDurable(durable: unknown): void {
+  if (durable !== undefined && typeof durable !== 'boolean' && durable !== 'replicated')
+    throw optionError('durable', "must be true, false or 'replicated'")
+}
+
 function checkLog(options: SubscribeOptions): void {
-  const { durable, name } = options
-  if (durable !== undefined && typeof durable !== 'boolean') throw optionError('durable', 'must be true or false')
-  if (durable && name === undefined) throw optionError('name', 'is required for a durable subscription')
-  if (name !== undefined && !durable) throw optionError('name', 'requires "durable: true"')
+  const { durable, name, queue } = options
+  checkDurable(durable)
+  if (durable && name === undefined && queue === undefined)
+    throw optionError('name', 'is required for a durable subscription')
+  if (name !== undefined && !durable) throw optionError('name', `requires "durable": true or 'replicated'`)
   if (name !== undefined && !isName(name))
     throw optionError('name', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
   if (readsLogs(options) && options.delivery === 'at-most-once')
@@ -80,13 +86,13 @@ function checkLog(options: SubscribeOptions): void {
 function checkQueue(options: SubscribeOptions): void {
   if (options.queue === undefined) return
   if (!isName(options.queue)) throw optionError('queue', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
-  for (const key of ['durable', 'name', 'from'] as const) {
-    if (options[key] === undefined || options[key] === false) continue
+  if (options.durable === true)
     throw optionError(
       'queue',
-      `cannot be combined with "${key}". For jobs that survive restarts, use send() with "durable".`
+      'cannot be combined with "durable: true". Use durable: \'replicated\', which members share.'
     )
-  }
+  if (typeof options.from === 'object' && 'after' in options.from)
+    throw optionError('queue', 'cannot be combined with "from.after", because the members share one position')
   for (const key of ['overflow', 'redirect', 'highWatermark', 'lowWatermark'] as const) {
     if (options[key] === undefined) continue
     throw optionError('queue', `cannot be combined with "${key}", because the backlog stays at the publisher`)
@@ -140,8 +146,6 @@ export function checkPublish(
   const { delivery = 'at-most-once', waitFor, timeout } = options
   if (!DELIVERIES.has(delivery))
     throw optionError('delivery', "must be 'at-most-once' or 'at-least-once' for a publication")
-  if (options.durable === 'replicated')
-    throw optionError('durable', "a publication cannot be 'replicated'. Use true, or send() a replicated job.")
   if (waitFor !== undefined && !(Number.isSafeInteger(waitFor?.subscribers) && waitFor.subscribers >= 1)) {
     throw optionError('waitFor.subscribers', 'must be a positive integer')
   }

@@ -103,7 +103,7 @@ export class PublicationFactory {
     source: string,
     topic: string,
     data: unknown,
-    options: MessageOptions & Pick<SendOptions, 'key' | 'delivery'>,
+    options: MessageOptions & Pick<SendOptions, 'key' | 'delivery' | 'durable'>,
     parent: TraceContext | undefined,
     clock: Pick<Clock, 'now'>
   ): PublishedMessage {
@@ -122,14 +122,19 @@ export class PublicationFactory {
     return new PublishedMessage(draft)
   }
 
-  #attributes(source: string, topic: string, options: MessageOptions & Pick<SendOptions, 'delivery'>): AttributeSet {
+  #attributes(
+    source: string,
+    topic: string,
+    options: MessageOptions & Pick<SendOptions, 'delivery' | 'durable'>
+  ): AttributeSet {
     const { type = PUBLISHED_TYPE, subject = topic, datacontenttype, dataschema, delegation } = options
     const { delivery: mode = 'at-most-once' } = options
+    const isReplicated = options.durable === 'replicated'
     const implied = characteristicsOf(type)
     const { ordering, group } = orderingOf(options, implied, this.#groupFor)
     const priority = options.priority ?? implied.priority
     const qos = qosOf(options, implied)
-    const key = `${source}\n${topic}\n${type}\n${subject}\n${priority}\n${qos.consistency}\n${qos.latency}\n${ordering}\n${group}\n${mode}\n${datacontenttype}\n${dataschema}\n${delegation}`
+    const key = `${source}\n${topic}\n${type}\n${subject}\n${priority}\n${qos.consistency}\n${qos.latency}\n${ordering}\n${group}\n${mode}\n${datacontenttype}\n${dataschema}\n${delegation}\n${isReplicated}`
     let set = this.#sets.get(key)
     if (set === undefined) {
       set = {
@@ -138,7 +143,7 @@ export class PublicationFactory {
         subject,
         datacontenttype,
         dataschema,
-        guarantee: group === undefined ? { mode, ordering } : { mode, ordering, group },
+        guarantee: { mode, ordering, ...(group !== undefined && { group }), ...(isReplicated && { replicated: true }) },
         routing: { pattern: 'publish-subscribe', topic, priority },
         qos,
         security: delegation === undefined ? undefined : { delegation },

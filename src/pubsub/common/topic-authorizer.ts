@@ -6,8 +6,15 @@ export interface TopicAuthorizer {
   mayDeliver(publisher: string, topic: string, bytes: Uint8Array, head?: Head): boolean
   /** Whether the peer may receive every topic that the pattern matches. */
   reads(peer: string, pattern: string): boolean
+  /** Whether the peer may act for an agent of this name. */
+  hosts(peer: string, agent: string): boolean
   /** Calls the listener when the rules change. */
   onChange(listener: () => void): void
 }
 
-export const ALLOW_ALL: TopicAuthorizer = { mayDeliver: () => true, reads: () => true, onChange: () => {} }
+export const ALLOW_ALL: TopicAuthorizer = {
+  mayDeliver: () => true,
+  reads: () => true,
+  hosts: () => true,
+  onChange: () => {}
+}

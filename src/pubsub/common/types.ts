@@ -6,8 +6,10 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { OverflowStrategy } from '../../base/core/overflow.ts'
 import type { QueueOptions } from '../../base/core/queue-options.ts'
+import type { Limits } from '../../base/limits.ts'
 import type { Broadcast, Clock, Disk, Host, RandomSource } from '../../base/ports.ts'
 import type { CausalDriver } from '../../causality/driver.ts'
+import type { Companion, CompanionLocator } from '../../consensus/companion-types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -54,6 +56,8 @@ export interface PubSubComponents {
   admission?: TopicAuthorizer | undefined
   /** Omit to disable total ordering. */
   ordering?: PublicationOrdering | undefined
+  /** Omit to disable `durable: 'replicated'`. */
+  replication?: Replication | undefined
   emit(event: PubSubEvent): void
   /** Called after each successful publication. */
   published?: ((message: Message, result: PublishResult) => void) | undefined
@@ -67,6 +71,17 @@ export interface PubSubComponents {
   limits?: Partial<PubSubLimits>
 }
 
+/** What replicated topics need of the node. */
+export interface Replication {
+  readonly limits: Limits
+  readonly consensus: { addCompanion(companion: Companion): CompanionLocator }
+  /** The class `TopicReplica`, for a platform that cannot wait for it to load. Only members import it otherwise. */
+  readonly topicReplica: unknown
+  store(): Store
+  /** Reports a denial. */
+  mayVote(peer: string): boolean
+}
+
 export interface PublishOptions {
   /**
    * With `'at-least-once'`, the call resolves once all known subscriptions are reached. With the default
@@ -74,17 +89,22 @@ export interface PublishOptions {
    */
   delivery?: 'at-most-once' | 'at-least-once' | undefined
   /**
-   * Also waits until the message is in this node's log on disk, so that it survives a crash for durable subscriptions.
-   * Rejects with `ERR_NO_DATA_DIR` or `ERR_STORAGE`; after the latter, live subscribers may still have received it.
+   * With `true`, also waits until the message is in this node's log on disk, so that it survives a crash for durable
+   * subscriptions. Rejects with `ERR_NO_DATA_DIR` or `ERR_STORAGE`; after the latter, live subscribers may still have
+   * received it.
+   *
+   * With `'replicated'`, waits until a majority of the control plane has it, so that it survives the loss of this node.
+   * Rejects with `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM`. Publishing the same `id` and data again within 10 minutes stores
+   * nothing.
    */
-  durable?: boolean | undefined
+  durable?: boolean | 'replicated' | undefined
   /**
    * Waits until this many subscriptions are known, then publishes and waits until they are reached. Filters do not
    * affect the count.
    */
   waitFor?: { subscribers: number } | undefined
   /**
-   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, 600,000 if a queue group's backlog is full,
+   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, 10,000 without an answer from the control plane, 600,000 if a queue group's backlog is full,
    * otherwise none. With 0, backpressure fails the call with `ERR_BACKPRESSURE`.
    */
   timeout?: number | undefined
@@ -118,8 +138,12 @@ export interface SubscribeOptions extends QueueOptions {
   /**
    * Resumes where the subscription with this `name` stopped, even after subscriber and publishers restart. Throws
    * `ERR_NO_DATA_DIR` without a data folder, or `ERR_ALREADY_REGISTERED` if the agent already has it open.
+   *
+   * With `'replicated'`, the control plane keeps the position, so the subscription resumes on any host and needs no
+   * data folder. A second subscription with the name waits until the first one closes or fails. With `queue`, the members
+   * share the position.
    */
-  durable?: boolean | undefined
+  durable?: boolean | 'replicated' | undefined
   /** The name of a durable subscription: 1 to 128 characters, scoped to the agent. */
   name?: string | undefined
   /**
@@ -132,7 +156,7 @@ export interface SubscribeOptions extends QueueOptions {
    * Joins the queue group of this name (1 to 128 characters). Each publication goes to one idle member of the group.
    * With `delivery: 'at-least-once'`, a message that a member leaves unacknowledged goes to another member, and
    * becomes a dead letter after `limits.maxRetries` retries or `limits.maxCrashes` crashes. Cannot be combined with
-   * `durable`, `from`, `overflow` or the watermarks.
+   * `durable: true`, `overflow` or the watermarks. `from` applies to the replicated publications of a new group.
    */
   queue?: string | undefined
 }
@@ -293,6 +317,10 @@ export type PubSubEvent =
   | { kind: 'publications-unavailable'; owner: string; pattern: string; publisher: string; from: number; to: number }
   /** Reading this node's publication log failed. The subscriber on `peer` keeps its position and tries again. */
   | { kind: 'publication-log-unreadable'; peer: string; error: unknown }
+  /** The replicated publications cannot be read at present. Subscriptions keep their positions and try again. */
+  | { kind: 'replicated-log-unreadable'; code: string; message: string }
+  /** Another process holds the position of a `durable: 'replicated'` subscription, until an event with `released`. */
+  | { kind: 'subscription-standby'; owner: string; pattern: string; name: string; released: boolean }
   | OrderedEvent
 
 /** The persistent storage of publish-subscribe. */

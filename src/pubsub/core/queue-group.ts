@@ -34,7 +34,7 @@ export interface QueueGroupPorts {
   vacanciesChanged(): void
 }
 
-export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed'
+export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted'
 export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress'
 export type QueueFailure = 'ERR_MAX_RETRIES' | 'ERR_POISON' | 'ERR_NO_RESPONDERS'
 
@@ -263,6 +263,13 @@ export class QueueGroup {
     }
     this.#reindex(now)
     if (failed || member.inFlight.size === 0) this.#remove(member, now)
+  }
+
+  /** Takes back, without a charge, the assignments that a departed member is known not to have received. */
+  recall(key: string, now: number): void {
+    const inFlight = this.#members.get(key)?.inFlight
+    this.#requeue([...(inFlight?.values() ?? [])], now)
+    inFlight?.clear()
   }
 
   /** Another node reports that the pattern has lost its last member, and collects publications until then. */

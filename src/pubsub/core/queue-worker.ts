@@ -60,6 +60,8 @@ export interface Task extends AssignedMessage {
   readonly isCommitted?: boolean
   /** Set if the task replays a dead letter. */
   readonly settled?: Settled | undefined
+  /** Set if the task stays in a replicated log, so that it can always be given up. Called when it leaves this member. */
+  readonly ended?: (outcome: QueueOutcome) => void
 }
 
 export interface QueueWorkerPorts {
@@ -145,7 +147,7 @@ export class QueueWorker {
     this.#rotation.add(source)
     this.#unreported.add(source)
     for (const message of messages) {
-      const task = { ...message, publisher: peer, source }
+      const task = { publisher: peer, ...message, source }
       source.held.add(task.tag)
       if (this.#stateFor(source) === 'active') this.add(task)
       else this.settle(task, 'returned')
@@ -179,7 +181,8 @@ export class QueueWorker {
   settle(task: Task, outcome: Exclude<QueueOutcome, 'held'>): void {
     const { source, tag } = task
     const isUnfinished = outcome !== 'done' && outcome !== 'declined'
-    if (isUnfinished && !this.#hasPublisher(task)) {
+    task.ended?.(outcome)
+    if (isUnfinished && task.ended === undefined && !this.#hasPublisher(task)) {
       this.#tasks.unshift({ ...task, redelivered: true })
       this.bytes += task.bytes.length
     } else if (source === undefined) task.settled?.(outcome === 'done' ? undefined : 'dropped')
@@ -194,7 +197,7 @@ export class QueueWorker {
   /** A loop threw on the task, or could not open it (`returned`). `id` is the message's. */
   failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number): void {
     const hasPublisher = this.#hasPublisher(task)
-    if (hasPublisher && (task.source!.judges || outcome === 'returned')) {
+    if (task.ended !== undefined || (hasPublisher && (task.source!.judges || outcome === 'returned'))) {
       this.settle(task, outcome)
       return
     }
@@ -318,8 +321,8 @@ export class QueueWorker {
     return this.state === 'draining' && peer === this.#self ? 'active' : this.state
   }
 
-  #canReturn({ source }: Task): boolean {
-    return source?.connected === true && !source.stopping
+  #canReturn({ source, ended }: Task): boolean {
+    return ended !== undefined || (source?.connected === true && !source.stopping)
   }
 
   /** Whether the publisher can assign the task again, now or when contact returns. */

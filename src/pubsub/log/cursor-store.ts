@@ -8,6 +8,9 @@ import type { Store } from '../../storage/types.ts'
 import type { LogCheckpoint } from '../core/log-reader.ts'
 import type { LogStart } from './log-start.ts'
 
+/** The node's store, or the position that the control plane keeps for a subscription. */
+export type CursorStorage = Pick<Store, 'get' | 'entries' | 'write'>
+
 /** The stored state of a durable subscription. */
 export interface StoredCursor {
   pattern: string
@@ -29,10 +32,10 @@ const KINDS = ['now', 'start', 'time', 'sequence'] as const
  * `cursors/<agent>/<name>` describes the subscription, and `cursors/<agent>/<name>/<publisher>` holds each position.
  */
 export class CursorStore {
-  readonly #store: Store
+  readonly #store: CursorStorage
   readonly #key: string
 
-  constructor(store: Store, agent: string, name: string) {
+  constructor(store: CursorStorage, agent: string, name: string) {
     this.#store = store
     this.#key = `cursors/${encodeURIComponent(agent)}/${encodeURIComponent(name)}`
   }

@@ -13,7 +13,7 @@ import type { LogProgress, PubSubEvent, SubscribeOptions } from '../common/types
 import { runOf } from '../core/log-history.ts'
 import type { Feed } from '../subscription/feed.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
-import { CursorStore } from './cursor-store.ts'
+import { type CursorStorage, CursorStore } from './cursor-store.ts'
 import type { FollowedLog } from './followed-log.ts'
 import { GapRepair, type LogGap } from './gap-repair.ts'
 import { LogFeed } from './log-feed.ts'
@@ -73,12 +73,19 @@ export class LogClient {
     }
   }
 
-  /** Starts the feed of a subscription that has passed `check`. */
-  feed(subscription: ReliableSubscription, options: SubscribeOptions, limits: QueueLimits): Feed {
+  /** Starts the feed of a subscription that has passed `check`, or whose cursors are in `storage`. */
+  feed(
+    subscription: ReliableSubscription,
+    options: SubscribeOptions,
+    limits: QueueLimits,
+    storage?: CursorStorage
+  ): Feed {
     const { pattern, owner } = subscription
     const { clock, ask, emit, membership } = this.#c
-    const { durable, name } = options
-    const cursors = durable ? new CursorStore(this.#store!, owner, name!) : undefined
+    const { name } = options
+    const durable = options.durable === true
+    const store = durable ? this.#store : storage
+    const cursors = store && new CursorStore(store, owner, name!)
     const feed = new LogFeed({
       clock,
       ask,
@@ -111,13 +118,13 @@ export class LogClient {
       }
     }
     const forget = async (closed: Promise<void>) => {
-      if (cursors === undefined) return closed
+      if (!durable) return closed
       if (!this.#feeds.has(feed)) this.check(owner, options)
       this.#names.add(key)
       forgetting = true
       try {
         await closed
-        await cursors.forget()
+        await cursors!.forget()
       } finally {
         this.#names.delete(key)
       }

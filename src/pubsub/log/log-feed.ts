@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { ANY_PUBLISHER } from '../../../protocols/publish-subscribe/constants.ts'
 import type { DepartedLog, DepartedLogs, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 import type { Clock } from '../../base/ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import type { LogLimits } from '../common/limits.ts'
@@ -121,6 +122,7 @@ export class LogFeed {
     const { cursors, pattern } = this.#c
     const now = this.#c.clock.now()
     for (const { publisher, epoch, sequence, run = -1 } of this.#from.after ?? []) {
+      if (publisher === REPLICATED_LOG) continue
       const history = Number.isSafeInteger(run) && run >= 0 ? [{ run, sequence }] : []
       this.#log(publisher, { epoch, sequence, history })
       this.#departed.left(publisher, now)

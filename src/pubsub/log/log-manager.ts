@@ -23,6 +23,7 @@ import { randomId } from '../common/random-id.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { Memory, PubSubEvent, SubscribeOptions } from '../common/types.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import type { CursorStorage } from './cursor-store.ts'
 import type { LogGap } from './gap-repair.ts'
 import { LogClient } from './log-client.ts'
 import { LogServer } from './log-server.ts'
@@ -172,16 +173,23 @@ export class LogManager {
     this.#client.check(owner, options)
   }
 
-  feed(subscription: ReliableSubscription, options: SubscribeOptions, limits: QueueLimits): void {
-    const feed = this.#client.feed(subscription, options, limits)
+  /** Resolves once the feed is ready. Rejects if the subscription closes first. */
+  feed(
+    subscription: ReliableSubscription,
+    options: SubscribeOptions,
+    limits: QueueLimits,
+    storage?: CursorStorage
+  ): Promise<void> {
+    const feed = this.#client.feed(subscription, options, limits, storage)
     subscription.feed = feed
     const { signal } = subscription
     const closed = new Promise<never>((_, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason), { once: true })
     })
-    subscription.ready = Promise.race([feed.ready, closed])
+    const ready = Promise.race([feed.ready, closed])
     // A caller that does not await `ready` gets the error from its loop.
-    subscription.ready.catch((error) => subscription.fail(error))
+    ready.catch((error) => subscription.fail(error))
+    return ready
   }
 
   /** Creates the replica of a reliable stream that starts after sequence number `base`. */

@@ -37,8 +37,7 @@ export function createLogWay(context: WayContext, ports: Pick<LogManagerComponen
     logs.check(owner, options)
     const components = { codec, emit, clock, pressure, coalescer, admission, closed, left, forgotten }
     const subscription = new ReliableSubscription(pattern, options, limits, owner, components)
-    logs.feed(subscription, options, limits)
-    const { ready } = subscription
+    const ready = logs.feed(subscription, options, limits)
     return { subscription, announce: () => ready, failed: (error) => subscription.fail(error as MeshError) }
   }
 

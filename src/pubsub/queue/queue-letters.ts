@@ -6,7 +6,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { plural } from '../../base/plural.ts'
 import type { Charges } from '../../delivery/core/failure-policy.ts'
 import { authorOf } from '../../messaging/source.ts'
-import type { PubSubComponents } from '../common/types.ts'
+import type { PubSubComponents, PubSubEvent } from '../common/types.ts'
 import type { Settled } from '../core/queue-backlog.ts'
 import type { QueueFailure } from '../core/queue-group.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
@@ -34,19 +34,13 @@ export class QueueLetters {
   }
 
   /** The events are not coalesced, because each identifies one publication. */
-  add(queue: string, publication: FailedPublication, { retries, crashes }: Charges, code: QueueFailure): void {
+  add(queue: string, publication: FailedPublication, charges: Charges, code: QueueFailure): void {
     const { host, codec, emit, overflow, deadLetter } = this.#c
     const { topic, bytes, publisher = host.peer, settled } = publication
-    const cause = {
-      ERR_POISON: `${plural(crashes, 'member')} died with it (limits.maxCrashes)`,
-      ERR_MAX_RETRIES: `${plural(retries, 'attempt')} failed (limits.maxRetries)`,
-      ERR_NO_RESPONDERS: `${plural(retries, 'attempt')} failed and no member is left for a retry`
-    }[code]
-    const message = `Queue group "${queue}" gave up on a publication to "${topic}": ${cause}. Fix the members, then replay the dead letter.`
-    const attempts = retries + crashes
+    const event = poisonedEvent(queue, topic, codec.header(bytes, publisher).id, charges, code)
     overflow.dropped(1)
-    emit({ kind: 'queue-poisoned', queue, topic, id: codec.header(bytes, publisher).id, crashes: attempts, message })
-    const stored = deadLetter?.(queue, bytes, new MeshError(code, message), attempts)
+    emit(event)
+    const stored = deadLetter?.(queue, bytes, new MeshError(code, event.message), event.crashes)
     void stored?.then(() => settled?.('dead-lettered'))
   }
 
@@ -55,7 +49,7 @@ export class QueueLetters {
     const { host, dispatcher, members } = this.#c
     const topic = message.routing!.topic!
     const { peer } = authorOf(message.source)
-    const bytes = this.#withoutDeadline(message)
+    const bytes = this.withoutDeadline(message)
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const settled: Settled = (failure) => (failure === undefined ? resolve() : reject(replayError(queue, failure)))
     // Other nodes accept a publication only from its publisher.
@@ -68,7 +62,7 @@ export class QueueLetters {
   }
 
   /** A signature or seal covers the deadline, so a protected publication keeps it. Throws `ERR_TTL`. */
-  #withoutDeadline(message: WireMessage): Uint8Array {
+  withoutDeadline(message: WireMessage): Uint8Array {
     const outgoing = message.outgoing()
     const deadline = outgoing.extra?.deadline
     if (deadline === undefined) return encodeStandalone(outgoing)
@@ -78,6 +72,22 @@ export class QueueLetters {
     if (this.#c.clock.now() <= deadline) return encodeStandalone(outgoing)
     throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
   }
+}
+
+export function poisonedEvent(
+  queue: string,
+  topic: string,
+  id: string,
+  { retries, crashes }: Charges,
+  code: QueueFailure
+): Extract<PubSubEvent, { kind: 'queue-poisoned' }> {
+  const cause = {
+    ERR_POISON: `${plural(crashes, 'member')} died with it (limits.maxCrashes)`,
+    ERR_MAX_RETRIES: `${plural(retries, 'attempt')} failed (limits.maxRetries)`,
+    ERR_NO_RESPONDERS: `${plural(retries, 'attempt')} failed and no member is left for a retry`
+  }[code]
+  const message = `Queue group "${queue}" gave up on a publication to "${topic}": ${cause}. Fix the members, then replay the dead letter.`
+  return { kind: 'queue-poisoned', queue, topic, id, crashes: retries + crashes, message }
 }
 
 function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {

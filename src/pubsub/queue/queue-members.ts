@@ -62,7 +62,8 @@ export class QueueMembers {
     options: SubscribeOptions & { queue: string },
     limits: QueueLimits,
     owner: string,
-    closed: (subscription: QueueSubscription) => void
+    closed: (subscription: QueueSubscription) => Promise<void>,
+    forgotten: (subscription: QueueSubscription) => Promise<void>
   ): { subscription: QueueSubscription; announce: () => Promise<void> } {
     const { self, membership, dispatcher, rng, stopped } = this.#c
     const { queue } = options
@@ -80,8 +81,9 @@ export class QueueMembers {
         this.#members.delete(member)
         dispatcher.set(self, key, undefined)
         if (!stopped.aborted) membership.delete(key)
-        closed(subscription)
-      }
+        return closed(subscription)
+      },
+      forgotten: () => forgotten(subscription)
     })
     this.#members.set(member, subscription)
     if (this.#draining) subscription.drain()

@@ -3,6 +3,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueAssignment, QueueOutcome, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
@@ -26,7 +27,9 @@ export interface QueueSubscriptionComponents extends MessageFilterComponents, Qu
   /** Whether this member is the one to take a message that all members receive. */
   isChosen(topic: string, bytes: Uint8Array): boolean
   dropped(messages: number, reason: QueueDropReason): void
-  closed(): void
+  /** Resolves once a replicated position has the member's last outcomes. */
+  closed(): Promise<void>
+  forgotten(): Promise<void>
 }
 
 export interface QueueIterator extends AsyncIterator<Message> {
@@ -57,6 +60,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly throwsOnGap: boolean
   ready: Promise<void> = Promise.resolve()
   onCapacity: (() => void) | undefined
+  /** Takes the reports for the dispatcher of replicated publications. */
+  onLogReport: ((report: QueueReport) => void) | undefined
   readonly #c: QueueSubscriptionComponents
   readonly #worker: QueueWorker
   readonly #messageFilter: MessageFilter
@@ -71,6 +76,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** Set by `finish`. Resolves when the subscription has closed. */
   #finishing: PromiseWithResolvers<void> | undefined
+  #ended: Promise<void> = Promise.resolve()
+  #failure: MeshError | undefined
   #scheduled = false
   #timer: Timer | undefined
 
@@ -202,6 +209,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   [Symbol.asyncIterator](): QueueIterator {
     const loop: Loop = {
       next: () => {
+        if (this.#failure !== undefined) return Promise.reject(this.#failure)
         if (this.signal.aborted) return Promise.resolve({ done: true, value: undefined })
         this.#settle(loop, 'done')
         // Deferred, so that `next()` followed by `close()` acknowledges a message without starting another.
@@ -283,7 +291,10 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   #flush(): void {
     const { clock, report } = this.#c
     const now = clock.monotonic()
-    for (const [peer, one] of this.#worker.flush(this.#idle.length, this.#running.size, now)) report(peer, one)
+    for (const [peer, one] of this.#worker.flush(this.#idle.length, this.#running.size, now)) {
+      if (peer === REPLICATED_LOG) this.onLogReport?.(one)
+      else report(peer, one)
+    }
     this.#timer?.cancel()
     if (this.signal.aborted) return
     const { due } = this.#worker
@@ -301,20 +312,29 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     if (messages > 0) this.#c.dropped(messages, reason)
   }
 
+  /** Fails all loops and closes the subscription. */
+  fail(error: MeshError): void {
+    if (this.signal.aborted) return
+    this.#failure = error
+    this.#idle.fail(error)
+    void this.close()
+  }
+
   close(): Promise<void> {
-    if (this.signal.aborted) return Promise.resolve()
+    if (this.signal.aborted) return this.#ended
     this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
     this.#idle.end()
     for (const loop of this.#running.keys()) this.#settle(loop, this.#redelivers ? 'interrupted' : 'done')
     this.#drop(this.#worker.close(), 'closed')
     this.#flush()
-    this.#c.closed()
-    this.#finishing?.resolve()
-    return Promise.resolve()
+    this.#ended = this.#c.closed()
+    this.#finishing?.resolve(this.#ended)
+    return this.#ended
   }
 
-  unsubscribe(): Promise<void> {
-    return this.close()
+  async unsubscribe(): Promise<void> {
+    await this.close()
+    await this.#c.forgotten()
   }
 
   [Symbol.asyncDispose](): Promise<void> {

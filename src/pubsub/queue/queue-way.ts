@@ -46,12 +46,20 @@ export function createQueueWay(context: WayContext): QueueWay {
   })
 
   const offerPlain = members.offerPlain.bind(members)
-  const subscribe = ({ pattern, options, limits, owner, closed, left }: SubscribeRequest): Subscribed => {
-    const subscribed = members.open(pattern, { ...options, queue: options.queue! }, limits, owner, (member) => {
-      if (members.size === 0) batchListeners.delete(offerPlain)
-      void left(member)
-      closed(member)
-    })
+  const subscribe = ({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed => {
+    const subscribed = members.open(
+      pattern,
+      { ...options, queue: options.queue! },
+      limits,
+      owner,
+      (member) => {
+        if (members.size === 0) batchListeners.delete(offerPlain)
+        const leaving = left(member)
+        closed(member)
+        return leaving
+      },
+      forgotten
+    )
     batchListeners.add(offerPlain)
     return subscribed
   }

@@ -1,16 +1,16 @@
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import type { SequenceMark } from '../../consensus/total-order/sequence-reader.ts'
-import type { Store } from '../../storage/types.ts'
+import type { CursorStorage } from '../log/cursor-store.ts'
 
 /**
- * Persists a durable subscription's total-order cursors. `ordered/<agent>/<name>/<group>` holds the log index up to
+ * Persists a durable subscription's cursors in consensus groups. `ordered/<agent>/<name>/<group>` holds the log index up to
  * which all is settled.
  */
 export class OrderedCursors {
-  readonly #store: Store
+  readonly #store: CursorStorage
   readonly #below: string
 
-  constructor(store: Store, agent: string, name: string) {
+  constructor(store: CursorStorage, agent: string, name: string) {
     this.#store = store
     this.#below = `ordered/${encodeURIComponent(agent)}/${encodeURIComponent(name)}/`
   }

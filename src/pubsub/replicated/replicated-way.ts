@@ -1,24 +1,142 @@
 /**
- * The replicated way: a publication is committed in a consensus group, and subscribers read it from there. A commit is
- * asynchronous, so this way has no sender on the topics' routes.
+ * The replicated way: a publication is committed in a consensus group, and subscribers read it from there. The group is
+ * either the control plane's topics group, or one that assigns a total order. A commit is asynchronous, so this way has
+ * no sender on the topics' routes.
  */
 
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Store } from '../../storage/types.ts'
+import type { Memory, SubscribeOptions } from '../common/types.ts'
+import type { CursorStorage } from '../log/cursor-store.ts'
+import type { LogManager } from '../log/log-manager.ts'
 import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
-import type { Way, WayContext } from '../way.ts'
-import { OrderedPublications } from './ordered-publications.ts'
+import type { OpenSubscription } from '../subscription/open-subscription.ts'
+import { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import type { Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
+import { OrderedCursors } from './cursors.ts'
+import { ReplicatedTopics } from './replicated-topics.ts'
+import { OrderedPublications } from './total-order/ordered-publications.ts'
 
-export interface ReplicatedWay extends Way {
-  /** Undefined on a node without consensus groups. */
+export class ReplicatedWay implements Way {
+  /** Both are undefined on a node without consensus groups. */
   readonly ordered: OrderedPublications | undefined
-}
+  readonly #topics: ReplicatedTopics | undefined
+  readonly #c: WayContext
+  readonly #logs: LogManager
+  /** The open subscriptions whose position the topics group keeps. */
+  readonly #held = new Set<ReliableSubscription>()
+  #store: Store | undefined
 
-export function createReplicatedWay(context: WayContext, queues: QueueDispatcher): ReplicatedWay {
-  const { ordering } = context
-  const ordered = ordering && new OrderedPublications({ ...context, ordering, queues })
-  return {
-    ordered,
-    open: ({ store }) => ordered?.open(store),
-    drain: () => ordered?.publisher.pending ?? 0,
-    stop: () => ordered?.stop()
+  constructor(context: WayContext, queues: QueueDispatcher, logs: LogManager) {
+    const { ordering, replication } = context
+    this.#c = context
+    this.#logs = logs
+    this.ordered = ordering && new OrderedPublications({ ...context, ordering, queues })
+    this.#topics = replication && new ReplicatedTopics(context, replication)
+  }
+
+  /** Throws `ERR_NO_CONSENSUS`. */
+  get topics(): ReplicatedTopics {
+    if (this.#topics !== undefined) return this.#topics
+    throw new MeshError('ERR_NO_CONSENSUS', "durable: 'replicated' requires a control plane.")
+  }
+
+  open({ store }: Memory): void {
+    this.#store = store
+  }
+
+  /** Opens a subscription with `durable: 'replicated'`. It reads nothing until it holds its position. */
+  subscribe({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed {
+    const { codec, emit, clock, pressure, coalescer, admission } = this.#c
+    const { topics } = this
+    const subscription: ReliableSubscription = new ReliableSubscription(pattern, options, limits, owner, {
+      codec,
+      emit,
+      clock,
+      pressure,
+      coalescer,
+      admission,
+      left,
+      forgotten,
+      closed: () => {
+        this.#held.delete(subscription)
+        closed(subscription)
+      },
+      release: (saved) => topics.track(position.release(saved))
+    })
+    // The position exists, so a deployment need not wait for the old process before it stops that process.
+    const { promise: standby, resolve } = Promise.withResolvers<void>()
+    const report = (released: boolean): void =>
+      emit({ kind: 'subscription-standby', owner, pattern, name: options.name!, released })
+    let hasWaited = false
+    const position = topics.positionOf(subscription, options, () => {
+      hasWaited = true
+      report(false)
+      resolve()
+    })
+    const reading = position.acquire().then(() => {
+      subscription.signal.throwIfAborted()
+      if (hasWaited) report(true)
+      const fed = this.#logs.feed(subscription, options, limits, position)
+      return this.#read(subscription, options, () => fed, position)
+    })
+    reading.catch((error) => subscription.fail(error))
+    this.#held.add(subscription)
+    return { subscription, announce: () => Promise.race([reading, standby]) }
+  }
+
+  /** Makes a subscription of any way read the consensus groups. Resolves once it does so and is announced. */
+  join(subscription: OpenSubscription, options: SubscribeOptions, announce: () => Promise<void>): Promise<void> {
+    if (this.#held.has(subscription as ReliableSubscription)) return announce()
+    return this.#read(subscription, options, announce, options.durable === true ? this.#store : undefined)
+  }
+
+  async #read(
+    subscription: OpenSubscription,
+    options: SubscribeOptions,
+    announce: () => Promise<void>,
+    storage: CursorStorage | undefined
+  ): Promise<void> {
+    // A member of a queue group has no cursors of its own.
+    const own = options.queue === undefined ? options : {}
+    await Promise.all([
+      this.#topics?.join(subscription, options, storage),
+      this.ordered?.join(subscription, own, announce, storage) ?? announce()
+    ])
+  }
+
+  /** Resolves once the subscription's cursors are stored. */
+  async leave(subscription: OpenSubscription): Promise<void> {
+    const results = await Promise.allSettled([this.ordered?.leave(subscription), this.#topics?.leave(subscription)])
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  /** Deletes the stored cursors of a closed subscription. */
+  async forget(subscription: OpenSubscription, { durable, name }: SubscribeOptions): Promise<void> {
+    if (durable === 'replicated') await this.topics.forget(subscription)
+    else if (durable) await new OrderedCursors(this.#store!, subscription.owner, name!).forget()
+  }
+
+  /** Whether a publication or a handler's work would be lost with this process. */
+  get busy(): boolean {
+    return (this.#topics?.publisher.submitter.pending ?? 0) > 0 || this.#held.values().some(({ busy }) => busy)
+  }
+
+  /** Lets each loop finish its message, and then passes the position on. */
+  finish(): void {
+    for (const subscription of [...this.#held]) subscription.finish().catch(() => {})
+  }
+
+  backlogs(): [queue: string, messages: number][] {
+    return this.#topics?.backlogs() ?? []
+  }
+
+  drain(): number {
+    return this.ordered?.publisher.pending ?? 0
+  }
+
+  async stop(): Promise<void> {
+    this.ordered?.stop()
+    await this.#topics?.stop(this.#c.stopped.reason as MeshError)
   }
 }

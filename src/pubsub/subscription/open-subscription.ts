@@ -1,5 +1,4 @@
 import type { Subscription } from '../common/types.ts'
-import type { Feed } from './feed.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
 import type { Publication } from './subscription-spill.ts'
 
@@ -8,8 +7,8 @@ export interface OpenSubscription extends Subscription, OrderedSubscription {
   ready: Promise<void>
   /** Aborted when the subscription is closed. */
   readonly signal: AbortSignal
-  /** Set if the subscription reads publishers' logs. */
-  readonly feed?: Feed | undefined
+  /** The number of log entries that it has yet to fetch. */
+  unfetched?(): number
   /** The unread messages in memory. */
   buffered(): Iterable<Publication>
 }

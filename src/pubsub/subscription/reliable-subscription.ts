@@ -25,6 +25,15 @@ export interface ReliableSubscriptionComponents extends MessageFilterComponents 
   /** `left` stops the total-order readers, and `forgotten` deletes their stored cursors. */
   left?: ((subscription: ReliableSubscription) => Promise<void>) | undefined
   forgotten?: ((subscription: ReliableSubscription) => Promise<void>) | undefined
+  /** Set if another process takes over the position. It is given the last cursor writes to wait for. */
+  release?: ((saved: Promise<void>) => Promise<void>) | undefined
+}
+
+/** A subscription's handle on its reader of replicated publications. */
+export interface ReplicatedFeed extends Settling {
+  offset(): LogProgress | undefined
+  /** Called when the subscription is no longer full. */
+  relieved(): void
 }
 
 /** An encoded message, decoded afresh for each attempt, or a gap notice. `offset` is set if it came from a log. */
@@ -63,6 +72,10 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   readonly #waiting = new PendingReads<Message, Loop>()
   readonly #shedding = new SheddingPolicy()
+  /** The number of loops that are working on a message. */
+  #working = 0
+  /** Set by `finish`. Settles when the subscription has closed. */
+  #finishing: PromiseWithResolvers<void> | undefined
   #closed = false
   #ended: Promise<void> | undefined
   #forgotten: Promise<void> | undefined
@@ -72,6 +85,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   interest = 0
   /** Set if the subscription reads publishers' logs. */
   feed: Feed | undefined
+  replicated: ReplicatedFeed | undefined
   readonly paced = true
   readonly throwsOnGap = true
   onCapacity: (() => void) | undefined
@@ -152,7 +166,31 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   offsets(): LogProgress[] {
-    return this.feed?.offsets() ?? []
+    const replicated = this.replicated?.offset()
+    return this.feed === undefined ? [] : [...this.feed.offsets(), ...(replicated === undefined ? [] : [replicated])]
+  }
+
+  /** The number of log entries that are known to exist and have not been fetched. */
+  unfetched(): number {
+    return (this.feed?.unfetched() ?? 0) + (this.replicated?.offset()?.unfetched ?? 0)
+  }
+
+  /** What the queue can still take. */
+  get room(): QueueLimits['maxQueue'] {
+    const { messages, bytes } = this.capacity
+    return { messages: Math.max(1, messages - this.#queue.length), bytes: Math.max(1, bytes - this.#queue.bytes) }
+  }
+
+  /** Whether a loop is working on a message that the position's next holder would otherwise repeat. */
+  get busy(): boolean {
+    return this.#working > 0 && !this.#closed && this.#components.release !== undefined
+  }
+
+  /** Starts no further message, and closes once the loops have finished their current ones. */
+  finish(): Promise<void> {
+    if (!this.busy) return this.close()
+    this.#waiting.end()
+    return (this.#finishing ??= Promise.withResolvers()).promise
   }
 
   /** The unread messages in memory. */
@@ -213,16 +251,26 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     for (let lease = this.#queue.lease(); lease !== undefined; lease = this.#queue.lease()) {
       const { item, attempts } = lease
       if (this.#unopened.takes(lease)) continue
-      const next = 'gap' in item ? item.gap() : this.#messageFilter.read(item)
+      const next = 'gap' in item ? item.gap() : this.#read(item)
       if (next === undefined || next instanceof MeshError) this.#settle(lease)
       else {
         loop.held = lease
-        if (item.feed === this.feed) this.position = item.offset
+        this.#working++
+        if (item.feed === this.feed || (item.feed === this.replicated && this.feed !== undefined))
+          this.position = item.offset
         if (attempts > 1) this.#stats.redelivered++
         else this.#stats.delivered++
       }
       if (next !== undefined) return next
     }
+    return undefined
+  }
+
+  /** A publisher sends copies of replicated publications for the sake of older nodes. */
+  #read(item: Item & Publication): Message | undefined {
+    const message = this.#messageFilter.read(item)
+    if (message?.guarantee?.replicated !== true || item.feed === this.replicated) return message
+    this.#stats.received--
     return undefined
   }
 
@@ -234,6 +282,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   /** Takes the loop's lease. Returns undefined after close. */
   #release(loop: Loop): Lease<Item> | undefined {
     const { held } = loop
+    if (held !== undefined) this.#working--
     loop.held = undefined
     return this.#closed ? undefined : held
   }
@@ -251,6 +300,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     this.#shedding.end()
     this.#components.pressure.release(this)
     this.onCapacity?.()
+    this.replicated?.relieved()
   }
 
   [Symbol.asyncIterator](): ReliableIterator {
@@ -266,13 +316,17 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   #postpone(loop: Loop): Postponement | undefined {
     const postponement = loop.held && this.#unopened.postpone(loop.held)
-    if (postponement !== undefined) loop.held = undefined
+    if (postponement !== undefined) this.#release(loop)
     return postponement
   }
 
   #ask(loop: Loop): Promise<IteratorResult<Message>> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (this.#closed) return Promise.resolve({ done: true, value: undefined })
+    if (this.#finishing !== undefined) {
+      this.#acknowledge(loop)
+      return this.#leave(loop)
+    }
     const next = this.#next(loop)
     if (next instanceof MeshError) return Promise.reject(next)
     if (next !== undefined) return Promise.resolve({ done: false, value: next })
@@ -286,6 +340,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       this.#queue.giveBack(held)
       this.#serve()
     }
+    if (this.#finishing !== undefined && !this.busy) this.close().catch(() => {})
     return Promise.resolve({ done: true, value: undefined })
   }
 
@@ -311,7 +366,14 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     this.#components.pressure.release(this)
     this.#aborter.abort(reason)
     this.#waiting.end()
-    // Save both cursors, even if one write fails.
+    const saved = this.#save()
+    const ended = this.#components.release?.(saved) ?? saved
+    this.#finishing?.resolve(ended)
+    await ended
+  }
+
+  /** Saves both cursors, even if one write fails. */
+  async #save(): Promise<void> {
     const [fed, ordered] = await Promise.allSettled([this.feed?.close(), this.#components.left?.(this)])
     for (const one of [fed, ordered]) if (one.status === 'rejected') throw one.reason
   }

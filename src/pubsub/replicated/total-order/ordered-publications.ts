@@ -1,27 +1,27 @@
 /** Entry point for totally ordered publish-subscribe. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
-import { encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
-import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
-import type { Clock } from '../../base/ports.ts'
-import { groupEntry } from '../../consensus/total-order/sequences.ts'
-import type { Membership } from '../../membership/types.ts'
-import type { PublishResult } from '../../messaging/types.ts'
-import type { Store } from '../../storage/types.ts'
-import type { Coalescer } from '../../telemetry/coalesce.ts'
-import type { Acknowledgements } from '../common/acknowledgements.ts'
-import type { PubSubLimits } from '../common/limits.ts'
-import type { PublicationOrdering } from '../common/ordered-types.ts'
-import type { PublisherLinks } from '../common/publisher-links.ts'
-import type { PubSubStats } from '../common/stats.ts'
-import type { PublishOptions, PubSubEvent, SubscribeOptions } from '../common/types.ts'
-import type { InterestView } from '../interest/interest-view.ts'
-import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
-import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
-import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
-import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
-import type { LocalSubscription } from '../subscription/subscription.ts'
-import type { WayPublisher } from '../way.ts'
+import type { Message } from '../../../../protocols/envelope/message.ts'
+import { encodeAcknowledgement } from '../../../../protocols/publish-subscribe/codec.ts'
+import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
+import type { Clock } from '../../../base/ports.ts'
+import { groupEntry } from '../../../consensus/total-order/sequences.ts'
+import type { Membership } from '../../../membership/types.ts'
+import type { PublishResult } from '../../../messaging/types.ts'
+import type { Coalescer } from '../../../telemetry/coalesce.ts'
+import type { Acknowledgements } from '../../common/acknowledgements.ts'
+import type { PubSubLimits } from '../../common/limits.ts'
+import type { PublicationOrdering } from '../../common/ordered-types.ts'
+import type { PublisherLinks } from '../../common/publisher-links.ts'
+import type { PubSubStats } from '../../common/stats.ts'
+import type { PublishOptions, PubSubEvent, SubscribeOptions } from '../../common/types.ts'
+import type { InterestView } from '../../interest/interest-view.ts'
+import type { CursorStorage } from '../../log/cursor-store.ts'
+import type { QueueDispatcher } from '../../queue/queue-dispatcher.ts'
+import type { LocalSubscriptions } from '../../subscription/local-subscriptions.ts'
+import type { OrderedSubscription } from '../../subscription/ordered-subscription.ts'
+import type { ReliableSubscription } from '../../subscription/reliable-subscription.ts'
+import type { LocalSubscription } from '../../subscription/subscription.ts'
+import type { WayPublisher } from '../../way.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
 
@@ -68,10 +68,6 @@ export class OrderedPublications {
     })
   }
 
-  open(store: Store): void {
-    this.#subscriptions.open(store)
-  }
-
   /** Resolves once the publication is committed. */
   async publish(message: Message, options: PublishOptions): Promise<PublishResult> {
     const { publisher, stats } = this.#components
@@ -90,9 +86,10 @@ export class OrderedPublications {
   async join(
     subscription: OrderedSubscription,
     options: SubscribeOptions,
-    announce: () => Promise<void>
+    announce: () => Promise<void>,
+    storage: CursorStorage | undefined
   ): Promise<void> {
-    const reading = this.#subscriptions.join(subscription, options)
+    const reading = this.#subscriptions.join(subscription, options, storage)
     if (reading === undefined) return announce()
     const { promise: soon, resolve } = Promise.withResolvers<void>()
     const timer = this.#components.clock.after(MAX_ANNOUNCE_DELAY_MS, resolve)
@@ -106,10 +103,6 @@ export class OrderedPublications {
 
   leave(subscription: OrderedSubscription): Promise<void> {
     return this.#subscriptions.leave(subscription)
-  }
-
-  forget(subscription: OrderedSubscription, name: string): Promise<void> {
-    return this.#subscriptions.forget(subscription, name)
   }
 
   stop(): void {

@@ -1,20 +1,20 @@
 /** Connects local subscriptions to readers of the consensus groups' logs. */
 
-import { validateTopic } from '../../base/core/topic.ts'
-import type { Clock } from '../../base/ports.ts'
-import { type Sequenced, SequenceReader } from '../../consensus/total-order/sequence-reader.ts'
-import { topicOf } from '../../consensus/total-order/sequences.ts'
-import type { Store } from '../../storage/types.ts'
-import { gapEvent } from '../common/gaps.ts'
-import type { OrderedEvent, PublicationOrdering } from '../common/ordered-types.ts'
-import type { PubSubStats } from '../common/stats.ts'
-import type { SubscribeOptions } from '../common/types.ts'
-import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
-import type { OrderedSubscription } from '../subscription/ordered-subscription.ts'
-import type { LocalSubscription } from '../subscription/subscription.ts'
-import { OrderedCursors } from './cursors.ts'
+import { validateTopic } from '../../../base/core/topic.ts'
+import type { Clock } from '../../../base/ports.ts'
+import { type Sequenced, SequenceReader } from '../../../consensus/total-order/sequence-reader.ts'
+import { topicOf } from '../../../consensus/total-order/sequences.ts'
+import { gapEvent } from '../../common/gaps.ts'
+import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'
+import type { PubSubStats } from '../../common/stats.ts'
+import type { SubscribeOptions } from '../../common/types.ts'
+import type { CursorStorage } from '../../log/cursor-store.ts'
+import type { LocalSubscriptions } from '../../subscription/local-subscriptions.ts'
+import type { OrderedSubscription } from '../../subscription/ordered-subscription.ts'
+import type { LocalSubscription } from '../../subscription/subscription.ts'
+import { OrderedCursors } from '../cursors.ts'
+import { waitReady } from '../wait-ready.ts'
 import { OrderedFeed } from './ordered-feed.ts'
-import { waitReady } from './wait-ready.ts'
 
 export interface OrderedSubscriptionsComponents {
   readonly clock: Clock
@@ -38,7 +38,6 @@ export class OrderedSubscriptions {
   readonly #shared = new Map<string, SequenceReader>()
   readonly #feeds = new Map<OrderedSubscription, OrderedFeed>()
   readonly #all = new Set<OrderedSubscription>()
-  #store: Store | undefined
   #stopped = false
 
   constructor(parts: OrderedSubscriptionsComponents) {
@@ -46,20 +45,19 @@ export class OrderedSubscriptions {
     parts.ordering.groups.onOpened((group) => this.#opened(group))
   }
 
-  /** Sets the store for cursors. */
-  open(store: Store): void {
-    this.#store = store
-  }
-
   /**
    * Resolves once each group is being read or was reported as `sequence-unread`. Returns undefined if no group is open.
    * Rejects with `ERR_STORAGE`.
    */
-  join(subscription: OrderedSubscription, { durable, name, from }: SubscribeOptions): Promise<unknown> | undefined {
+  join(
+    subscription: OrderedSubscription,
+    { name, from }: SubscribeOptions,
+    storage: CursorStorage | undefined
+  ): Promise<unknown> | undefined {
     const { clock, ordering, linger, emit } = this.#c
     this.#all.add(subscription)
     if (subscription.paced) {
-      const cursors = durable ? new OrderedCursors(this.#store!, subscription.owner, name!) : undefined
+      const cursors = storage && new OrderedCursors(storage, subscription.owner, name!)
       const parts = { clock, ordering, subscription, cursors, linger, emit }
       this.#feeds.set(subscription, new OrderedFeed({ ...parts, from: from === 'start' ? from : 'now' }))
     }
@@ -81,11 +79,6 @@ export class OrderedSubscriptions {
     this.#all.delete(subscription)
     if (this.#all.size === 0) this.#stopShared()
     await feed?.close()
-  }
-
-  /** Deletes the stored cursors. Rejects with `ERR_STORAGE`. */
-  async forget({ owner }: OrderedSubscription, name: string): Promise<void> {
-    await new OrderedCursors(this.#store!, owner, name).forget()
   }
 
   stop(): void {

@@ -1,24 +1,24 @@
 /** Feeds one flow-controlled subscription from the logs of consensus groups and tracks its cursors. */
 
-import { matches } from '../../base/core/topic-pattern.ts'
-import type { Clock } from '../../base/ports.ts'
-import { CompletionCursor } from '../../consensus/total-order/core/completion-cursor.ts'
-import type { Missing } from '../../consensus/total-order/core/sequence-cursor.ts'
+import { matches } from '../../../base/core/topic-pattern.ts'
+import type { Clock } from '../../../base/ports.ts'
+import { CompletionCursor } from '../../../consensus/total-order/core/completion-cursor.ts'
+import type { Missing } from '../../../consensus/total-order/core/sequence-cursor.ts'
 import {
   markOf,
   type Sequenced,
   type SequenceMark,
   SequenceReader
-} from '../../consensus/total-order/sequence-reader.ts'
-import { topicOf } from '../../consensus/total-order/sequences.ts'
-import { WriteBehind } from '../../storage/write-behind.ts'
-import { WRITE_RETRY_MS } from '../../storage/write-retry.ts'
-import { gapError, gapEvent } from '../common/gaps.ts'
-import type { OrderedEvent, PublicationOrdering } from '../common/ordered-types.ts'
-import type { LogOffset } from '../common/types.ts'
-import type { OrderedSubscription, Settling } from '../subscription/ordered-subscription.ts'
-import type { OrderedCursors } from './cursors.ts'
-import { waitReady } from './wait-ready.ts'
+} from '../../../consensus/total-order/sequence-reader.ts'
+import { topicOf } from '../../../consensus/total-order/sequences.ts'
+import { WriteBehind } from '../../../storage/write-behind.ts'
+import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
+import { gapError, gapEvent } from '../../common/gaps.ts'
+import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'
+import type { LogOffset } from '../../common/types.ts'
+import type { OrderedSubscription, Settling } from '../../subscription/ordered-subscription.ts'
+import type { OrderedCursors } from '../cursors.ts'
+import { waitReady } from '../wait-ready.ts'
 
 export interface OrderedFeedComponents {
   readonly clock: Clock

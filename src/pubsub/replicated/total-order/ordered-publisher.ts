@@ -1,15 +1,15 @@
 /** Proposes totally ordered publications to a consensus group. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
-import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_COMMAND_BYTES } from '../../../protocols/raft/constants.ts'
-import { numberIn } from '../../consensus/core/state/sequences.ts'
-import { dataOf } from '../../consensus/total-order/sequence-reader.ts'
-import { publicationSequence } from '../../consensus/total-order/sequences.ts'
-import type { PublicationOrdering } from '../common/ordered-types.ts'
-import type { Publication } from '../common/publication.ts'
-import type { PublishOptions } from '../common/types.ts'
-import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
+import type { Message } from '../../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { MAX_COMMAND_BYTES } from '../../../../protocols/raft/constants.ts'
+import { numberIn } from '../../../consensus/core/state/sequences.ts'
+import { dataOf } from '../../../consensus/total-order/sequence-reader.ts'
+import { publicationSequence } from '../../../consensus/total-order/sequences.ts'
+import type { PublicationOrdering } from '../../common/ordered-types.ts'
+import type { Publication } from '../../common/publication.ts'
+import type { PublishOptions } from '../../common/types.ts'
+import type { QueueDispatcher } from '../../queue/queue-dispatcher.ts'
 
 /** Space reserved in a command for its IDs, key, topic and peer ID. */
 const COMMAND_OVERHEAD_BYTES = 16_384

@@ -1,0 +1,207 @@
+/** The calls, replies and commands of replicated topics. */
+
+import type { RemoteErrorShape } from '../errors.ts'
+import type { PagesCall } from '../paged-groups/messages.ts'
+
+/** A position in the group's log. `run` identifies a leadership, so that a reader notices a log that was replaced. */
+export interface Cursor {
+  readonly after: number
+  readonly run: number
+}
+
+/** A position that the group keeps: a queue group's if `queue` is set, otherwise that of `agent`'s subscription. */
+export interface ConsumerName {
+  readonly agent: string
+  readonly name: string
+  readonly pattern: string
+  readonly queue?: string | undefined
+}
+
+/** `member` is a random number that identifies one open subscription of the caller. */
+export interface MemberCall extends ConsumerName {
+  readonly member: number
+}
+
+export type Call =
+  | PagesCall
+  /** The body is a batch. A call with the same `session` and `serial` is stored once. */
+  | { readonly op: 'publish'; readonly session: number; readonly serial: number }
+  /** Like `publish` for a dead letter of `publisher`, which only this queue group gets. */
+  | { readonly op: 'replay'; readonly session: number; readonly publisher: string; readonly queue: string }
+  /** Without `time` or `sequence`, it finds the end of the log. With `owed`, an evicted start leads to a gap. */
+  | {
+      readonly op: 'locate'
+      readonly time?: number | undefined
+      readonly sequence?: number | undefined
+      readonly owed?: boolean | undefined
+    }
+  | ({ readonly op: 'fetch'; readonly pattern: string; readonly messages: number; readonly bytes: number } & Cursor)
+  /** The body lists `WatchedPattern`s. */
+  | { readonly op: 'watch' }
+  /** Acquires or renews a subscription's position. `generation` is that of the last reply, if any. */
+  | ({ readonly op: 'hold'; readonly generation?: number | undefined } & MemberCall)
+  /** The body lists `EntryChange`s. */
+  | ({ readonly op: 'save' } & MemberCall)
+  /** Joins a queue group and waits for assignments. `after` is where a new group starts, by default the end. */
+  | ({
+      readonly op: 'pull'
+      readonly after?: number | undefined
+      readonly durable: boolean
+      readonly acknowledges: boolean
+      /** The `session` and `serial` of the last reply. */
+      readonly session: number
+      readonly serial: number
+    } & MemberCall)
+  /** The body is a `MemberReport`. */
+  | ({ readonly op: 'report' } & MemberCall)
+  | ({ readonly op: 'release'; readonly forget: boolean } & MemberCall)
+
+export interface PublishReply {
+  /** The sequence number of the first publication that is not listed in `exceptions`. The others follow it. */
+  readonly first: number
+  /** By position in the batch: the sequence number of an earlier copy, or why the publication was refused. */
+  readonly exceptions: readonly (readonly [index: number, outcome: number | RemoteErrorShape])[]
+  /** The queue groups that read some of these publications from the log. */
+  readonly queues: readonly (readonly [queue: string, pattern: string])[]
+}
+
+/** `time` is the leader's clock. */
+export interface LocateReply extends Cursor {
+  readonly time: number
+}
+
+/** Publications that a reader can no longer get. `messages` may include other topics. */
+export interface Gap {
+  readonly reason: 'evicted' | 'replaced'
+  readonly messages: number
+}
+
+/** The matching publications in `(after, to]`. `after` differs from the call's only with a `gap` or after eviction. */
+export interface FetchReply extends Cursor {
+  readonly to: number
+  readonly head: number
+  readonly gap?: Gap | undefined
+  /** Encoded `StoredPublication`s. */
+  readonly publications: Uint8Array
+}
+
+export interface WatchedPattern extends Cursor {
+  readonly pattern: string
+}
+
+/** `due` has the indexes of the patterns that need a `fetch`. The others have nothing up to `after`. */
+export interface WatchReply extends Cursor {
+  readonly due: readonly number[]
+}
+
+/** `generation` is 0 while another subscription holds the position. `entries` come with a new one. */
+export interface HoldReply {
+  readonly generation: number
+  readonly entries?: Uint8Array | undefined
+}
+
+/** One assignment of publish-subscribe. `tags` has the tag and the redelivery flag of each publication in turn. */
+export interface PulledAssignment {
+  readonly round: number
+  readonly mode: string
+  readonly tags: readonly number[]
+  readonly publications: Uint8Array
+}
+
+/** `session` changes with each dispatcher of the queue group. `serial` numbers its replies to this member. */
+export interface PullReply {
+  readonly session: number
+  readonly serial: number
+  readonly run: number
+  readonly assignments: readonly PulledAssignment[]
+  readonly gap?: Gap | undefined
+}
+
+export interface MemberReport {
+  /** The session that the member knows. */
+  readonly session: number
+  /** Encoded reports of publish-subscribe, in order. */
+  readonly reports: readonly Uint8Array[]
+  /** The publications of earlier sessions that the member still has. `after` is the sequence number. */
+  readonly held: readonly Cursor[]
+  /** The publications that it has finished. */
+  readonly done: readonly Cursor[]
+}
+
+export interface StoredPublication {
+  readonly sequence: number
+  /** When it was stored, by the leader's clock. */
+  readonly time: number
+  readonly publisher: string
+  readonly topic: string
+  readonly bytes: Uint8Array
+}
+
+/** An undefined value deletes the entry. */
+export interface EntryChange {
+  readonly key: string
+  readonly value: Uint8Array | undefined
+}
+
+/** The publications of one topic in a batch. `last` is the position of the last one. */
+export interface TopicSpan {
+  /** The topic. For a replayed dead letter, a space and the queue group follow. */
+  readonly key: string
+  readonly last: number
+  readonly count: number
+}
+
+export interface BatchSection {
+  readonly kind: 'batch'
+  readonly publisher: string
+  readonly session: number
+  readonly serial: number
+  readonly spans: readonly TopicSpan[]
+  /** The publications that have their caller's own id. A fingerprint is a string of 16 byte values. */
+  readonly fingerprints: readonly (readonly [index: number, fingerprint: string])[]
+  readonly batch: Uint8Array
+}
+
+/** `consumer` is a consumer's key, and `member` the peer ID, a space and the member's number. */
+export type Section =
+  | BatchSection
+  | {
+      readonly kind: 'attach'
+      readonly consumer: string
+      readonly member: string
+      readonly name: string
+      readonly pattern: string
+      /** Empty unless it is a queue group. */
+      readonly queue: string
+      readonly durable: boolean
+      /** Where a new queue group starts. Undefined for the end of the log. */
+      readonly after: number | undefined
+    }
+  | { readonly kind: 'detach'; readonly consumer: string; readonly member: string; readonly forget: boolean }
+  | {
+      readonly kind: 'save'
+      readonly consumer: string
+      readonly member: string
+      readonly changes: readonly EntryChange[]
+    }
+  /** A queue group has read up to `read`. It has not finished `opened`, and has finished `closed`. */
+  | {
+      readonly kind: 'progress'
+      readonly consumer: string
+      readonly read: number
+      readonly opened: readonly number[]
+      readonly closed: readonly number[]
+    }
+
+/** `age` is in ms. */
+export interface TopicRetention {
+  readonly age: number
+  readonly bytes: number
+}
+
+export interface Command {
+  readonly time: number
+  readonly run: number
+  readonly retention: TopicRetention
+  readonly sections: readonly Section[]
+}

@@ -1,0 +1,177 @@
+/** Feeds one acknowledged subscription from the log of the topics group. */
+
+import { decodePublications } from '../../../../protocols/replicated-topics/call-codec.ts'
+import { FETCH_POLL_MS, REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
+import type { Cursor, FetchReply, WatchedPattern } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Clock } from '../../../base/ports.ts'
+import { CompletionCursor } from '../../../consensus/total-order/core/completion-cursor.ts'
+import { WriteBehind } from '../../../storage/write-behind.ts'
+import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
+import { replicatedGapError } from '../../common/gaps.ts'
+import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
+import type { LogOffset, LogProgress, PubSubEvent } from '../../common/types.ts'
+import type { CursorStore } from '../../log/cursor-store.ts'
+import type { LogStart } from '../../log/log-start.ts'
+import type { ReliableSubscription, ReplicatedFeed } from '../../subscription/reliable-subscription.ts'
+import type { OrderedCursors } from '../cursors.ts'
+import { waitReady } from '../wait-ready.ts'
+import type { IdleReader, IdleWatch } from './idle-watch.ts'
+import { type Locate, locateEnd, locateFrom } from './log-start.ts'
+import type { Submitter } from './submitter.ts'
+import type { TopicClient } from './topic-client.ts'
+
+export interface GroupFeedComponents {
+  readonly clock: Clock
+  readonly client: TopicClient
+  readonly watch: IdleWatch
+  readonly submitter: Pick<Submitter, 'listeners'>
+  readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  readonly subscription: ReliableSubscription
+  readonly from: LogStart
+  /** Undefined unless the subscription is durable. `record` says how it was created. */
+  readonly stored: { readonly cursors: OrderedCursors; readonly record: CursorStore } | undefined
+  /** Time between cursor writes, in ms. */
+  readonly cursorInterval: number
+  emit(event: PubSubEvent): void
+}
+
+/** A stored cursor may lag behind the acknowledgements but is never ahead of them. */
+export class GroupFeed implements ReplicatedFeed, IdleReader {
+  /** Resolves once the start is known and stored, or if the group does not answer soon. Rejects with `ERR_STORAGE`. */
+  readonly ready: Promise<void>
+  readonly #c: GroupFeedComponents
+  readonly #cursorWriter: WriteBehind | undefined
+  /** Where the next fetch starts. */
+  #cursor: Cursor = { after: 0, run: 0 }
+  #progress: CompletionCursor | undefined
+  /** Counts the replaced logs. Publications of an earlier log no longer move the cursor. */
+  #resets = 0
+  #head = 0
+  #isLate = false
+  #onCapacity: (() => void) | undefined
+
+  constructor(components: GroupFeedComponents) {
+    const { clock, client, subscription, stored, cursorInterval } = components
+    const write = stored && ((): Promise<void> => this.#write(stored.cursors))
+    this.#c = components
+    this.#cursorWriter = write && new WriteBehind({ clock, linger: cursorInterval, retry: WRITE_RETRY_MS, write })
+    this.#isLate = !client.leader.hasTarget
+    const started = this.#start()
+    started.then(() => this.#follow()).catch((error) => subscription.fail(error))
+    const settled = started.catch(() => {})
+    const waited = this.#isLate ? Promise.resolve() : waitReady(settled, clock, () => (this.#isLate = true))
+    this.ready = waited.then(() => this.#cursorWriter?.attempt())
+  }
+
+  async #start(): Promise<void> {
+    const { clock, client, subscription, stored, submitter } = this.#c
+    const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
+    // An application that does not await `ready` still gets what its own node publishes.
+    let own = Number.POSITIVE_INFINITY
+    const listener = (first: number): number => (own = Math.min(own, first - 1))
+    submitter.listeners.add(listener)
+    try {
+      const known = stored && (await stored.cursors.load(REPLICATED_LOG))
+      if (known !== undefined) return this.#begin({ after: known.position, run: known.mark?.index ?? 0 })
+      const { from = this.#c.from, created = subscription.created } = (stored && (await stored.record.load())) ?? {}
+      const located = locateFrom(from, locate)
+      if (located !== undefined) return this.#begin(await located)
+      const since = Math.min(created, subscription.created)
+      const age = (): number | undefined =>
+        this.#isLate || since < subscription.created ? clock.now() - since : undefined
+      const { after, run } = await locateEnd(locate, age)
+      this.#begin({ after: Math.min(after, own), run })
+    } finally {
+      submitter.listeners.delete(listener)
+    }
+  }
+
+  #begin({ after, run }: Cursor): void {
+    this.#cursor = { after, run }
+    this.#progress = new CompletionCursor(after + 1)
+    this.#cursorWriter?.changed(REPLICATED_LOG)
+  }
+
+  async #follow(): Promise<void> {
+    const { client, watch, subscription } = this.#c
+    const { pattern, signal } = subscription
+    while (!signal.aborted) {
+      if (subscription.full) {
+        await new Promise<void>((resolve) => (this.#onCapacity = resolve))
+        continue
+      }
+      const call = { op: 'fetch', pattern, ...this.#cursor, ...subscription.room } as const
+      const reply = await client.insist<FetchReply>(call, { wait: FETCH_POLL_MS, signal })
+      if (signal.aborted) return
+      this.#deliver(reply)
+      if (reply.publications.length === 0 && reply.to === reply.head) await watch.add(this)
+    }
+  }
+
+  #deliver({ after, run, to, head, gap, publications }: FetchReply): void {
+    const { subscription, admission, emit } = this.#c
+    if (gap?.reason === 'replaced') {
+      this.#resets++
+      this.#begin({ after, run })
+    }
+    const progress = this.#progress!
+    const origin = { publisher: REPLICATED_LOG, epoch: run, run: this.#resets }
+    if (gap !== undefined) {
+      // The gap holds the cursor back until the application has seen it.
+      const sequence = this.#cursor.after + 1
+      progress.delivered(sequence)
+      emit({ kind: 'lost', publisher: REPLICATED_LOG, channel: undefined, packets: gap.messages })
+      subscription.gapOrdered(() => replicatedGapError(gap), { ...origin, sequence, time: 0 }, this)
+    }
+    for (const { sequence, time, publisher, topic, bytes } of decodePublications(publications)) {
+      if (!admission.mayDeliver(publisher, topic, bytes)) continue
+      const offset = { publisher: REPLICATED_LOG, epoch: run, sequence, time, run: this.#resets }
+      progress.delivered(sequence)
+      if (!subscription.offerOrdered(publisher, topic, bytes, offset, this)) progress.settled(sequence)
+    }
+    this.#head = head
+    this.passed({ after: to, run })
+  }
+
+  watched(): WatchedPattern {
+    return { pattern: this.#c.subscription.pattern, ...this.#cursor }
+  }
+
+  passed({ after, run }: Cursor): void {
+    if (after <= this.#cursor.after) return
+    this.#cursor = { after, run }
+    this.#progress!.passed(after + 1)
+    this.#cursorWriter?.changed(REPLICATED_LOG)
+  }
+
+  settled({ sequence, run }: LogOffset): void {
+    if (run !== this.#resets) return
+    this.#progress!.settled(sequence)
+    this.#cursorWriter?.changed(REPLICATED_LOG)
+  }
+
+  relieved(): void {
+    this.#onCapacity?.()
+    this.#onCapacity = undefined
+  }
+
+  offset(): LogProgress | undefined {
+    if (this.#progress === undefined) return undefined
+    const { after, run: epoch } = this.#cursor
+    const unfetched = Math.max(0, this.#head - after)
+    return { publisher: REPLICATED_LOG, epoch, sequence: this.#progress.position, unfetched, resets: this.#resets }
+  }
+
+  async #write(cursors: OrderedCursors): Promise<void> {
+    if (this.#progress === undefined) return
+    const mark = { sequence: '', index: this.#cursor.run, checksum: 0 }
+    await cursors.write([[REPLICATED_LOG, this.#progress.position, mark]])
+  }
+
+  /** Call once the subscription's signal has aborted. Resolves once the cursor is stored. */
+  async close(): Promise<void> {
+    this.#c.watch.remove(this)
+    this.relieved()
+    await this.#cursorWriter?.close()
+  }
+}

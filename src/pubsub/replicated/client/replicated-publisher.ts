@@ -1,0 +1,116 @@
+/** Publishes with `durable: 'replicated'`: stores the message in the topics group, then dispatches it. */
+
+import type { Message } from '../../../../protocols/envelope/message.ts'
+import { type MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
+import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
+import { READER_KEY } from '../../../../protocols/replicated-topics/constants.ts'
+import type { PublishReply } from '../../../../protocols/replicated-topics/messages.ts'
+import { optionError } from '../../../base/core/option-errors.ts'
+import { matches } from '../../../base/core/topic-pattern.ts'
+import { aborted } from '../../../base/deadline.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
+import type { MessageOptions, PublishResult } from '../../../messaging/types.ts'
+import type { Publication, WayName } from '../../common/publication.ts'
+import { randomId } from '../../common/random-id.ts'
+import type { PublishOptions } from '../../common/types.ts'
+import type { WayContext } from '../../way.ts'
+import { type Stored, type Submission, Submitter } from './submitter.ts'
+import type { TopicClient } from './topic-client.ts'
+
+/** Acknowledged subscriptions read the group's log, and so do the queue groups that the leader names. */
+const LIVE_WAYS: readonly WayName[] = ['direct', 'broadcast', 'local', 'queue']
+
+/** At-most-once subscriptions get the message from its publisher, so that they cost the leader nothing. */
+export class ReplicatedPublisher {
+  readonly submitter: Submitter
+  readonly #c: WayContext
+  readonly #client: TopicClient
+  /** The reply whose publications are being dispatched, and the ways that they take. */
+  #reply: { readonly queues: Stored['queues']; readonly ways: readonly WayName[] | undefined } | undefined
+
+  constructor(context: WayContext, client: TopicClient) {
+    this.#c = context
+    this.#client = client
+    this.submitter = new Submitter(context.clock, client.leader, () => randomId(context.rng))
+  }
+
+  publish(message: Message, options: PublishOptions & Pick<MessageOptions, 'id'>): Promise<PublishResult> {
+    const { clock, publisher } = this.#c
+    const { timeout, signal } = options
+    if (message.guarantee?.ordering === 'total') {
+      const reason = 'Acknowledged subscriptions read all replicated publications in one order anyway.'
+      throw optionError('ordering', `must not be 'total' with durable: 'replicated'. Pass 'causal'. ${reason}`)
+    }
+    const publication = publisher.encode(message)
+    const { promise, resolve, reject } = Promise.withResolvers<PublishResult>()
+    const submission: Submission = {
+      message,
+      publication,
+      hasOwnId: options.id !== undefined,
+      since: timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY,
+      state: 'queued',
+      stored: (stored) => resolve(this.#dispatch(message, publication, stored, options)),
+      failed: reject
+    }
+    this.submitter.submit(submission)
+    if (timeout === undefined && signal === undefined) return promise
+    // A timeout of 0 only rules out waiting for subscribers.
+    const timer =
+      timeout === undefined
+        ? undefined
+        : clock.after(timeout || DEFAULT_TIMEOUT_MS, () => this.submitter.abandon(submission))
+    const abort = (): void => this.submitter.abandon(submission, aborted(signal!))
+    signal?.addEventListener('abort', abort, { once: true })
+    return promise.finally(() => {
+      timer?.cancel()
+      signal?.removeEventListener('abort', abort)
+    })
+  }
+
+  /** The message is stored, so a failure here is reported and does not fail the call. */
+  #dispatch(
+    { id }: Message,
+    publication: Publication,
+    { sequence, isDuplicate, queues }: Stored,
+    options: PublishOptions
+  ): PublishResult | Promise<PublishResult> {
+    const { publisher, incidents } = this.#c
+    const { topic } = publication
+    const subscribers = publisher.known(topic)
+    const result: PublishResult = { id, topic, path: 'group', sequence, subscribers, peers: [], acknowledged: false }
+    if (isDuplicate) return { ...result, duplicate: true }
+    if (this.#reply?.queues !== queues) this.#reply = { queues, ways: this.#hasOlderReaders() ? undefined : LIVE_WAYS }
+    publication.ways = this.#reply.ways
+    if (queues.length > 0)
+      publication.skippedQueues = queues.flatMap(([queue, pattern]) => (matches(pattern, topic) ? queue : []))
+    const undelivered = (error: unknown): PublishResult => {
+      incidents.undelivered('', (error as MeshError).code)
+      return result
+    }
+    try {
+      const dispatched = publisher.submit(publication, undefined, options)
+      return dispatched instanceof Promise ? dispatched.then(() => result, undelivered) : result
+    } catch (error) {
+      return undelivered(error)
+    }
+  }
+
+  /** Nodes of earlier releases need the copies that newer acknowledged subscriptions skip. */
+  #hasOlderReaders(): boolean {
+    return Iterator.from(this.#c.membership.members()).some(({ entries }) => !entries.has(READER_KEY))
+  }
+
+  /** Stores a dead letter again, for one queue group. Resolves with false if the leader has no such group. */
+  async replay(queue: string, publisher: string, topic: string, bytes: Uint8Array): Promise<boolean> {
+    const batch = new BatchWriter()
+    batch.add(topic, bytes)
+    const call = { op: 'replay', session: randomId(this.#c.rng), publisher, queue } as const
+    const { exceptions, queues } = await this.#client.call<PublishReply>(call, {
+      body: batch.finish(),
+      timeout: DEFAULT_TIMEOUT_MS
+    })
+    const refusal = exceptions[0]?.[1]
+    if (typeof refusal === 'object') throw meshErrorOf(refusal.code, refusal.message)
+    return queues.some(([name]) => name === queue)
+  }
+}

@@ -1,0 +1,144 @@
+/** Calls the leader of the topics group, and waits for the group if there is none yet. */
+
+import type { MeshError } from '../../../../protocols/errors.ts'
+import type { Call } from '../../../../protocols/replicated-topics/messages.ts'
+import { backoff } from '../../../base/core/retry.ts'
+import { abortable, withDeadline } from '../../../base/deadline.ts'
+import type { Clock, Timer } from '../../../base/ports.ts'
+import type { CompanionLocator } from '../../../consensus/companion-types.ts'
+import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
+import type { PubSubEvent } from '../../common/types.ts'
+
+export interface TopicClientComponents {
+  readonly clock: Clock
+  readonly leader: LeaderClient<Call>
+  readonly locator: CompanionLocator
+  emit(event: PubSubEvent): void
+}
+
+export interface CallOptions {
+  readonly body?: Uint8Array | undefined
+  /** How long the leader may hold the call, in ms. */
+  readonly wait?: number | undefined
+  /** Without a timeout, the call is repeated until the signal aborts. */
+  readonly timeout?: number | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+/** How long a closing subscription waits for the leader. It covers an election. */
+export const LAST_CALLS_MS = 3_000
+
+/** An announcement ends the wait for a group at once. Only a group outside the membership view needs these searches. */
+const FIRST_SEARCH_MS = 500
+const MAX_SEARCH_MS = 15_000
+/** The pause after an error that repeating the call at once would not cure. */
+const REFUSED_MS = 2_000
+
+export class TopicClient {
+  readonly leader: LeaderClient<Call>
+  readonly #components: TopicClientComponents
+  /** The calls that wait for a group. */
+  readonly #waiting = new Set<() => void>()
+  #search: Timer | undefined
+  #searches = 0
+  /** Monotonic ms since when a group that was there has not answered. Infinity once that is reported. */
+  #failingSince: number | undefined
+
+  constructor(components: TopicClientComponents) {
+    this.#components = components
+    this.leader = components.leader
+    components.locator.onChange(() => this.#review())
+  }
+
+  /** Rejects with the leader's refusal, with `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM` at the timeout, or `ERR_ABORTED`. */
+  async call<Reply>(call: Call, options: CallOptions = {}): Promise<Reply> {
+    const { clock } = this.#components
+    const { timeout, signal } = options
+    const ended = new AbortController()
+    const late = (): MeshError => this.leader.unavailable()
+    try {
+      return (await withDeadline(this.#repeat(call, options, ended), clock, { timeout, signal }, late)) as Reply
+    } finally {
+      ended.abort()
+    }
+  }
+
+  async #repeat(call: Call, { body, wait, timeout }: CallOptions, ended: AbortController): Promise<unknown> {
+    const { leader } = this
+    for (let failures = 1; !ended.signal.aborted; failures++) {
+      try {
+        const reply = await leader.attempt(call, body, wait)
+        this.#failingSince = undefined
+        return reply
+      } catch (error) {
+        if (!leader.isTransient(error)) throw error
+        if (leader.hasTarget) this.#failingSince ??= this.#components.clock.monotonic()
+        this.#reportOutage()
+        await (leader.hasTarget || timeout !== undefined ? leader.pause(failures) : this.#nextSearch(ended.signal))
+      }
+    }
+    return undefined
+  }
+
+  /** Like `call`, but it also outlasts refusals, and reports the first. It rejects only when the signal aborts. */
+  async insist<Reply>(call: Call, options: CallOptions & { readonly signal: AbortSignal }): Promise<Reply> {
+    const { clock, emit } = this.#components
+    const { signal } = options
+    for (let isReported = false; ; isReported = true) {
+      try {
+        signal.throwIfAborted()
+        return await this.call<Reply>(call, options)
+      } catch (error) {
+        const { code, message } = error as MeshError
+        if (signal.aborted || code === 'ERR_STOPPED') throw error
+        if (!isReported) emit({ kind: 'replicated-log-unreadable', code, message })
+        const { promise, resolve } = Promise.withResolvers<void>()
+        const timer = clock.after(REFUSED_MS, resolve)
+        await abortable(promise, signal).finally(() => timer.cancel())
+      }
+    }
+  }
+
+  #reportOutage(): void {
+    const { clock, emit } = this.#components
+    if (this.#failingSince === undefined || clock.monotonic() - this.#failingSince < DEFAULT_TIMEOUT_MS) return
+    const { code, message } = this.leader.unavailable()
+    this.#failingSince = Number.POSITIVE_INFINITY
+    emit({ kind: 'replicated-log-unreadable', code, message })
+  }
+
+  /** Resolves when a group is announced, at the next search, or when the signal aborts. */
+  #nextSearch(signal: AbortSignal): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    if (signal.aborted) return Promise.resolve()
+    const end = (): void => {
+      signal.removeEventListener('abort', end)
+      this.#waiting.delete(end)
+      if (this.#waiting.size === 0) this.#cancelSearch()
+      resolve()
+    }
+    signal.addEventListener('abort', end)
+    this.#waiting.add(end)
+    this.#scheduleSearch()
+    return promise
+  }
+
+  #scheduleSearch(): void {
+    this.#search ??= this.#components.clock.after(backoff(FIRST_SEARCH_MS, this.#searches++, MAX_SEARCH_MS), () => {
+      this.#search = undefined
+      this.#reportOutage()
+      this.#review()
+      if (this.#waiting.size > 0) this.#scheduleSearch()
+    })
+  }
+
+  #cancelSearch(): void {
+    this.#search?.cancel()
+    this.#search = undefined
+    this.#searches = 0
+  }
+
+  #review(): void {
+    if (this.#waiting.size > 0 && this.leader.hasTarget) for (const end of [...this.#waiting]) end()
+  }
+}

@@ -1,0 +1,112 @@
+/** The replicated state of the topics group: its log's index, and the positions of its consumers. */
+
+import type { Command, ConsumerName, EntryChange, Section } from '../../../../protocols/replicated-topics/messages.ts'
+import { type StoredBatch, TopicLog } from './topic-log.ts'
+
+/** A position that the group keeps, for one subscription at a time or for the members of a queue group. */
+export interface Consumer {
+  readonly key: string
+  readonly pattern: string
+  /** Empty unless it is a queue group. */
+  readonly queue: string
+  name: string
+  /** A consumer that is not durable expires once it has been without members for a while. */
+  durable: boolean
+  /** The open subscriptions. A new leader waits for them before it gives their work to others. */
+  readonly members: Set<string>
+  /** The log index and time of the last change of members. */
+  generation: number
+  changedAt: number
+  /** A subscription's stored cursors, which the group does not interpret. */
+  readonly entries: Map<string, Uint8Array>
+  entryBytes: number
+  /** A queue group reads the publications above this one. */
+  readonly start: number
+  /** It has finished every publication up to `read`, except those in `open`. */
+  read: number
+  readonly open: Set<number>
+}
+
+/** The estimated memory of an entry beyond its bytes. */
+const ENTRY_OVERHEAD = 64
+
+/** A queue group has a position for each pattern. A subscription has one for its agent and name. */
+export function consumerKey({ agent, name, pattern, queue }: ConsumerName): string {
+  return JSON.stringify(queue === undefined ? ['name', agent, name] : ['queue', queue, pattern])
+}
+
+export function entrySize(key: string, value: Uint8Array | undefined): number {
+  return value === undefined ? 0 : key.length + value.length + ENTRY_OVERHEAD
+}
+
+/** It depends only on the commands. The leader checks limits and permissions before it proposes them. */
+export class TopicTable {
+  readonly log = new TopicLog()
+  readonly consumers = new Map<string, Consumer>()
+  entryBytes = 0
+  /** Increases when a consumer is created or deleted. Not replicated. */
+  revision = 0
+  /** Set on the leader. Called after a command that has stored publications. */
+  onStored: ((batches: readonly StoredBatch[]) => void) | undefined
+
+  apply({ time, run, retention, sections }: Command, index: number): void {
+    const { log } = this
+    const batches: StoredBatch[] = []
+    log.time = Math.max(log.time, time)
+    for (const [item, section] of sections.entries()) {
+      const stored = section.kind === 'batch' ? log.append(section, index, item, run) : this.#change(section, index)
+      if (stored !== undefined) batches.push(stored)
+    }
+    log.evict(retention)
+    if (batches.length > 0) this.onStored?.(batches)
+  }
+
+  #change(section: Exclude<Section, { kind: 'batch' }>, index: number): undefined {
+    const consumer = this.consumers.get(section.consumer) ?? (section.kind === 'attach' && this.#create(section))
+    if (consumer === false) return
+    if (section.kind === 'save') {
+      if (consumer.members.has(section.member)) this.save(consumer, section.changes)
+    } else if (section.kind === 'progress') {
+      consumer.read = section.read
+      for (const sequence of section.opened) consumer.open.add(sequence)
+      for (const sequence of section.closed) consumer.open.delete(sequence)
+    } else this.#changeMembers(consumer, section, index)
+  }
+
+  #create({ consumer: key, name, pattern, queue, durable, after }: Extract<Section, { kind: 'attach' }>): Consumer {
+    const start = Math.min(after ?? this.log.head, this.log.head)
+    return this.addConsumer({ key, name, pattern, queue, durable, start, read: start, generation: 0, changedAt: 0 })
+  }
+
+  addConsumer(fields: Omit<Consumer, 'members' | 'entries' | 'entryBytes' | 'open'>): Consumer {
+    const consumer: Consumer = { ...fields, members: new Set(), entries: new Map(), entryBytes: 0, open: new Set() }
+    this.consumers.set(consumer.key, consumer)
+    this.revision++
+    return consumer
+  }
+
+  #changeMembers(consumer: Consumer, section: Extract<Section, { kind: 'attach' | 'detach' }>, index: number): void {
+    const { members } = consumer
+    if (section.kind === 'attach') {
+      if (consumer.queue === '') members.clear()
+      if (section.durable) [consumer.durable, consumer.name] = [true, section.name]
+      members.add(section.member)
+    } else if (!members.delete(section.member) && members.size > 0) return
+    consumer.generation = index
+    consumer.changedAt = this.log.time
+    if (section.kind === 'attach' || !section.forget || members.size > 0) return
+    this.consumers.delete(consumer.key)
+    this.entryBytes -= consumer.entryBytes
+    this.revision++
+  }
+
+  save(consumer: Consumer, changes: readonly EntryChange[]): void {
+    for (const { key, value } of changes) {
+      const growth = entrySize(key, value) - entrySize(key, consumer.entries.get(key))
+      consumer.entryBytes += growth
+      this.entryBytes += growth
+      if (value === undefined) consumer.entries.delete(key)
+      else consumer.entries.set(key, value)
+    }
+  }
+}

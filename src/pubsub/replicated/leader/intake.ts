@@ -1,0 +1,150 @@
+/** Admits and stores publications. */
+
+import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts'
+import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../../protocols/errors.ts'
+import { malformed } from '../../../../protocols/paged-groups/fields.ts'
+import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
+import { MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
+import type { BatchSection, PublishReply, TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
+import { PatternTrie } from '../../../base/core/pattern-trie.ts'
+import { validateTopic } from '../../../base/core/topic.ts'
+import { digestOf } from '../../../delivery/sender/digest.ts'
+import { agentOf } from '../../../messaging/source.ts'
+import { producerKey } from '../core/topic-log.ts'
+import type { Consumer } from '../core/topic-table.ts'
+import type { Term } from './types.ts'
+
+interface Offered {
+  readonly topic: string
+  readonly bytes: Uint8Array
+  fingerprint: string | undefined
+  refusal: RemoteErrorShape | undefined
+  isCopy: boolean
+}
+
+/** `queue` is set for a replayed dead letter. */
+type Origin = Pick<BatchSection, 'publisher' | 'session' | 'serial'> & { readonly queue?: string }
+
+const LOST = 'An equal publication was being stored, and that has failed. Publish it again.'
+
+/** The table drops a repeated call. A repeated publication in another call is dropped here, before it is proposed. */
+export class Intake {
+  readonly #term: Term
+  /** The fingerprints that are proposed but not applied. */
+  readonly #proposed = new Set<string>()
+  #queues = { revision: -1, patterns: new PatternTrie<Consumer[]>() }
+
+  constructor(term: Term) {
+    this.#term = term
+  }
+
+  async publish(origin: Origin, body: Uint8Array): Promise<PublishReply> {
+    const offered = this.#read(origin, body)
+    const { log } = this.#term.state.table
+    const section = this.#sectionOf(origin, offered, body)
+    try {
+      await this.#term.commit(section)
+    } finally {
+      for (const [, fingerprint] of section.fingerprints) this.#proposed.delete(fingerprint)
+    }
+    const { serial, first } = log.producers.get(producerKey(origin.publisher, origin.session)) ?? {}
+    if (serial !== origin.serial || first === undefined)
+      throw new MeshError('ERR_ABORTED', 'A later call of this publisher has overtaken this one.')
+    return { first, exceptions: this.#exceptions(offered, first), queues: this.#queuesOf(offered, first) }
+  }
+
+  #read({ publisher, queue }: Origin, body: Uint8Array): Offered[] {
+    const offered: Offered[] = []
+    readBatch(body, (topic, bytes, stamp) => {
+      if (topic !== offered.at(-1)?.topic) validateTopic(topic)
+      const one: Offered = { topic, bytes, fingerprint: undefined, refusal: undefined, isCopy: false }
+      if (offered.push(one) > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} publications`)
+      try {
+        const message = this.#check(publisher, topic, bytes)
+        if (stamp.length > 0 && queue === undefined) one.fingerprint = fingerprintOf(topic, message)
+      } catch (error) {
+        one.refusal = toRemoteShape(error)
+      }
+    })
+    return offered
+  }
+
+  /** Readers trust what the group has committed, so everything that they would refuse is refused here. */
+  #check(publisher: string, topic: string, bytes: Uint8Array): WireMessage {
+    const { codec, admission, limits } = this.#term
+    if (bytes.length > limits.messageBytes) {
+      const problem = `The publication has ${bytes.length} bytes, more than the voters' limits.messageBytes.`
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', problem)
+    }
+    const message = codec.header(bytes, publisher) as WireMessage
+    const refusal = codec.refusal(bytes, publisher)
+    if (refusal !== undefined) throw refusal
+    if (message.routing?.topic !== topic) throw malformed('the topic of the batch in the message')
+    if (admission.mayDeliver(publisher, topic, bytes)) return message
+    throw new MeshError(
+      'ERR_FORBIDDEN',
+      `The voters' access rules do not allow ${message.source} to publish to "${topic}".`
+    )
+  }
+
+  #sectionOf({ queue, ...origin }: Origin, offered: readonly Offered[], body: Uint8Array): BatchSection {
+    const stored = this.#term.state.table.log.fingerprints
+    const spans = new Map<string, TopicSpan>()
+    const fingerprints: [number, string][] = []
+    const taken: Offered[] = []
+    for (const one of offered) {
+      const { topic, fingerprint } = one
+      one.isCopy = fingerprint !== undefined && (stored.has(fingerprint) || this.#proposed.has(fingerprint))
+      if (one.isCopy || one.refusal !== undefined) continue
+      const key = queue === undefined ? topic : `${topic} ${queue}`
+      const index = taken.push(one) - 1
+      spans.set(key, { key, last: index, count: (spans.get(key)?.count ?? 0) + 1 })
+      if (fingerprint === undefined) continue
+      this.#proposed.add(fingerprint)
+      fingerprints.push([index, fingerprint])
+    }
+    const batch = taken.length === offered.length ? body : batchOf(taken)
+    return { kind: 'batch', ...origin, spans: [...spans.values()], fingerprints, batch }
+  }
+
+  /** It reads the table, not what this attempt proposed, because an earlier attempt of the call may be the stored one. */
+  #exceptions(offered: readonly Offered[], first: number): PublishReply['exceptions'] {
+    const { fingerprints } = this.#term.state.table.log
+    const exceptions: [number, number | RemoteErrorShape][] = []
+    for (const [index, { fingerprint, refusal, isCopy }] of offered.entries()) {
+      const sequence = fingerprint === undefined ? undefined : fingerprints.get(fingerprint)?.sequence
+      if (refusal !== undefined) exceptions.push([index, refusal])
+      else if (sequence === undefined && isCopy)
+        exceptions.push([index, toRemoteShape(new MeshError('ERR_PROPOSAL_LOST', LOST))])
+      else if (sequence !== undefined && sequence !== first + index - exceptions.length)
+        exceptions.push([index, sequence])
+    }
+    return exceptions
+  }
+
+  /** The queue groups that will read the batch at `first` from the log. */
+  #queuesOf(offered: readonly Offered[], first: number): PublishReply['queues'] {
+    const { table } = this.#term.state
+    if (this.#queues.revision !== table.revision) {
+      const patterns = new PatternTrie<Consumer[]>()
+      const queues = table.consumers.values().filter(({ queue }) => queue !== '')
+      for (const [pattern, consumers] of Map.groupBy(queues, (one) => one.pattern)) patterns.set(pattern, consumers)
+      this.#queues = { revision: table.revision, patterns }
+    }
+    const topics = new Set(offered.map(({ topic }) => topic))
+    const consumers = new Set([...topics].flatMap((topic) => this.#queues.patterns.match(topic, []).flat()))
+    return [...consumers].filter(({ start }) => start < first).map(({ queue, pattern }) => [queue, pattern])
+  }
+}
+
+function batchOf(publications: readonly Offered[]): Uint8Array {
+  const batch = new BatchWriter({ compact: true })
+  for (const { topic, bytes } of publications) batch.add(topic, bytes)
+  return batch.finish()
+}
+
+/** It leaves out the peer ID, which changes with each start. Other data under the same id is another publication. */
+function fingerprintOf(topic: string, message: WireMessage): string {
+  const names = Buffer.from(JSON.stringify([agentOf(message.source), topic, message.type, message.id]))
+  return digestOf(Buffer.concat([names, message.outgoing().data])).toString('latin1')
+}

@@ -1,0 +1,100 @@
+/** Reads a queue group's publications from the log, and commits which of them are finished. */
+
+import type { Gap, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import { type Selector, selectorOf } from '../core/topic-log.ts'
+import type { Consumer } from '../core/topic-table.ts'
+import type { Term } from './types.ts'
+
+const READ = { messages: 1_024, bytes: 2 ** 20 }
+/** Bounds the reports of publications that have not been read again yet. */
+const MAX_EARLY = 65_536
+
+export interface WindowRead {
+  readonly publications: readonly StoredPublication[]
+  readonly gap: Gap | undefined
+}
+
+/**
+ * It begins with the publications that an earlier dispatcher left unfinished.
+ *
+ * Invariant: after the next `commit`, the consumer's `open` equals `#unfinished`, and its `read` equals `#read`.
+ */
+export class QueueWindow {
+  readonly #term: Term
+  readonly #key: string
+  readonly #wants: Selector
+  readonly #unfinished: Set<number>
+  /** The unfinished publications that must be read again, the oldest last. */
+  readonly #reread: number[]
+  /** Publications above `#read` that members have finished for an earlier dispatcher. */
+  readonly #early = new Set<number>()
+  readonly #opened = new Set<number>()
+  #closed: number[] = []
+  #read: number
+  #committedRead: number
+  #committed: Promise<unknown> = Promise.resolve()
+  /** Whether a publication has been finished since the last commit. */
+  hasProgress = false
+
+  constructor(term: Term, { key, pattern, queue, read, open }: Consumer) {
+    this.#term = term
+    this.#key = key
+    this.#wants = selectorOf(pattern, queue)
+    this.#unfinished = new Set(open)
+    this.#reread = [...open].sort((a, b) => b - a)
+    this.#read = this.#committedRead = read
+  }
+
+  get hasMore(): boolean {
+    return this.#reread.length > 0 || this.#read < this.#term.state.table.log.head
+  }
+
+  /** Call it one at a time. Rejects with `ERR_STORAGE`. */
+  async next(): Promise<WindowRead> {
+    const { state } = this.#term
+    if (this.#reread.length > 0) return this.#readAgain()
+    const { after, gap } = state.table.log.skipEvicted(this.#read, this.#wants)
+    const read = await state.read(after, this.#wants, READ)
+    const publications = read.publications.filter(({ sequence }) => !this.#early.delete(sequence))
+    for (const { sequence } of publications) {
+      this.#unfinished.add(sequence)
+      this.#opened.add(sequence)
+    }
+    this.#read = read.to
+    this.hasProgress ||= gap !== undefined || publications.length < read.publications.length
+    return { publications, gap }
+  }
+
+  async #readAgain(): Promise<WindowRead> {
+    const { state } = this.#term
+    const start = state.table.log.first - 1
+    const oldest = this.#reread.at(-1)!
+    const read = oldest <= start ? { to: start, publications: [] } : await state.read(oldest - 1, this.#wants, READ)
+    const due = new Set<number>()
+    while (this.#reread.length > 0 && this.#reread.at(-1)! <= read.to) due.add(this.#reread.pop()!)
+    const publications = read.publications.filter(
+      ({ sequence }) => due.delete(sequence) && this.#unfinished.has(sequence)
+    )
+    const evicted = [...due].filter((sequence) => this.finish(sequence))
+    return { publications, gap: evicted.length === 0 ? undefined : { reason: 'evicted', messages: evicted.length } }
+  }
+
+  /** Returns whether the publication was unfinished. */
+  finish(sequence: number): boolean {
+    if (sequence > this.#read && this.#early.size < MAX_EARLY) this.#early.add(sequence)
+    if (!this.#unfinished.delete(sequence)) return false
+    if (!this.#opened.delete(sequence)) this.#closed.push(sequence)
+    return (this.hasProgress = true)
+  }
+
+  /** Resolves once everything that was finished so far is committed. */
+  commit(): Promise<unknown> {
+    if (!this.hasProgress && this.#read === this.#committedRead) return this.#committed
+    const progress = { consumer: this.#key, read: this.#read, opened: [...this.#opened], closed: this.#closed }
+    this.#opened.clear()
+    this.#closed = []
+    this.#committedRead = this.#read
+    this.hasProgress = false
+    return (this.#committed = this.#term.commit({ kind: 'progress', ...progress }))
+  }
+}

@@ -1,0 +1,285 @@
+/** Dispatches the replicated publications of one queue group, with the state machine that a publisher uses. */
+
+import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
+import type { QueueAssignment } from '../../../../protocols/publish-subscribe/messages.ts'
+import { decodeReport } from '../../../../protocols/publish-subscribe/queue-codec.ts'
+import { encodePublications } from '../../../../protocols/replicated-topics/call-codec.ts'
+import { POLL_MS } from '../../../../protocols/replicated-topics/constants.ts'
+import type {
+  Call,
+  Gap,
+  MemberReport,
+  PulledAssignment,
+  PullReply,
+  StoredPublication
+} from '../../../../protocols/replicated-topics/messages.ts'
+import { waitingEvent } from '../../common/incident-reporter.ts'
+import { randomId } from '../../common/random-id.ts'
+import type { Job } from '../../core/queue-backlog.ts'
+import { memberKey, type QueueDropReason, type QueueFailure, QueueGroup } from '../../core/queue-group.ts'
+import { poisonedEvent } from '../../queue/queue-letters.ts'
+import type { Consumer } from '../core/topic-table.ts'
+import { HeldCalls } from './held-calls.ts'
+import { QueueWindow } from './queue-window.ts'
+import type { Term } from './types.ts'
+
+/** What waits for a member's next `pull`. */
+interface Outbox {
+  readonly acknowledges: boolean
+  assignments: PulledAssignment[]
+  /** It is repeated until a `pull` confirms its serial number. */
+  last: PullReply | undefined
+  serial: number
+  /** Counts the member's calls. Only the latest takes the assignments. */
+  calls: number
+}
+
+/** More is read from the log while fewer publications and bytes than this wait. */
+const LOW_MESSAGES = 512
+const LOW_BYTES = 8 * 2 ** 20
+/** How often a position that only other topics have moved is committed, and a failed read is repeated. */
+const IDLE_COMMIT_MS = 5_000
+const READ_RETRY_MS = 1_000
+
+/**
+ * Members keep working across a change of leader. They tell the new dispatcher what they hold, and it assigns nothing
+ * before all have done so or have lost their lease.
+ */
+export class SharedQueue {
+  readonly session: number
+  readonly #term: Term
+  readonly #consumer: Consumer
+  readonly #isSettled: () => boolean
+  readonly #window: QueueWindow
+  readonly #group: QueueGroup
+  /** The interest is a member's key. */
+  readonly #pulls: HeldCalls<string>
+  readonly #outboxes = new Map<string, Outbox>()
+  /** The group's jobs, by their bytes. */
+  readonly #jobs = new Map<Uint8Array, StoredPublication>()
+  /** What each member has from earlier dispatchers, and those of these publications that have been read. */
+  readonly #held = new Map<string, ReadonlySet<number>>()
+  readonly #withheld = new Map<number, StoredPublication>()
+  readonly #drops = new Map<QueueDropReason, number>()
+  #gap: Gap | undefined
+  #bytes = 0
+  #serial = 0
+  /** Monotonic ms. */
+  #activeAt: number
+  #commitAt = 0
+  #readAt = 0
+  #filling = false
+  #scheduled = false
+  #stopped = false
+
+  /** `isSettled` tells whether all members of earlier leaders have reported. */
+  constructor(term: Term, consumer: Consumer, isSettled: () => boolean) {
+    const { queue } = consumer
+    this.#term = term
+    this.#consumer = consumer
+    this.#isSettled = isSettled
+    this.session = randomId(term.rng) + 1
+    this.#window = new QueueWindow(term, consumer)
+    this.#pulls = new HeldCalls(term.clock)
+    this.#activeAt = term.clock.monotonic()
+    this.#group = new QueueGroup(term.limits.queue, {
+      serial: () => ++this.#serial,
+      send: (peer, assignment) => this.#send(memberKey(peer, assignment.member), assignment),
+      writable: () => true,
+      isolated: () => false,
+      dropped: (job, reason) => this.#dropped(job, reason),
+      gaveUp: (job, code) => void this.#gaveUp(job, code),
+      stalled: (reason, messages) => {
+        if (reason === 'no-progress') term.emit(waitingEvent(queue, reason, messages))
+      },
+      ejected: (peer, duration) => term.emit({ kind: 'queue-member-ejected', queue, peer, duration }),
+      vacanciesChanged: () => {}
+    })
+  }
+
+  /** It must be stopped by then, or `QueueGroup` would drop the backlog of a group without members. */
+  get isAbandoned(): boolean {
+    const { clock, limits } = this.#term
+    return this.#outboxes.size === 0 && clock.monotonic() - this.#activeAt >= limits.queue.retention / 2
+  }
+
+  async pull(peer: string, call: Extract<Call, { op: 'pull' }>): Promise<PullReply> {
+    const member = memberKey(peer, call.member)
+    const outbox = this.#outboxes.get(member) ?? this.#join(peer, call)
+    const isCurrent = call.session === this.session
+    if (outbox.last !== undefined && (!isCurrent || call.serial < outbox.last.serial)) return outbox.last
+    outbox.last = undefined
+    const turn = ++outbox.calls
+    if (isCurrent && outbox.assignments.length === 0 && !this.#hasGapFor(outbox))
+      await this.#pulls.hold(POLL_MS, member)
+    this.#term.checkLeading()
+    const reply = { session: this.session, run: this.#term.state.table.log.run }
+    if (turn !== outbox.calls || this.#outboxes.get(member) !== outbox)
+      return { ...reply, serial: call.serial, assignments: [] }
+    const gap = this.#hasGapFor(outbox) ? this.#gap : undefined
+    if (gap !== undefined) this.#gap = undefined
+    return (outbox.last = { ...reply, serial: ++outbox.serial, assignments: outbox.assignments.splice(0), gap })
+  }
+
+  #hasGapFor({ acknowledges }: Outbox): boolean {
+    return acknowledges && this.#gap !== undefined
+  }
+
+  #join(peer: string, { member, acknowledges, serial }: Extract<Call, { op: 'pull' }>): Outbox {
+    const { pattern, queue } = this.#consumer
+    const outbox: Outbox = { acknowledges, assignments: [], last: undefined, serial, calls: 0 }
+    const delivery = acknowledges ? 'at-least-once' : 'at-most-once'
+    this.#outboxes.set(memberKey(peer, member), outbox)
+    this.#group.join({ peer, member, pattern, queue, delivery }, this.#term.clock.monotonic())
+    this.#schedule()
+    return outbox
+  }
+
+  /** A member that has closed has reported all that it got, so its other assignments never arrived. */
+  leave(member: string, hasCrashed: boolean): void {
+    const now = this.#term.clock.monotonic()
+    this.#activeAt = now
+    this.#group.leave(member, hasCrashed, now)
+    if (!hasCrashed) this.#group.recall(member, now)
+    this.#outboxes.delete(member)
+    this.#pulls.wake((waiting) => waiting === member)
+    this.#setHeld(member, [])
+    this.#schedule()
+  }
+
+  async report(peer: string, id: number, { session, reports, held, done }: MemberReport): Promise<void> {
+    const { state, clock } = this.#term
+    const { log } = state.table
+    const decoded = session === this.session ? reports.map(decodeReport) : []
+    for (const report of decoded) this.#group.report(peer, { ...report, member: id }, clock.monotonic())
+    for (const { after: sequence } of done.filter((one) => log.continues(one))) {
+      this.#window.finish(sequence)
+      this.#withheld.delete(sequence)
+    }
+    const member = memberKey(peer, id)
+    const sequences = held.filter((one) => log.continues(one)).map(({ after }) => after)
+    if (session === this.session && this.#consumer.members.has(member)) this.#setHeld(member, sequences)
+    this.#schedule()
+    if (done.length > 0) await this.#window.commit()
+  }
+
+  #setHeld(member: string, sequences: readonly number[]): void {
+    if (sequences.length > 0) this.#held.set(member, new Set(sequences))
+    else this.#held.delete(member)
+    for (const [sequence, publication] of this.#withheld) {
+      if (this.#isHeld(sequence)) continue
+      this.#withheld.delete(sequence)
+      this.#push(publication)
+    }
+  }
+
+  #isHeld(sequence: number): boolean {
+    return this.#held.size > 0 && this.#held.values().some((sequences) => sequences.has(sequence))
+  }
+
+  /** Reads more of the log if the backlog is short. */
+  fill(): void {
+    const { waiting } = this.#group
+    const hasRoom = waiting === 0 || (waiting < LOW_MESSAGES && this.#bytes < LOW_BYTES)
+    if (this.#filling || this.#stopped || this.#outboxes.size === 0 || !hasRoom || !this.#window.hasMore) return
+    if (this.#isSettled() && this.#term.clock.monotonic() >= this.#readAt) void this.#read()
+  }
+
+  async #read(): Promise<void> {
+    const { clock, emit } = this.#term
+    this.#filling = true
+    try {
+      const { publications, gap } = await this.#window.next()
+      if (this.#stopped) return
+      if (gap !== undefined) this.#missed(gap)
+      for (const publication of publications) {
+        // A view would keep its whole page in memory.
+        const own = { ...publication, bytes: new Uint8Array(publication.bytes) }
+        if (this.#isHeld(own.sequence)) this.#withheld.set(own.sequence, own)
+        else this.#push(own)
+      }
+      this.#readAt = 0
+      this.#schedule()
+    } catch (error) {
+      const { code, message } = toRemoteShape(error)
+      if (this.#readAt === 0) emit({ kind: 'replicated-log-unreadable', code, message })
+      this.#readAt = clock.monotonic() + READ_RETRY_MS
+    } finally {
+      this.#filling = false
+    }
+  }
+
+  #missed({ reason, messages }: Gap): void {
+    this.#gap = { reason, messages: messages + (this.#gap?.messages ?? 0) }
+    this.#term.emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason: 'evicted', messages })
+    this.#pulls.wake()
+  }
+
+  #push(publication: StoredPublication): void {
+    const { topic, bytes } = publication
+    this.#jobs.set(bytes, publication)
+    this.#bytes += bytes.length
+    this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes))
+  }
+
+  #finish(bytes: Uint8Array): void {
+    const publication = this.#jobs.get(bytes)
+    if (publication === undefined || this.#stopped) return
+    this.#jobs.delete(bytes)
+    this.#bytes -= bytes.length
+    this.#window.finish(publication.sequence)
+  }
+
+  /** A publication that every member has declined is no loss. */
+  #dropped({ bytes, declined }: Job, reason: QueueDropReason): void {
+    if (reason !== 'no-members' || declined === undefined) this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
+    this.#finish(bytes)
+  }
+
+  /** The publication stays unfinished until its dead letter is stored. */
+  async #gaveUp({ topic, bytes, charges }: Job, code: QueueFailure): Promise<void> {
+    const { codec, emit, deadLetter } = this.#term
+    const { queue } = this.#consumer
+    const event = poisonedEvent(queue, topic, codec.header(bytes, this.#jobs.get(bytes)!.publisher).id, charges!, code)
+    emit(event)
+    await deadLetter(queue, bytes, new MeshError(code, event.message), event.crashes)
+    this.#finish(bytes)
+  }
+
+  #send(member: string, { round, mode, messages }: Omit<QueueAssignment, 'session'>): void {
+    const tags = messages.flatMap(({ tag, redelivered }) => [tag, Number(redelivered)])
+    const publications = encodePublications(messages.map(({ bytes }) => this.#jobs.get(bytes)!))
+    this.#outboxes.get(member)?.assignments.push({ round, mode, tags, publications })
+    this.#pulls.wake((waiting) => waiting === member)
+  }
+
+  #schedule(): void {
+    if (this.#scheduled) return
+    this.#scheduled = true
+    this.#term.clock.endOfTurn(() => {
+      this.#scheduled = false
+      if (this.#stopped) return
+      this.#group.dispatch(this.#term.clock.monotonic())
+      this.fill()
+    })
+  }
+
+  tick(): void {
+    const { clock, emit } = this.#term
+    const now = clock.monotonic()
+    this.#group.tick(now)
+    this.#schedule()
+    for (const [reason, messages] of this.#drops)
+      emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason, messages })
+    this.#drops.clear()
+    if (!this.#window.hasProgress && now < this.#commitAt) return
+    this.#commitAt = now + IDLE_COMMIT_MS
+    this.#window.commit().catch(() => {})
+  }
+
+  /** The unfinished publications stay in the log. */
+  stop(): void {
+    this.#stopped = true
+    this.#pulls.stop()
+  }
+}

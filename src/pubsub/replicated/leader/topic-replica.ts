@@ -1,0 +1,166 @@
+/** This node's member of the topics group, and the periods in which it leads. */
+
+import { MeshError } from '../../../../protocols/errors.ts'
+import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.ts'
+import { encodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
+import type { Call, Section, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
+import { validatePattern } from '../../../base/core/topic.ts'
+import type { Timer } from '../../../base/ports.ts'
+import { type Leader, PagedReplica, type PagedReplicaComponents } from '../../../consensus/paged/paged-replica.ts'
+import { Proposer, type ProposerComponents } from '../../../consensus/paged/proposer.ts'
+import type { Replica } from '../../../consensus/replica/replica.ts'
+import { randomId } from '../../common/random-id.ts'
+import { Consumers } from './consumers.ts'
+import { Intake } from './intake.ts'
+import { LogReads } from './log-reads.ts'
+import { TopicState } from './topic-state.ts'
+import type { LeaderComponents, Term } from './types.ts'
+
+const TICK_MS = 250
+/** Publications are evicted with other commands. An idle leader does it at most this often. */
+const EVICTION_MS = 1_000
+
+export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, Leadership> {
+  constructor(components: LeaderComponents, member: PagedReplicaComponents) {
+    super(
+      {
+        subject: TOPIC_CALLS.subject,
+        createState: (parts) => new TopicState(parts),
+        createProposer: (parts) => new TopicProposer(randomId(components.rng) + 1, components.limits.retention, parts),
+        lead: (replica, state, proposer) => new Leadership(components, replica, state, proposer)
+      },
+      member
+    )
+  }
+}
+
+class TopicProposer extends Proposer<Section> {
+  readonly #run: number
+  readonly #retention: TopicRetention
+
+  constructor(run: number, retention: TopicRetention, components: ProposerComponents) {
+    super(components)
+    this.#run = run
+    this.#retention = retention
+  }
+
+  commit(section: Section): Promise<unknown> {
+    this.addSection(section, 0, sizeOf(section))
+    return this.committed
+  }
+
+  protected encode(time: number, sections: readonly Section[], size: number): Uint8Array {
+    return encodeCommand({ time, run: this.#run, retention: this.#retention, sections }, size)
+  }
+}
+
+/** An estimate. */
+function sizeOf(section: Section): number {
+  if (section.kind === 'batch')
+    return section.batch.length + 64 * section.spans.length + 20 * section.fingerprints.length
+  if (section.kind === 'progress') return 256 + 2 * (section.opened.length + section.closed.length)
+  const changes = section.kind === 'save' ? section.changes : []
+  return changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 256)
+}
+
+/** It begins once the leader's first command is applied, so the table has all that earlier leaders committed. */
+class Leadership implements Leader<Call> {
+  readonly consumers: Consumers
+  readonly #term: Term
+  readonly #proposer: TopicProposer
+  readonly #intake: Intake
+  readonly #reads: LogReads
+  #timer: Timer | undefined
+  /** Monotonic ms. */
+  #evictAt = 0
+  #stopped = false
+
+  constructor(components: LeaderComponents, replica: Replica, state: TopicState, proposer: TopicProposer) {
+    const checkLeading = (): void => {
+      if (this.#stopped) throw new MeshError('ERR_NOT_LEADER', 'This node no longer leads the replicated topics.')
+    }
+    const term: Term = (this.#term = {
+      ...components,
+      state,
+      checkLeading,
+      commit: (section) => proposer.commit(section),
+      confirm: async () => {
+        await replica.reached(await replica.readIndex())
+        checkLeading()
+      },
+      checkReader: (peer, pattern) => {
+        validatePattern(pattern)
+        if (components.admission.reads(peer, pattern)) return
+        throw new MeshError(
+          'ERR_FORBIDDEN',
+          `The voters' access rules do not allow ${peer} to subscribe to "${pattern}".`
+        )
+      }
+    })
+    this.#proposer = proposer
+    this.#intake = new Intake(term)
+    this.#reads = new LogReads(term)
+    this.consumers = new Consumers(term)
+    state.table.onStored = (batches) => {
+      this.#reads.stored(batches)
+      // The page is added after the table has changed.
+      queueMicrotask(() => this.consumers.stored())
+    }
+    this.#tick()
+  }
+
+  async serve(peer: string, call: Call, body: Uint8Array, isWanted: () => boolean): Promise<unknown> {
+    if ((call.op === 'publish' || call.op === 'save') && this.#proposer.full)
+      throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated topics has too many uncommitted changes.')
+    switch (call.op) {
+      case 'publish':
+        return this.#intake.publish({ publisher: peer, session: call.session, serial: call.serial }, body)
+      case 'replay':
+        if (!this.#term.isMember(peer))
+          throw new MeshError('ERR_FORBIDDEN', `${peer} is not a member of the control plane.`)
+        return this.#intake.publish(
+          { publisher: call.publisher, session: call.session, serial: 1, queue: call.queue },
+          body
+        )
+      case 'locate':
+        return this.#reads.locate(call)
+      case 'fetch':
+        return this.#reads.fetch(peer, call)
+      case 'watch':
+        return this.#reads.watch(peer, body)
+      case 'hold':
+        return this.consumers.hold(peer, call, isWanted)
+      case 'save':
+        return this.consumers.save(peer, call, body)
+      case 'pull':
+        return this.consumers.pull(peer, call, isWanted)
+      case 'report':
+        return this.consumers.report(peer, call, body)
+      case 'release':
+        return this.consumers.release(peer, call)
+      default:
+        throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
+    }
+  }
+
+  /** Replicas never read their clocks, so a command must tell them that a publication is old enough. */
+  #tick(): void {
+    const { clock, state, limits } = this.#term
+    this.consumers.tick()
+    if (clock.monotonic() >= this.#evictAt && clock.now() - state.table.log.oldestTime >= limits.retention.age) {
+      this.#evictAt = clock.monotonic() + EVICTION_MS
+      this.#proposer.tick().catch(() => {})
+    }
+    this.#timer = clock.after(TICK_MS, () => this.#tick())
+  }
+
+  stop(): void {
+    const { table, pages } = this.#term.state
+    this.#stopped = true
+    this.#timer?.cancel()
+    table.onStored = undefined
+    pages.clearCache()
+    this.#reads.stop()
+    this.consumers.stop()
+  }
+}

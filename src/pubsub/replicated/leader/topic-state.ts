@@ -1,0 +1,119 @@
+/** The state machine of the topics group, as Raft sees it. */
+
+import { EMPTY } from '../../../../protocols/paged-groups/fields.ts'
+import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
+import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.ts'
+import { decodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
+import type { BatchSection, Command, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import type { PageFormat } from '../../../consensus/paged/page-store.ts'
+import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
+import type { FetchCapacity } from '../../core/log-reader.ts'
+import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
+import { TopicTable } from '../core/topic-table.ts'
+import { decodeTable, encodeTable } from './table-snapshot.ts'
+
+/** The estimated memory of a decoded section. */
+const SECTION_BYTES = 512
+
+/** One read looks at this many batches, and reads this many pages from disk, so that no reader holds up the others. */
+const MAX_SCANNED = 65_536
+const MAX_READ = 256
+
+const FORMAT: PageFormat<Command> = {
+  prefix: 'topics/page/',
+  subject: TOPIC_CALLS.subject,
+  decode: decodeCommand,
+  overhead: ({ sections }) => SECTION_BYTES * (sections.length + 1)
+}
+
+/** The wanted publications up to `to`. Their bytes may be views of a page. */
+export interface ReadResult {
+  readonly to: number
+  readonly publications: StoredPublication[]
+}
+
+/** Applies commands to the topic table, and reads publications from their pages. */
+export class TopicState extends PagedState<Command> {
+  /** Replaced by `restore`. */
+  table = new TopicTable()
+
+  constructor(components: PagedStateComponents) {
+    super(FORMAT, components)
+    this.table.log.onReleased = this.#release
+  }
+
+  readonly #release = (page: number): void => this.pages.release(page)
+
+  protected execute(command: Command, index: number): Uint8Array {
+    this.table.apply(command, index)
+    return EMPTY
+  }
+
+  protected needs(page: number): boolean {
+    return this.table.log.hasPage(page)
+  }
+
+  protected neededPages(): Iterable<number> {
+    return this.table.log.batchesAfter(0).map(({ page }) => page)
+  }
+
+  protected readsSoon(): boolean {
+    return false
+  }
+
+  protected encodeSnapshot(fragments: readonly Uint8Array[]): Uint8Array {
+    return encodeTable({ table: this.table, fragments })
+  }
+
+  protected loadSnapshot(bytes: Uint8Array): readonly Uint8Array[] {
+    const { table, fragments } = decodeTable(bytes)
+    table.log.onReleased = this.#release
+    this.table = table
+    return fragments
+  }
+
+  /**
+   * Reads from `after`, which must not be evicted. It stops early at a batch that is evicted meanwhile. Rejects with
+   * `ERR_STORAGE` if no reachable member has the first page.
+   */
+  async read(after: number, wants: Selector, limit: FetchCapacity): Promise<ReadResult> {
+    const { log } = this.table
+    const { batches, end } = this.#select(after, wants, limit)
+    const publications: StoredPublication[] = []
+    let bytes = 0
+    for (const { page, item, first, time, spans } of batches) {
+      let command = this.pages.peek(page)
+      try {
+        command ??= await this.pages.read(page)
+      } catch (error) {
+        if (publications.length === 0 && first >= log.first) throw error
+        return { to: Math.max(after, first - 1), publications }
+      }
+      const { publisher, batch } = command.sections[item] as BatchSection
+      const isFull = (): boolean => publications.length >= limit.messages || bytes >= limit.bytes
+      let sequence = first - 1
+      readBatch(batch, (topic, message) => {
+        if (++sequence <= after || isFull() || !(spans.length === 1 || wants(topic))) return
+        publications.push({ sequence, time, publisher, topic, bytes: message })
+        bytes += message.length
+      })
+      if (isFull()) return { to: publications.at(-1)!.sequence, publications }
+    }
+    return { to: end, publications }
+  }
+
+  /** Returns the next batches with wanted publications, and the sequence number up to which there are no others. */
+  #select(after: number, wants: Selector, limit: FetchCapacity): { batches: StoredBatch[]; end: number } {
+    const batches: StoredBatch[] = []
+    let [end, scanned, size] = [after, 0, 0]
+    for (const batch of this.table.log.batchesAfter(after)) {
+      end = batch.first + batch.count - 1
+      if (hasWanted(batch, after, wants)) {
+        batches.push(batch)
+        size += batch.size
+      }
+      if (++scanned >= MAX_SCANNED || batches.length >= MAX_READ || size >= 4 * limit.bytes) break
+    }
+    return { batches, end }
+  }
+}

@@ -1,0 +1,42 @@
+/** What the parts of the topics group's leader share. */
+
+import type { MeshError } from '../../../../protocols/errors.ts'
+import type { Section, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Clock, RandomSource } from '../../../base/ports.ts'
+import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
+import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
+import type { QueueGroupLimits } from '../../core/queue-group.ts'
+import type { TopicState } from './topic-state.ts'
+
+/** The parts of the node that a leader uses. */
+export interface LeaderComponents {
+  readonly clock: Clock
+  readonly rng: RandomSource
+  readonly codec: MessageCodec
+  readonly admission: TopicAuthorizer
+  readonly limits: {
+    readonly messageBytes: number
+    readonly queue: QueueGroupLimits
+    readonly retention: TopicRetention
+  }
+  /** Whether the membership view knows that the peer is not running. */
+  isGone(peer: string): boolean
+  /** Whether the peer belongs to the control plane. */
+  isMember(peer: string): boolean
+  emit(event: PubSubEvent): void
+  /** Stores a publication that a queue group gave up on. Never rejects. */
+  deadLetter(queue: string, bytes: Uint8Array, error: MeshError, attempts: number): Promise<void>
+}
+
+/** The parts that belong to one leadership. */
+export interface Term extends LeaderComponents {
+  readonly state: TopicState
+  /** Resolves once the section is applied. */
+  commit(section: Section): Promise<unknown>
+  /** Resolves once a majority has confirmed that this node still leads. */
+  confirm(): Promise<void>
+  /** Throws `ERR_NOT_LEADER` once the leadership has ended. */
+  checkLeading(): void
+  /** Throws `ERR_INVALID_TOPIC` or `ERR_FORBIDDEN`. */
+  checkReader(peer: string, pattern: string): void
+}

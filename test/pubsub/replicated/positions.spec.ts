@@ -1,0 +1,102 @@
+import assert from 'node:assert/strict'
+import { NAMED, range, topicsMesh } from './kit.ts'
+
+describe("subscriptions with durable: 'replicated'", () => {
+  it('finish their message at a graceful stop, and resume on another host with no repeat', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const first = await kit.subscribe(4, NAMED, () => kit.mesh.sleep(300))
+    await kit.publish(range(0, 10))
+    await kit.until(() => first.got.length === 4)
+    await kit.mesh.nodes[4]!.stop()
+    await kit.shop.publish('orders.eu', 'not replicated')
+    const second = await kit.subscribe(5, NAMED)
+    await kit.until(() => second.got.length === 7)
+    assert.deepEqual(first.got, range(0, 4))
+    assert.deepEqual(second.got.filter(Number.isInteger), range(4, 10))
+    assert.deepEqual([first.errors, second.errors, kit.kinds('subscription-standby')], [[], [], []])
+  })
+
+  it('wait during a rolling deployment, and take over when the old process closes', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const first = await kit.subscribe(4, NAMED)
+    const second = await kit.subscribe(5, NAMED)
+    await kit.publish([0, 1])
+    await kit.mesh.advance(15_000)
+    await assert.rejects((await kit.subscribe(5, NAMED)).subscription.unsubscribe(), { code: 'ERR_ALREADY_REGISTERED' })
+    await first.subscription.close()
+    await kit.publish([2])
+    await kit.until(() => second.got.length > 0, 500)
+    assert.deepEqual([first.got, second.got], [[0, 1], [2]])
+    assert.deepEqual(
+      kit.kinds('subscription-standby').map(({ released }) => released),
+      [false, false, true]
+    )
+  })
+
+  it('take over from a crashed process, and repeat only what it had not saved', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const first = await kit.subscribe(4, NAMED, ({ data }) => (data === 2 ? new Promise(() => {}) : undefined))
+    await kit.publish(range(0, 4))
+    await kit.mesh.advance(1_000)
+    kit.mesh.crash(4, { silent: true })
+    kit.mesh.crash(await kit.leader())
+    const second = await kit.subscribe(5, NAMED)
+    await kit.until(() => second.got.length === 2, 20_000)
+    assert.deepEqual(
+      [first.got, second.got],
+      [
+        [0, 1, 2],
+        [2, 3]
+      ]
+    )
+  })
+
+  it('continue after a pause, unless another process has taken over', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const { mesh } = kit
+    const pause = async (): Promise<void> => {
+      mesh.pause(4)
+      await mesh.advance(15_000)
+      mesh.resume(4)
+    }
+    const first = await kit.subscribe(4, NAMED)
+    await pause()
+    await kit.publish([0])
+    await kit.until(() => first.got.length === 1)
+    const second = await kit.subscribe(5, NAMED)
+    await mesh.advance(500)
+    await pause()
+    await kit.until(() => first.errors.length > 0)
+    await kit.publish([1])
+    await kit.until(() => second.got.length === 1)
+    assert.deepEqual([first.errors[0]!.code, first.got, second.got], ['ERR_FENCED', [0], [1]])
+  })
+
+  it('keep their pattern until they are deleted', async () => {
+    await using kit = await topicsMesh()
+    const { subscription } = await kit.subscribe(4, NAMED)
+    await subscription.close()
+    await assert.rejects(kit.subscribe(4, NAMED, undefined, 'other'), { code: 'ERR_CONFIG', message: /"orders\.>"/ })
+    await kit.publish([0])
+    await subscription.unsubscribe()
+    const fresh = await kit.subscribe(4, NAMED)
+    await kit.publish([1])
+    await kit.until(() => fresh.got.length > 0)
+    assert.deepEqual(fresh.got, [1])
+  })
+
+  it('say so if their position cannot be saved, and do not hold up a stop', async () => {
+    await using kit = await topicsMesh()
+    const gate = Promise.withResolvers<void>()
+    const reader = await kit.subscribe(4, NAMED, () => gate.promise)
+    await kit.publish([0])
+    await kit.until(() => reader.got.length === 1)
+    for (const i of [0, 1]) kit.mesh.crash(i)
+    gate.resolve()
+    await kit.mesh.advance(10)
+    await assert.rejects(reader.subscription.close(), { code: 'ERR_NO_QUORUM', message: /was not saved/ })
+    const start = kit.mesh.now
+    await kit.mesh.nodes[4]!.stop()
+    assert.ok(kit.mesh.now - start < 5_000)
+  })
+})

@@ -1,0 +1,120 @@
+import assert from 'node:assert/strict'
+import { collect } from '../../jobs/kit.ts'
+import { gaps, range, SHARED, sorted, topicsMesh } from './kit.ts'
+
+describe('queue groups on replicated publications', () => {
+  it('share one position, which outlasts all members and the publisher', async () => {
+    await using kit = await topicsMesh({ others: 3 })
+    const work = () => kit.mesh.sleep(50)
+    await (await kit.subscribe(4, SHARED)).subscription.close()
+    await kit.publish(range(0, 60))
+    await kit.mesh.nodes[3]!.stop()
+    const backlog = kit.mesh.nodes[await kit.leader()]!.metrics().find(
+      ({ name }) => name === 'phoenix_queue_backlog_messages'
+    )
+    assert.deepEqual(backlog?.values, [{ labels: { queue: 'workers' }, value: 60 }])
+    const members = [await kit.subscribe(4, SHARED, work), await kit.subscribe(5, SHARED, work)]
+    await kit.until(() => members[0]!.got.length >= 10)
+    await Promise.all([4, 5].map((i) => kit.mesh.nodes[i]!.stop()))
+    members.push(await kit.subscribe(6, SHARED, work))
+    await kit.mesh.advance(5_000)
+    assert.deepEqual(sorted(members.flatMap(({ got }) => got)), range(0, 60))
+    assert.ok(members.every(({ got }) => got.length >= 5))
+    assert.deepEqual(kit.kinds('queue-dropped'), [])
+  })
+
+  it('start a new group in the past with from', async () => {
+    await using kit = await topicsMesh()
+    await kit.publish([0, 1])
+    kit.mesh.crash(3)
+    const member = await kit.subscribe(4, { queue: 'late', from: 'start' })
+    await kit.until(() => member.got.length === 2)
+    assert.deepEqual(member.got, [0, 1])
+  })
+
+  it('also get ordinary publications', async () => {
+    await using kit = await topicsMesh()
+    const member = await kit.subscribe(4, SHARED)
+    await kit.shop.publish('orders.eu', 0)
+    await kit.publish([1])
+    await kit.mesh.advance(500)
+    assert.deepEqual(sorted(member.got), [0, 1])
+  })
+
+  for (const how of ['stops', 'crashes'] as const) {
+    it(`repeat no running message when the leader ${how}`, async () => {
+      await using kit = await topicsMesh({ others: 3 })
+      const members = []
+      for (const i of [4, 5, 6])
+        members.push(await kit.subscribe(i, SHARED, ({ data }) => kit.mesh.sleep(data === 0 ? 30_000 : 700)))
+      await kit.publish(range(0, 30))
+      for (const _ of range(0, 2)) {
+        await kit.mesh.advance(1_000)
+        const leader = await kit.leader()
+        if (how === 'stops') await kit.mesh.nodes[leader]!.stop()
+        else kit.mesh.crash(leader)
+        await kit.mesh.advance(3_000)
+        await kit.mesh.restart(leader)
+      }
+      await kit.mesh.advance(35_000)
+      assert.deepEqual(sorted(members.flatMap(({ got }) => got)), range(0, 30))
+    })
+  }
+
+  it("give a crashed member's message to another, also if the leader fails with it", async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const stuck = await kit.subscribe(4, SHARED, () => new Promise(() => {}))
+    await kit.publish([0])
+    await kit.until(() => stuck.got.length === 1)
+    const other = await kit.subscribe(5, SHARED)
+    kit.mesh.crash(4)
+    kit.mesh.crash(await kit.leader())
+    await kit.until(() => other.got.length === 1, 20_000)
+  })
+
+  it('work around a broken member, and keep a poison message as a dead letter that can be replayed', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const done: number[] = []
+    let isFixed = false
+    await kit.subscribe(4, SHARED, () => assert.fail('broken'))
+    await kit.subscribe(5, SHARED, async ({ data }) => {
+      await kit.mesh.sleep(10)
+      assert.ok(data !== 13 || isFixed)
+      done.push(data)
+    })
+    const bystander = await kit.subscribe(5, { from: 'now' })
+    await kit.publish(range(0, 100))
+    kit.mesh.crash(3)
+    await kit.until(() => done.length === 99 && kit.kinds('queue-poisoned').length > 0)
+    await kit.mesh.advance(500)
+    const { deadLetters } = kit.mesh.nodes[await kit.leader()]!
+    const letters = await collect(deadLetters.list())
+    assert.equal(letters.length, 1)
+    isFixed = true
+    await deadLetters.replay(letters[0]!.id)
+    await kit.until(() => done.length === 100)
+    await kit.mesh.advance(500)
+    assert.deepEqual([sorted(done), bystander.got], [range(0, 100), range(0, 100)])
+  })
+
+  it('tell one member about publications that were evicted unread', async () => {
+    await using kit = await topicsMesh({ limits: { topicBytes: 10_000 } })
+    await (await kit.subscribe(4, SHARED)).subscription.close()
+    for (const n of range(0, 10)) await kit.publish([n])
+    const member = await kit.subscribe(4, SHARED)
+    await kit.until(() => member.got.includes(9) && member.errors.length > 0)
+    assert.deepEqual(member.got, [7, 8, 9])
+    assert.deepEqual(gaps(member.errors), [['ERR_GAP', 'evicted', 7]])
+  })
+
+  it('are deleted by the last member that unsubscribes, and keep their pattern until then', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const [first, second] = [await kit.subscribe(4, SHARED), await kit.subscribe(5, SHARED)]
+    await assert.rejects(kit.subscribe(4, SHARED, undefined, 'other'), { code: 'ERR_CONFIG' })
+    await first.subscription.unsubscribe()
+    await kit.publish([0])
+    await kit.until(() => second.got.length === 1)
+    await second.subscription.unsubscribe()
+    await kit.subscribe(4, SHARED, undefined, 'other')
+  })
+})
