@@ -92,6 +92,8 @@ export interface SecurityContext {
   encrypted?: boolean | undefined
   /** Proof that a third party can verify. It accompanies a signed message that is forwarded on its own. */
   proof?: Uint8Array | undefined
+  /** The signing key's certificate, on a stored publication that may outlive its publisher. Handlers do not see it. */
+  certificate?: Uint8Array | undefined
   /** A delegation token presented by the sender. */
   delegation?: string | undefined
 }

@@ -124,6 +124,7 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
     authenticated: FLAG,
     encrypted: FLAG,
     proof: rule('bytes', isUint8Array),
+    certificate: rule('bytes', isUint8Array),
     delegation: TEXT
   },
   qos: {

@@ -118,6 +118,18 @@ describe('publications whose signing key has expired', () => {
     })
   })
 
+  it('are delivered in total order after their publisher is gone for good', async () => {
+    const work = async (mesh: Mesh): Promise<void> => {
+      await (await publisherOn(mesh))(1, { ...SIGNED, encrypt: false, ordering: 'total' })
+      mesh.crash(0)
+      await mesh.advance(EXPIRY)
+      const seen = read(await subscribe(mesh, 1, DURABLE))
+      await mesh.advance(2_000)
+      assert.deepEqual(seen, [1])
+    }
+    await withNodes(2, work, { controlPlane: { voters: [1] } })
+  })
+
   it('are delivered when a dead letter is replayed', async () => {
     await withNodes(2, async (mesh) => {
       const subscription = await subscribe(mesh, 1, { queue: 'tellers', delivery: 'at-least-once' })

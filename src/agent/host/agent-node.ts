@@ -102,12 +102,14 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
       if (options.durable === 'replicated' && (protection !== 0 || options.delegation !== undefined))
         throw protectedReplicationError(topic)
       if (protection !== 0 && isForeign(source)) throw externalClientError(source, topic)
+      const outlivesHost = protection !== 0 && message.guarantee?.ordering === 'total'
       const sealed =
-        protection === 0 && sealer.idle ? undefined : sealer.protect(agentOf(source), topic, message.draft, protection)
+        protection === 0 && sealer.idle
+          ? undefined
+          : sealer.protect(agentOf(source), topic, message.draft, protection, outlivesHost)
       if (sealed === undefined) return pubsub.publish(message, options)
       const published = sealed.then(() => pubsub.publish(message, options))
-      const isStored = options.durable || message.guarantee?.ordering === 'total'
-      return isStored ? published.then((result) => sealer.keysStored().then(() => result)) : published
+      return options.durable ? published.then((result) => sealer.keysStored().then(() => result)) : published
     },
     subscribe: (source, pattern, given, closed) => {
       const agent = agentOf(source)

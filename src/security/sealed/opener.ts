@@ -135,7 +135,8 @@ export class Opener {
     const { clock, clockSkew, keys, signers } = this.#components
     const root = rootAbove(leafOfMessage(said), index, size, branch)
     if (root === undefined) throw untrusted(`A message from ${peer} has an invalid Merkle proof`, { peer, agent })
-    const certificate = await signers.find(peer, key)
+    const attached = (said.extra?.['security'] as SecurityContext | undefined)?.certificate
+    const certificate = await signers.find(peer, key, attached)
     if (certificate === undefined) {
       if (clock.now() - time >= MIN_KEY_LIFETIME_MS) return new KeyLoss('unknown-key', author)
       return untrusted(`${agent} of ${peer} signs with a key that its host does not have`, { peer, agent })

@@ -26,7 +26,7 @@ export interface SealerComponents {
 interface PendingBatch {
   /** Wall-clock ms. */
   readonly time: number
-  readonly unsigned: { readonly draft: Draft; readonly seal: GroupSeal | undefined }[]
+  readonly unsigned: { readonly draft: Draft; readonly seal: GroupSeal | undefined; readonly outlivesHost: boolean }[]
   readonly left: PromiseWithResolvers<void>
 }
 
@@ -53,9 +53,16 @@ export class Sealer {
 
   /**
    * Applies the `Protection` flags. Resolves when the draft can be sent, or returns undefined if it can be sent now. To
-   * preserve order, unsigned messages wait behind the agent's pending signatures.
+   * preserve order, unsigned messages wait behind the agent's pending signatures. If the message `outlivesHost`, a signature
+   * comes with its certificate.
    */
-  protect(agent: string, topic: string, draft: Draft, protection: number): Promise<void> | undefined {
+  protect(
+    agent: string,
+    topic: string,
+    draft: Draft,
+    protection: number,
+    outlivesHost = false
+  ): Promise<void> | undefined {
     const turn = this.#turns.get(agent)
     if (protection === 0) return turn?.left.promise
     const [isSigned, isEncrypted] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
@@ -69,7 +76,7 @@ export class Sealer {
       return turn?.left.promise
     }
     const { unsigned, left } = turn ?? this.#begin(agent, time)
-    unsigned.push({ draft, seal })
+    unsigned.push({ draft, seal, outlivesHost })
     return left.promise
   }
 
@@ -106,14 +113,15 @@ export class Sealer {
     const own = this.#components.keys.own(agent)
     this.#components.keys.archive(own.certificate)
     const signature = own.sign(signingInput(levels.at(-1)!, contextOf(this.#components.self, agent, time)))
-    for (const [index, { draft, seal }] of batch.entries()) {
+    for (const [index, { draft, seal, outlivesHost }] of batch.entries()) {
       const signed = { key: own.certificate.id, signature, size: batch.length, index, branch: branchIn(levels, index) }
-      attachProof(draft, { time, signature: signed, seal })
+      attachProof(draft, { time, signature: signed, seal }, outlivesHost ? own.certificate.blob : undefined)
     }
   }
 }
 
-function attachProof(draft: Draft, protection: Protected): void {
+function attachProof(draft: Draft, protection: Protected, certificate?: Uint8Array): void {
   // Receipts keep the proof, and must not pin the encoder's shared buffer.
-  draft.extra = { ...draft.extra, security: { proof: unpooled(encodeProtection(protection)) } }
+  const proof = unpooled(encodeProtection(protection))
+  draft.extra = { ...draft.extra, security: certificate === undefined ? { proof } : { proof, certificate } }
 }

@@ -34,11 +34,15 @@ export class SignerResolver {
   }
 
   /**
-   * Resolves with undefined if the publisher does not have the key. Rejects with `ERR_PEER_UNREACHABLE`, with the
-   * publisher's refusal, or with `ERR_UNTRUSTED` for an invalid certificate.
+   * `attached` is the certificate that came with the message, if any. Resolves with undefined if the publisher does not
+   * have the key. Rejects with `ERR_PEER_UNREACHABLE`, the publisher's refusal, or `ERR_UNTRUSTED` for an invalid
+   * certificate.
    */
-  find(peer: string, key: string): KeyCertificate | Promise<KeyCertificate | undefined> {
-    return this.#components.keys.cached(key) ?? this.#lookups.get(`${peer} ${key}`, () => this.#lookUp(peer, key))
+  async find(peer: string, key: string, attached: Uint8Array | undefined): Promise<KeyCertificate | undefined> {
+    const cached = this.#components.keys.cached(key)
+    if (cached !== undefined) return cached
+    if (attached !== undefined) return this.#admit(peer, key, attached)
+    return this.#lookups.get(`${peer} ${key}`, () => this.#lookUp(peer, key))
   }
 
   async #lookUp(peer: string, key: string): Promise<KeyCertificate | undefined> {
@@ -60,10 +64,12 @@ export class SignerResolver {
   }
 
   async #ask(peer: string, key: string, timeoutMs?: number): Promise<KeyCertificate | undefined> {
-    const { ask, keys } = this.#components
-    const answer = await ask(peer, { kind: 'who', key }, timeoutMs)
-    if (answer.kind !== 'certificate' || answer.blob === undefined) return undefined
-    const certificate = keys.admitExpired(answer.blob)
+    const answer = await this.#components.ask(peer, { kind: 'who', key }, timeoutMs)
+    return answer.kind === 'certificate' ? answer.blob && this.#admit(peer, key, answer.blob) : undefined
+  }
+
+  #admit(peer: string, key: string, blob: Uint8Array): KeyCertificate {
+    const certificate = this.#components.keys.admitExpired(blob)
     if (certificate.id === key) return certificate
     throw untrusted(`${peer} sent the certificate of another key for ${key}`, { peer, key })
   }
