@@ -89,6 +89,24 @@ describe('publications whose signing key has expired', () => {
     })
   })
 
+  it('are delivered after waiting at the publisher of a slow subscription', async () => {
+    await withNodes(2, async (mesh) => {
+      const subscription = await subscribe(mesh, 1, { delivery: 'at-least-once', maxQueue: { messages: 8 } })
+      const till = await mesh.run(mesh.nodes[0]!.agent('till'))
+      const published: Promise<unknown>[] = []
+      for (const i of numbers(100)) {
+        published.push(till.publish('payments', i, { type: 'pay', sign: true }))
+        await mesh.advance(5)
+      }
+      const loop = subscription[Symbol.asyncIterator]()
+      for (const i of numbers(100)) {
+        if (i < 8) await mesh.advance(20_000)
+        assert.equal((await mesh.run(loop.next())).value.data, i)
+      }
+      await Promise.all(published)
+    })
+  })
+
   it('are delivered by gap repair', async () => {
     await withNodes(2, async (mesh) => {
       const seen = read(await subscribe(mesh, 1, { delivery: 'at-least-once' }))
@@ -232,6 +250,20 @@ describe('encrypted publications whose publisher is gone', () => {
       assert.deepEqual(seen, [['ERR_GAP unreachable'], ['ERR_GAP unreachable', 0, 1, 2]])
     }
     await withMesh({ nodes: 2, disks: true }, work)
+  })
+
+  it('are reported to a member of a queue group that holds one', async () => {
+    await withMesh({ nodes: 2, disks: true }, async (mesh) => {
+      const subscription = await subscribe(mesh, 1, { queue: 'tellers', delivery: 'at-least-once' })
+      const seen = read(subscription)
+      const pay = await publisherOn(mesh)
+      await mesh.advance(1_000)
+      await pay(1, { encrypt: true })
+      while (subscription.stats().received === 0) await mesh.advance(0.5)
+      mesh.crash(0)
+      await mesh.advance(15 * MINUTE)
+      assert.deepEqual(seen, ['ERR_PEER_UNREACHABLE', 'ERR_GAP unreachable'])
+    })
   })
 
   it('do not block a total order forever', async () => {

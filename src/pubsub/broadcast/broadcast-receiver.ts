@@ -6,7 +6,7 @@ import { encodeRepair, openPacket, readBatch, signatureInput } from '../../../pr
 import { channelName, FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Verdict } from '../../base/ports.ts'
-import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
+import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { WayContext } from '../way.ts'
 import type { BroadcastChannels } from './broadcast-channels.ts'
 import { PublisherStreams } from './publisher-streams.ts'
@@ -66,7 +66,7 @@ export class BroadcastReceiver {
   /** Handles a broadcast packet, which is untrusted until its signature is verified. */
   async relayed(name: string, bytes: Uint8Array): Promise<Verdict> {
     const { host, stats, limits } = this.#c
-    const refused = (peer: string, reason: RefusalReason): Verdict => {
+    const refused = (peer: string, reason: ArrivalRefusalReason): Verdict => {
       this.#c.incidents.refused(peer, reason)
       return reason === 'malformed' || reason === 'forged' ? 'forged' : 'unproven'
     }

@@ -1,4 +1,4 @@
-import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
+import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { QueueDropReason, QueueWaitReason } from '../core/queue-group.ts'
 import type { PubSubStats } from './stats.ts'
@@ -41,7 +41,7 @@ export class IncidentReporter {
     this.#components.emit(waitingEvent(queue, reason, messages))
   }
 
-  refused(peer: string, reason: RefusalReason): void {
+  refused(peer: string, reason: ArrivalRefusalReason): void {
     this.#stats.refused[reason]++
     this.#coalescer.note(`refused ${reason} ${peer}`, 0, (count) =>
       this.#components.emit({ kind: 'refused', peer, reason, count })

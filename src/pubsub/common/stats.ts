@@ -1,12 +1,12 @@
 /** Publish-subscribe counters. */
 
-import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
+import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
 
 export interface PubSubStats {
   published: number
   delivered: number
   duplicates: number
-  refused: Record<RefusalReason, number>
+  refused: Record<ArrivalRefusalReason, number>
   lost: number
   repaired: number
   fences: number
@@ -20,18 +20,7 @@ export function emptyStats(): PubSubStats {
     published: 0,
     delivered: 0,
     duplicates: 0,
-    refused: {
-      revoked: 0,
-      'unknown-key': 0,
-      'invalid-key': 0,
-      forged: 0,
-      stale: 0,
-      malformed: 0,
-      unverified: 0,
-      sealed: 0,
-      'too-many-patterns': 0,
-      'too-large': 0
-    },
+    refused: { forged: 0, stale: 0, malformed: 0, unverified: 0, sealed: 0, 'too-many-patterns': 0, 'too-large': 0 },
     lost: 0,
     repaired: 0,
     fences: 0,

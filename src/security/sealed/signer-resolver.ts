@@ -1,7 +1,6 @@
 /** Finds the certificate that a publication was signed with, even if it has expired or its host is away. */
 
 import type { Clock } from '../../base/ports.ts'
-import { untrusted } from '../keys/certificate.ts'
 import type { KeyCertificate, PublicationKeys } from '../keys/types.ts'
 import type { SealedRequest, SealedResponse } from './exchange.ts'
 import { PromiseCache } from './promise-cache.ts'
@@ -41,7 +40,7 @@ export class SignerResolver {
   async find(peer: string, key: string, attached: Uint8Array | undefined): Promise<KeyCertificate | undefined> {
     const cached = this.#components.keys.cached(key)
     if (cached !== undefined) return cached
-    if (attached !== undefined) return this.#admit(peer, key, attached)
+    if (attached !== undefined) return this.#admit(key, attached)
     return this.#lookups.get(`${peer} ${key}`, () => this.#lookUp(peer, key))
   }
 
@@ -65,12 +64,12 @@ export class SignerResolver {
 
   async #ask(peer: string, key: string, timeoutMs?: number): Promise<KeyCertificate | undefined> {
     const answer = await this.#components.ask(peer, { kind: 'who', key }, timeoutMs)
-    return answer.kind === 'certificate' ? answer.blob && this.#admit(peer, key, answer.blob) : undefined
+    return answer.kind === 'certificate' ? answer.blob && this.#admit(key, answer.blob) : undefined
   }
 
-  #admit(peer: string, key: string, blob: Uint8Array): KeyCertificate {
+  /** Returns undefined for the certificate of another key. */
+  #admit(key: string, blob: Uint8Array): KeyCertificate | undefined {
     const certificate = this.#components.keys.admitExpired(blob)
-    if (certificate.id === key) return certificate
-    throw untrusted(`${peer} sent the certificate of another key for ${key}`, { peer, key })
+    return certificate.id === key ? certificate : undefined
   }
 }

@@ -15,3 +15,6 @@ export type RefusalReason =
   | 'revoked'
   | 'unknown-key'
   | 'invalid-key'
+
+/** The reasons that apply on arrival. Signing keys are checked at delivery. */
+export type ArrivalRefusalReason = Exclude<RefusalReason, 'revoked' | 'unknown-key' | 'invalid-key'>
