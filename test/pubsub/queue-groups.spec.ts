@@ -156,7 +156,12 @@ describe('queue groups', () => {
     await using mesh = await createMesh({ nodes: 1, disks: true })
     const agent = await mesh.nodes[0]!.agent('worker')
     const names = ['', 7, null, 'q'.repeat(129)].map((queue) => ({ queue }))
-    for (const options of [...names, { durable: true, name: 'a' }, { from: 'start' }, { overflow: 'reject' }]) {
+    for (const options of [
+      ...names,
+      { durable: true, name: 'a' },
+      { from: { after: [], time: 0 } },
+      { overflow: 'reject' }
+    ]) {
       assert.throws(() => agent.subscribe('jobs', { queue: 'pool', ...options } as SubscribeOptions), {
         code: 'ERR_CONFIG',
         details: { key: 'queue' }

@@ -70,6 +70,7 @@ export interface DeadLetters {
    *
    * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. A
    * publication goes to its queue group only, and the call resolves with undefined once a member has processed it.
+   * For a replicated publication, it resolves once that is stored again for the group.
    * Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE` or any error of `send()`.
    */
   replay(id: string): Promise<Receipt | undefined>

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { importFrom } from '../../scripts/upgrade/fixtures.ts'
+import { createNode } from '../../src/index.ts'
+import { temporaryFolder } from '../kit/folder.ts'
+import { needs } from '../kit/programs.ts'
+import { until } from '../kit/until.ts'
+import { NAMED, range, read, SHARED, sorted } from '../pubsub/replicated/kit.ts'
+
+const REPLICATED = { durable: 'replicated', timeout: 60_000 } as const
+
+describe('replicated topics on real sockets and disks', () => {
+  it('keep publications and positions while every process is replaced', async () => {
+    await using folder = await temporaryFolder()
+    await using seed = await createNode()
+    const bootstrap = seed.multiaddrs
+    const startVoters = () =>
+      Promise.all(
+        [0, 1, 2].map((i) => createNode({ dataDir: join(folder.path, `${i}`), bootstrap, controlPlane: { expect: 3 } }))
+      )
+    const large = Buffer.alloc(15 * 2 ** 20, 'payload')
+    const got = { named: [] as number[], shared: [] as number[] }
+    let voters = await startVoters()
+    try {
+      for (const round of [0, 1]) {
+        {
+          await using publisher = await createNode({ bootstrap })
+          const shop = await publisher.agent('shop')
+          const publish = (n: number) =>
+            shop.publish('orders.eu', { n, large: n === 3 ? large : undefined }, REPLICATED)
+          await Promise.all(range(10 * round, 10 * round + 10).map(publish))
+        }
+        await Promise.all(voters.map((voter) => voter.stop()))
+        voters = await startVoters()
+        await (await seed.agent(`probe-${round}`)).publish('probe', 0, REPLICATED)
+        await using node = await createNode({ bootstrap })
+        const agent = await node.agent('ledger')
+        const named = read(agent.subscribe('orders.>', { ...NAMED, from: 'start' }))
+        const shared = read(agent.subscribe('orders.>', { ...SHARED, from: 'start' }))
+        await until('both have read the round', () => named.got.length >= 10 && shared.got.length >= 10)
+        await node.stop()
+        if (round === 0) assert.ok(large.equals(named.got[3].large))
+        got.named.push(...named.got.map(({ n }) => n))
+        got.shared.push(...shared.got.map(({ n }) => n))
+        assert.deepEqual([named.errors, shared.errors], [[], []])
+      }
+      assert.deepEqual([got.named, sorted(got.shared)], [range(0, 20), range(0, 20)])
+    } finally {
+      await Promise.all(voters.map((voter) => voter.stop()))
+    }
+  })
+
+  for (const [name, revision] of [
+    ['first', undefined],
+    ['latest', LATEST_RELEASE]
+  ] as const) {
+    needs('git', 'tar').it(`reach subscribers of the ${name} release, and new ones only once`, async function () {
+      this.timeout(240_000)
+      const release = await importFrom(releaseRoot(revision))
+      await using folder = await temporaryFolder()
+      await using voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 } })
+      await using old = await release.createNode({ bootstrap: voter.multiaddrs.map(String) })
+      await using current = await createNode({ bootstrap: voter.multiaddrs })
+      const shop = await voter.agent('shop')
+      await shop.publish('probe', 0, REPLICATED)
+      await Promise.all([old.ready(), current.ready()])
+      const kinds = [{}, { delivery: 'at-least-once' }, { from: 'now' }] as const
+      const agents = [await old.agent('old'), await current.agent('current')]
+      const subscriptions = agents.flatMap((agent) => kinds.map((options) => agent.subscribe('news', options)))
+      if (revision !== undefined) subscriptions.push(agents[0]!.subscribe('news', { queue: 'old' }))
+      await Promise.all(subscriptions.map(({ ready }) => ready))
+      const readers = subscriptions.map((subscription) => read(subscription))
+      for (const n of range(0, 3)) await shop.publish('news', n, REPLICATED)
+      // It follows the copies on their streams and in the log.
+      await shop.publish('news', 3)
+      await until('all have every publication', () => readers.every(({ got }) => new Set(got).size === 4))
+      for (const { got, errors } of readers) assert.deepEqual([sorted(got), errors], [range(0, 4), []])
+    })
+  }
+})
