@@ -236,8 +236,8 @@ export class CausalDriver implements LinkHandler {
     this.#admitted(this.#order.arrivePublication(stamp, publication, message, bytes, now, this.#sink), message, now)
   }
 
-  #admitted(goes: boolean, message: OrderedMessage, now: number): void {
-    if (goes) {
+  #admitted(isDeliverable: boolean, message: OrderedMessage, now: number): void {
+    if (isDeliverable) {
       this.#out.deliver(message, undefined, true)
       if (this.#order.arrivals.releasable) this.#order.release(now, this.#sink)
     }

@@ -89,7 +89,7 @@ export class Association implements PathOwner, AssociationPort {
   #define(message: Outgoing): void {
     const { attributes } = message
     if (this.#defining.has(attributes) || !this.#encoder.hasSlotFor(attributes)) return
-    const alone = {
+    const attributesOnly = {
       ...message,
       id: undefined,
       trace: undefined,
@@ -98,7 +98,7 @@ export class Association implements PathOwner, AssociationPort {
       code: DataCode.none,
       data: NOTHING
     }
-    const packet = this.#encode(Content.define, undefined, undefined, alone, true)
+    const packet = this.#encode(Content.define, undefined, undefined, attributesOnly, true)
     if (!this.path.takes(packet.content.length)) return
     this.#defining.add(attributes)
     this.path.send(packet)

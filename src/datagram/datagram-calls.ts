@@ -53,11 +53,16 @@ export class DatagramCalls implements CallOwner, ReplySender {
 
   // ---- client ------------------------------------------------------------------------------------------------------
 
-  request(message: Draft, asker: Requester, deadline = Number.POSITIVE_INFINITY, record: TransportRecord): ClientCall {
+  request(
+    message: Draft,
+    requester: Requester,
+    deadline = Number.POSITIVE_INFINITY,
+    record: TransportRecord
+  ): ClientCall {
     const number = this.#port.next()
     const left = timeLeft(deadline, this.#components.clock)
     const packet = this.#port.compose(Content.request, number, left, message)
-    const call = new OutgoingCall(this, this.#port.link, number, message, deadline, asker)
+    const call = new OutgoingCall(this, this.#port.link, number, message, deadline, requester)
     call.packet = packet
     call.record = record
     this.#pending.add(call)

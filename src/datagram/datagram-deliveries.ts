@@ -180,11 +180,11 @@ export class DatagramDeliveries implements AckSender {
   /** Fails outgoing attempts and orphans inbound messages. */
   end(reason: MeshError): void {
     for (const { number } of this.#sent.values()) this.fail(number, reason)
-    const had = this.#received.values()
-    for (const arrived of had) {
+    const received = this.#received.values()
+    for (const arrived of received) {
       arrived.orphaned = true
       this.#remove(arrived.number)
     }
-    if (had.length > 0) this.#components.orphaned(reason)
+    if (received.length > 0) this.#components.orphaned(reason)
   }
 }

@@ -119,11 +119,11 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   request(
     _peer: string,
     message: Draft,
-    asker: Requester,
+    requester: Requester,
     deadline: number | undefined,
     record: TransportRecord
   ): ClientCall {
-    return this.#selected!.calls.request(message, asker, deadline, record)
+    return this.#selected!.calls.request(message, requester, deadline, record)
   }
 
   track(_peer: string, message: Draft, attempt: number, entry: Tracked & TransportRecord): void {
@@ -192,8 +192,8 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
 
-  frame(given: Link, kind: number, body: Uint8Array): void {
-    const link = given as StreamLink
+  frame(anyLink: Link, kind: number, body: Uint8Array): void {
+    const link = anyLink as StreamLink
     const inbound = link.direction === 'inbound'
     if (kind === Kind.offer && inbound) this.#offered(link, body)
     else if (kind === Kind.answer && !inbound) this.#answered(link.state as Association, body)
@@ -232,8 +232,8 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     return [...new Set(own.map(([, , ip]) => ip!))].slice(0, MAX_ADDRESSES).map((ip) => ({ address: ip, port }))
   }
 
-  closed(given: Link, error?: Error): void {
-    const link = given as StreamLink
+  closed(anyLink: Link, error?: Error): void {
+    const link = anyLink as StreamLink
     const association = link.state as Association | undefined
     if (association === undefined) return
     const associations = link.direction === 'outbound' ? this.#ours : this.#theirs
@@ -255,9 +255,9 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
  */
 function checkCarried(body: Uint8Array): void {
   const [kind] = body
-  const asks = kind === Content.request || kind === Content.tracked
-  const never = kind === Content.message || kind === Content.challenge || kind === Content.response
-  if (never || (asks && body.length > MAX_BYTES)) {
+  const expectsReply = kind === Content.request || kind === Content.tracked
+  const isForbidden = kind === Content.message || kind === Content.challenge || kind === Content.response
+  if (isForbidden || (expectsReply && body.length > MAX_BYTES)) {
     throw new MeshError(
       'ERR_PROTOCOL',
       `Datagram content of kind ${kind} with ${body.length} bytes is not allowed on a link`

@@ -149,17 +149,17 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     if (this.#failed) this.#handleFailure()
     else if (this.#validator.proved && (hasNewAcks || !this.#health.failed)) this.#health.proved(now)
     const at = cursor.position
-    const asks = at < plaintext.length
-    if (this.#acks.received(number, asks, now)) this.#heardFrom(from)
-    if (asks) this.#owner.content(plaintext, at, number)
+    const isAckEliciting = at < plaintext.length
+    if (this.#acks.received(number, isAckEliciting, now)) this.#receivedFrom(from)
+    if (isAckEliciting) this.#owner.content(plaintext, at, number)
     // A reply may already have carried the acknowledgement.
     if (this.#acks.due <= now) this.#sendAck()
     this.#handleFailure()
     this.#wakeup.arm()
   }
 
-  #heardFrom(from: Endpoint): void {
-    const token = this.#validator.heardFrom(from, this.#now, this.#loss.roundTrip.timeout)
+  #receivedFrom(from: Endpoint): void {
+    const token = this.#validator.receivedFrom(from, this.#now, this.#loss.roundTrip.timeout)
     if (token !== undefined) this.#sendOnce(Content.challenge, token, [from])
   }
 

@@ -27,7 +27,7 @@ export interface DatagramTransport {
   request(
     peer: string,
     message: Draft,
-    asker: Requester,
+    requester: Requester,
     deadline: number | undefined,
     record: TransportRecord
   ): ClientCall

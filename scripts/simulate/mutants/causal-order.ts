@@ -14,8 +14,8 @@ export const causalOrder: readonly Mutant[] = [
     file: 'src/causality/core/causal-buffer.ts',
     find: `if (stamp.previous > source.passed) return 'wait'
     if (source.highest > source.passed && source.before(number) > source.passed) return 'wait'
-    const aside = stamp.repeats && stamp.elsewhere`,
-    replace: 'const aside = true'
+    const isDeferred = stamp.repeats && stamp.elsewhere`,
+    replace: 'const isDeferred = true'
   },
   {
     name: 'a message does not wait for its predecessor from the same node',
@@ -47,7 +47,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
-    find: 'this.#transitive.inherit(what.told, what.told.length, now)',
+    find: 'this.#transitive.inherit(what.dependencies, what.dependencies.length, now)',
     replace: ''
   },
   {
@@ -64,7 +64,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
-    find: 'if (unmet !== undefined) this.#enlist(next, unmet, now)\n        else this.#complete(next, now, sink)',
+    find: 'if (unmet !== undefined) this.#waitFor(next, unmet, now)\n        else this.#complete(next, now, sink)',
     replace: 'this.#complete(next, now, sink)'
   },
   {
@@ -72,7 +72,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
-    find: 'this.past.hold(own, number, now)',
+    find: 'this.history.hold(own, number, now)',
     replace: ''
   },
   {
@@ -80,7 +80,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
-    find: 'this.past.hold(target.own, number, now)',
+    find: 'this.history.hold(target.own, number, now)',
     replace: ''
   },
   {
@@ -112,7 +112,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
-    find: 'stamp.again = [...told, ...others]',
+    find: 'stamp.again = [...dependencies, ...others]',
     replace: 'stamp.again = others'
   }
 ]

@@ -103,11 +103,11 @@ export class CausalBuffer<T> {
     }
     if (stamp.previous > source.passed) return 'wait'
     if (source.highest > source.passed && source.before(number) > source.passed) return 'wait'
-    const aside = stamp.repeats && stamp.elsewhere
-    if (count > 0 && !aside && !this.#transitive.met(stamp.changes, count)) return 'wait'
+    const isDeferred = stamp.repeats && stamp.elsewhere
+    if (count > 0 && !isDeferred && !this.#transitive.met(stamp.changes, count)) return 'wait'
     source.passed = number
     if (source.waiting.size > 0) this.#markAdvanced(source, now)
-    if (aside) this.#transitive.putOff(stamp, now)
+    if (isDeferred) this.#transitive.defer(stamp, now)
     else if (count > 0) stamp.elsewhere = this.#transitive.inherit(stamp.changes, count, now)
     return 'pass'
   }
@@ -130,14 +130,14 @@ export class CausalBuffer<T> {
   /** Holds a message for which `admit` returned `wait`. */
   hold(stamp: IncomingStamp, item: T, bytes: number, now: number): void {
     const source = stamp.source as CausalSource
-    const told = stamp.changes.slice(0, stamp.count).map((dependency) => ({ ...dependency, entry: undefined }))
+    const dependencies = stamp.changes.slice(0, stamp.count).map((dependency) => ({ ...dependency, entry: undefined }))
     const { number, previous } = stamp
     this.#waiting++
     this.#bytes += bytes
-    const held = { kind: 'message', item, bytes, source, number, previous, told } as const
+    const held = { kind: 'message', item, bytes, source, number, previous, dependencies } as const
     // Also wait for the producer's earlier held messages. A publication names no predecessor, and a producer that
     // considers us gone omits it too.
-    const needs = this.#transitive.needs(source, Math.max(previous, source.before(number)), told)
+    const needs = this.#transitive.needs(source, Math.max(previous, source.before(number)), dependencies)
     source.hold(held)
     this.wait(needs, held, now)
   }
@@ -147,11 +147,11 @@ export class CausalBuffer<T> {
     const waiting: Waiting = { at: 0, slot: -1, needs, what }
     const unmet = unmetOf(waiting)
     // If all dependencies are already met, the next `release` handles it.
-    this.#enlist(waiting, unmet ?? needs[0]!, now)
+    this.#waitFor(waiting, unmet ?? needs[0]!, now)
     if (unmet === undefined) this.#advanced.push(needs[0]!.source)
   }
 
-  #enlist(waiting: Waiting, { source, number }: Need, now: number): void {
+  #waitFor(waiting: Waiting, { source, number }: Need, now: number): void {
     waiting.at = number
     if (source.waiting.size === 0) {
       source.stalled = now
@@ -172,7 +172,7 @@ export class CausalBuffer<T> {
     for (let source = this.#advanced.pop(); source !== undefined; source = this.#advanced.pop()) {
       for (let next = readyOf(source); next !== undefined; next = readyOf(source)) {
         const unmet = unmetOf(next)
-        if (unmet !== undefined) this.#enlist(next, unmet, now)
+        if (unmet !== undefined) this.#waitFor(next, unmet, now)
         else this.#complete(next, now, sink)
       }
       if (source.waiting.size === 0) this.#stalled.delete(source)
@@ -196,7 +196,7 @@ export class CausalBuffer<T> {
     if (source.ended && source.waiting.size > 0) this.#advanced.push(source)
     this.#waiting--
     this.#bytes -= what.bytes
-    this.#transitive.inherit(what.told, what.told.length, now)
+    this.#transitive.inherit(what.dependencies, what.dependencies.length, now)
     sink.push(
       late
         ? { kind: 'late', item: what.item as T }
@@ -208,7 +208,7 @@ export class CausalBuffer<T> {
    * Records that no more messages in (`previous`, `number`] will arrive. Held messages in that range keep their
    * position.
    */
-  fill(source: CausalSource, previous: number, number: number, told: readonly Dependency[], now: number): void {
+  fill(source: CausalSource, previous: number, number: number, dependencies: readonly Dependency[], now: number): void {
     let from = previous
     const held = [...source.held].filter((message) => message.number > previous && message.number <= number)
     for (const message of held.sort((a, b) => a.number - b.number)) {
@@ -217,17 +217,17 @@ export class CausalBuffer<T> {
       if (before > from) this.#addPlaceholder(source, from, before, [], now)
       from = message.number
     }
-    if (number > from) this.#addPlaceholder(source, from, number, told, now)
+    if (number > from) this.#addPlaceholder(source, from, number, dependencies, now)
   }
 
   #addPlaceholder(
     source: CausalSource,
     previous: number,
     number: number,
-    told: readonly Dependency[],
+    dependencies: readonly Dependency[],
     now: number
   ): void {
-    this.wait(this.#transitive.needs(source, previous, told), { kind: 'void', source, number }, now)
+    this.wait(this.#transitive.needs(source, previous, dependencies), { kind: 'void', source, number }, now)
   }
 
   /** Skips ahead to the lowest sequence number awaited from the source, and returns it. */

@@ -39,7 +39,7 @@ class Stamp implements OutgoingStamp {
 
 /** A stamp takes effect only when `sent` or `published` is called, so a failed write uses no sequence number. */
 export class CausalSender {
-  readonly past = new CausalHistory()
+  readonly history = new CausalHistory()
   readonly self: string
   readonly epoch: number
   readonly #stamp = new Stamp()
@@ -66,13 +66,13 @@ export class CausalSender {
 
   /** Changes whenever a message is sent or the history gains a dependency. */
   get version(): number {
-    this.past.settle()
-    return this.#last + this.past.log.count
+    this.history.settle()
+    return this.#last + this.history.log.count
   }
 
   /** True if the history is too large for one stamp. Sending must wait for confirmations. */
   get full(): boolean {
-    return this.past.entries.length > MAX_ENTRIES
+    return this.history.entries.length > MAX_ENTRIES
   }
 
   destination(kind: DestinationKind, name: string): Destination {
@@ -110,14 +110,14 @@ export class CausalSender {
    * causal predecessor may still be in flight to that host.
    */
   stampUnsequenced(target: Destination): OutgoingStamp | undefined {
-    this.past.settle()
+    this.history.settle()
     return target.own.historyIndex >= 0 || target.inherited > 0 ? undefined : this.stamp(target)
   }
 
   #expose(stamp: Stamp): void {
-    this.past.expose()
-    stamp.dependencies = this.past.entries
-    stamp.log = this.past.log
+    this.history.expose()
+    stamp.dependencies = this.history.entries
+    stamp.log = this.history.log
   }
 
   /** Commits the last stamp and returns its sequence number. */
@@ -125,17 +125,17 @@ export class CausalSender {
     const number = ++this.#last
     if (target.inherited > 0) this.#replace(target, number, target, NO_DESTINATIONS)
     target.last = number
-    this.past.hold(target.own, number, now)
+    this.history.hold(target.own, number, now)
     return number
   }
 
   /** Like `sent`, for a message that is retried until it settles. */
   sentUntilSettled(target: Destination, now: number): Mark {
     const { last, inherited } = target
-    const topics = this.past.topics()
+    const topics = this.history.topics()
     const number = this.sent(target, now)
-    const told = inherited > 0 ? target.replacedDependencies(number - 1, number) : NOTHING
-    const mark = new Mark(target, number, last, inherited > 0 ? [...told, ...topics] : topics)
+    const replaced = inherited > 0 ? target.replacedDependencies(number - 1, number) : NOTHING
+    const mark = new Mark(target, number, last, inherited > 0 ? [...replaced, ...topics] : topics)
     target.unsettled.add(mark)
     return mark
   }
@@ -145,13 +145,15 @@ export class CausalSender {
    * receiver may have been caused by this message, and must not block it. The stamp is encoded in full, because the
    * stream's delta state reflects later messages.
    */
-  stampAgain({ target, number, previous, told }: Mark): OutgoingStamp {
+  stampAgain({ target, number, previous, dependencies }: Mark): OutgoingStamp {
     const stamp = new Stamp()
     stamp.epoch = this.epoch
     stamp.number = number
     stamp.previous = previous
-    const others = this.past.entries.filter((entry) => entry.target !== target && entry.kind === DestinationKind.host)
-    stamp.again = [...told, ...others]
+    const others = this.history.entries.filter(
+      (entry) => entry.target !== target && entry.kind === DestinationKind.host
+    )
+    stamp.again = [...dependencies, ...others]
     return stamp
   }
 
@@ -179,7 +181,7 @@ export class CausalSender {
     const way = deliveryPathOf(topic.kind)
     if (way === DeliveryPath.link) for (const receiver of linked) receiver.last = number
     else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
-    this.past.hold(own, number, now)
+    this.history.hold(own, number, now)
   }
 
   /**
@@ -187,14 +189,14 @@ export class CausalSender {
    * not reach this host, so entries that are still expected here stay.
    */
   #replace(target: Destination, number: number, only: Destination | undefined, all: Iterable<Destination>): void {
-    const { past } = this
-    for (let i = past.entries.length - 1; i >= 0; i--) {
-      const entry = past.entries[i]!
+    const { history } = this
+    for (let i = history.entries.length - 1; i >= 0; i--) {
+      const entry = history.entries[i]!
       if (entry.target !== target || entry === target.own) continue
       if (isDualPath(entry.kind) && this.#awaits(entry)) continue
       if (only !== undefined) only.cover(number, entry)
       else for (const receiver of all) receiver.cover(number, entry)
-      past.drop(entry, false)
+      history.drop(entry, false)
     }
   }
 
@@ -209,7 +211,7 @@ export class CausalSender {
     if (number <= target.confirmed) return
     target.confirmed = number
     const { own } = target
-    if (own.historyIndex >= 0 && own.number <= number) this.past.drop(own, true)
+    if (own.historyIndex >= 0 && own.number <= number) this.history.drop(own, true)
   }
 
   /** Records that a link to the host closed, so messages in flight may be lost. */
@@ -246,7 +248,8 @@ export class CausalSender {
     if (target === undefined) return
     this.#hosts.delete(peer)
     target.ended = true
-    for (const entry of [...this.past.entries]) if (entry.target === target) this.past.drop(entry, entry === target.own)
+    for (const entry of [...this.history.entries])
+      if (entry.target === target) this.history.drop(entry, entry === target.own)
     for (const topic of this.#topics.values()) {
       const { own } = topic
       if (own.linked.includes(target)) own.linked = own.linked.filter((receiver) => receiver !== target)

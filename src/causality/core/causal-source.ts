@@ -89,7 +89,7 @@ export interface Held {
   readonly number: number
   readonly previous: number
   /** Its dependencies as received. */
-  readonly told: readonly (Dependency & Pick<HeardDependency, 'role'>)[]
+  readonly dependencies: readonly (Dependency & Pick<HeardDependency, 'role'>)[]
 }
 
 /** A pending confirmation request. */

@@ -69,12 +69,12 @@ export class ConfirmationTracker {
 
   /** Sends the confirmation requests that are due. */
   ask(now: number, sink: Effects): void {
-    const { past, full } = this.#sending
-    const delay = full ? 0 : past.entries.length > MAX_ENTRIES / 2 ? BUSY_ASK_DELAY_MS : ASK_DELAY_MS
-    for (let i = past.entries.length - 1; i >= 0; i--) {
-      const entry = past.entries[i]!
+    const { history, full } = this.#sending
+    const delay = full ? 0 : history.entries.length > MAX_ENTRIES / 2 ? BUSY_ASK_DELAY_MS : ASK_DELAY_MS
+    for (let i = history.entries.length - 1; i >= 0; i--) {
+      const entry = history.entries[i]!
       if (entry.target.unorderedUntil > now) {
-        past.drop(entry, entry === entry.target.own)
+        history.drop(entry, entry === entry.target.own)
         continue
       }
       if (deliveryPathOf(entry.kind) === DeliveryPath.broadcast && entry !== entry.target.own) {
@@ -82,7 +82,7 @@ export class ConfirmationTracker {
         // ask.
         if (now - entry.stillSince < BROADCAST_LIFETIME_MS) continue
         if (entry.kind === DestinationKind.broadcast) {
-          past.drop(entry, false)
+          history.drop(entry, false)
           continue
         }
       }
@@ -91,7 +91,7 @@ export class ConfirmationTracker {
       const pause = still ? delay : REPEAT_MS
       if (entry !== entry.target.own) askOthers(entry, pause, now, sink)
       else if (entry.kind === DestinationKind.host) this.#askReceiver(entry.target, entry.number, pause, now, sink)
-      else if (this.#isDelivered(entry, entry.number, now)) past.drop(entry, true)
+      else if (this.#isDelivered(entry, entry.number, now)) history.drop(entry, true)
       else if (deliveryPathOf(entry.kind) === DeliveryPath.link) {
         for (const receiver of entry.linked) this.#askReceiver(receiver, entry.number, pause, now, sink)
       }
@@ -102,17 +102,17 @@ export class ConfirmationTracker {
 
   /** Unblocks sending after the timeout by dropping the oldest unconfirmed entries. Each is reported as a gap. */
   #release(now: number, sink: Effects): void {
-    const { past, full } = this.#sending
+    const { history, full } = this.#sending
     if (!full) this.#fullSince = undefined
     else this.#fullSince ??= now
     if (this.#fullSince === undefined || now - this.#fullSince < this.#timeout) return
     this.#fullSince = undefined
-    for (const entry of [...past.entries]) {
+    for (const entry of [...history.entries]) {
       if (now - entry.since < this.#timeout) continue
       const { target, producer, number } = entry
       const own = entry === target.own
       if (own) target.released = now + EXCLUSION_MS
-      past.drop(entry, own)
+      history.drop(entry, own)
       sink.push({ kind: 'gap', producer, number, reason: 'full' })
     }
   }
@@ -153,7 +153,7 @@ export class ConfirmationTracker {
   }
 
   #allDelivered(number: number, now: number): boolean {
-    return this.#sending.past.entries.every((entry) => !isOwnTopic(entry) || this.#isDelivered(entry, number, now))
+    return this.#sending.history.entries.every((entry) => !isOwnTopic(entry) || this.#isDelivered(entry, number, now))
   }
 
   #answerListeners(now: number, sink: Effects): void {
@@ -168,27 +168,27 @@ export class ConfirmationTracker {
 
   /** Applies a peer's confirmation. */
   confirmed(peer: string, { producer, epoch, number }: Statement, now: number, sink: Effects): void {
-    const { past, self, epoch: ours, last } = this.#sending
+    const { history, self, epoch: ours, last } = this.#sending
     if (producer === self) {
       const target = this.#sending.host(peer)
       if (epoch === ours && target !== undefined) this.#sending.confirm(target, Math.min(number, last))
       this.#settle(now, sink)
       return
     }
-    for (const entry of [...past.entries]) {
+    for (const entry of [...history.entries]) {
       if (entry.producer !== producer || entry.epoch > epoch) continue
       const responsible = entry.kind === DestinationKind.host ? entry.destination : producer
       if (responsible !== peer) continue
-      if (entry.number <= number) past.drop(entry, false)
+      if (entry.number <= number) history.drop(entry, false)
       else entry.answered = Math.max(entry.answered, number)
     }
   }
 
   /** Drops the topics whose last publication has reached all subscribers. */
   #settle(now: number, sink: Effects): void {
-    const { past } = this.#sending
-    for (const entry of [...past.entries]) {
-      if (isOwnTopic(entry) && this.#isDelivered(entry, entry.number, now)) past.drop(entry, true)
+    const { history } = this.#sending
+    for (const entry of [...history.entries]) {
+      if (isOwnTopic(entry) && this.#isDelivered(entry, entry.number, now)) history.drop(entry, true)
     }
     this.#answerListeners(now, sink)
   }

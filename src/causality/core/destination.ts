@@ -5,8 +5,8 @@ import type { Dependency, HeldDependency } from '../../../protocols/causality/me
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
 
 /**
- * A dependency in the causal history. `historyIndex` ≥ 0 while it is in the history, and `slot` ≥ 0 once a message has carried
- * it.
+ * A dependency in the causal history. `historyIndex` ≥ 0 while it is in the history, and `slot` ≥ 0 once a
+ * message has carried it.
  */
 export class Entry implements HeldDependency {
   readonly target: Destination
@@ -48,14 +48,14 @@ export class Mark {
   readonly number: number
   readonly previous: number
   /** The receiver's dependencies at the first attempt, plus the publications in the history at that time. */
-  readonly told: readonly Dependency[]
+  readonly dependencies: readonly Dependency[]
   setIndex = -1
 
-  constructor(target: Destination, number: number, previous: number, told: readonly Dependency[]) {
+  constructor(target: Destination, number: number, previous: number, dependencies: readonly Dependency[]) {
     this.target = target
     this.number = number
     this.previous = previous
-    this.told = told
+    this.dependencies = dependencies
   }
 }
 
@@ -127,8 +127,8 @@ export class Destination {
   /** The dependencies replaced by our messages in (`above`, `number`]. */
   replacedDependencies(above: number, number: number): readonly Dependency[] {
     if (this.#covered.length === 0) return NOTHING
-    const told = this.#covered.filter(({ carrier }) => carrier > above && carrier <= number)
-    return told.map(({ dependency }) => dependency)
+    const replaced = this.#covered.filter(({ carrier }) => carrier > above && carrier <= number)
+    return replaced.map(({ dependency }) => dependency)
   }
 
   /**

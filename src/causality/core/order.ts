@@ -92,7 +92,7 @@ export class CausalOrder<T> {
         alive: (peer) => host.alive(peer),
         inherit: (dependency, now) => this.#inherit(dependency, now),
         later: (keeper) => {
-          this.sending.past.keeper = keeper
+          this.sending.history.keeper = keeper
         }
       },
       limits
@@ -101,7 +101,7 @@ export class CausalOrder<T> {
 
   /** True while the machine needs ticks. */
   get active(): boolean {
-    return this.sending.past.entries.length > 0 || this.arrivals.stalled.size > 0 || this.#confirmations.awaited
+    return this.sending.history.entries.length > 0 || this.arrivals.stalled.size > 0 || this.#confirmations.awaited
   }
 
   /** Handles an arriving message. If this returns true, the caller delivers it now and then calls `release`. */
@@ -156,7 +156,7 @@ export class CausalOrder<T> {
   }
 
   handle(input: CausalInput, now: number, sink: Sink<CausalEffect<T>>): void {
-    this.sending.past.settle()
+    this.sending.history.settle()
     switch (input.kind) {
       case 'ask':
         this.#asked(input.peer, input.statement, now, sink)
@@ -192,19 +192,19 @@ export class CausalOrder<T> {
   }
 
   #inherit(dependency: Dependency & { entry?: unknown }, now: number): void {
-    const { past } = this.sending
+    const { history } = this.sending
     let entry = dependency.entry as Entry | undefined
     if (entry === undefined || entry.historyIndex < 0) {
       const { kind, destination, producer } = dependency
       if (!this.#host.alive(kind === DestinationKind.host ? destination : producer)) return
-      if (past.entries.length >= MAX_HISTORY_ENTRIES) {
+      if (history.entries.length >= MAX_HISTORY_ENTRIES) {
         this.#unheld = dependency
         return
       }
-      entry = past.find(dependency, this.sending.destination(kind, destination))
+      entry = history.find(dependency, this.sending.destination(kind, destination))
       dependency.entry = entry
     }
-    past.inherit(entry, dependency.number, now)
+    history.inherit(entry, dependency.number, now)
   }
 
   #asked(peer: string, statement: Statement, now: number, sink: Sink<CausalEffect<T>>): void {
@@ -241,8 +241,8 @@ export class CausalOrder<T> {
   #fill(peer: string, { epoch, way, previous, number, dependencies }: Fill, now: number): void {
     const source = this.arrivals.source(peer, epoch, way)
     if (source === undefined || number <= source.passed) return
-    const told = dependencies.map((dependency) => ({ ...dependency, role: 0 }))
-    this.arrivals.fill(source, previous, number, told, now)
+    const received = dependencies.map((dependency) => ({ ...dependency, role: 0 }))
+    this.arrivals.fill(source, previous, number, received, now)
   }
 
   #force(source: CausalSource, reason: 'timeout' | 'full', now: number, sink: Sink<CausalEffect<T>>): void {
@@ -279,10 +279,11 @@ export class CausalOrder<T> {
   }
 
   #gone(peer: string, now: number, sink: Sink<CausalEffect<T>>): void {
-    const { past } = this.sending
+    const { history } = this.sending
     this.arrivals.gone(peer)
-    for (const entry of [...past.entries]) {
-      if (entry.producer === peer || (entry.destination === peer && entry !== entry.target.own)) past.drop(entry, false)
+    for (const entry of [...history.entries]) {
+      if (entry.producer === peer || (entry.destination === peer && entry !== entry.target.own))
+        history.drop(entry, false)
     }
     this.sending.gone(peer)
     this.#confirmations.gone(peer, now, sink)

@@ -18,7 +18,7 @@ export function publicationStamp(
   producer: string
 ): IncomingStamp {
   const { epoch, number, previous, changes, count, source } = stamp
-  const itself = {
+  const ownDependency = {
     kind,
     destination: topic,
     producer,
@@ -30,7 +30,7 @@ export function publicationStamp(
   }
   const all: HeardDependency[] = new Array(count + 1)
   for (let i = 0; i < count; i++) all[i] = changes[i]!
-  all[count] = itself
+  all[count] = ownDependency
   return {
     epoch,
     number,
@@ -77,7 +77,7 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** Defers merging a stamp that repeats inherited dependencies addressed only to other hosts. */
-  putOff(stamp: IncomingStamp, now: number): void {
+  defer(stamp: IncomingStamp, now: number): void {
     this.#unreadAt = now
     if (stamp.keeper === this) return
     stamp.keeper = this
@@ -119,15 +119,15 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** The source on which a dependency must wait, or undefined if it does not apply to this host. */
-  #needed(told: CachedDependency): CausalSource | undefined {
-    if (told.role === Role.unknown) told.role = this.#roleOf(told)
-    if (told.role === Role.others || told.role === Role.ours) return undefined
-    if (told.role !== Role.host && !this.#host.wants(told.kind, told.destination)) return undefined
-    let source = told.source as CausalSource | undefined
+  #needed(dependency: CachedDependency): CausalSource | undefined {
+    if (dependency.role === Role.unknown) dependency.role = this.#roleOf(dependency)
+    if (dependency.role === Role.others || dependency.role === Role.ours) return undefined
+    if (dependency.role !== Role.host && !this.#host.wants(dependency.kind, dependency.destination)) return undefined
+    let source = dependency.source as CausalSource | undefined
     if (source === undefined || source.ended) {
-      if (!this.#host.alive(told.producer)) return undefined
-      source = this.#source(told.producer, told.epoch, deliveryPathOf(told.kind))
-      told.source = source
+      if (!this.#host.alive(dependency.producer)) return undefined
+      source = this.#source(dependency.producer, dependency.epoch, deliveryPathOf(dependency.kind))
+      dependency.source = source
     }
     return source
   }
@@ -139,10 +139,10 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** Merges dependencies into the history. Returns true if none of them can apply to this host. */
-  inherit(told: readonly CachedDependency[], count: number, now: number): boolean {
+  inherit(dependencies: readonly CachedDependency[], count: number, now: number): boolean {
     let elsewhere = true
     for (let i = 0; i < count; i++) {
-      const dependency = told[i]!
+      const dependency = dependencies[i]!
       if (dependency.role === Role.unknown) dependency.role = this.#roleOf(dependency)
       const { role } = dependency
       if (role !== Role.host && role !== Role.ours) this.#host.inherit(dependency, now)
@@ -152,9 +152,9 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** Lists what a message waits for: its predecessor from the same source, and its dependencies that apply here. */
-  needs(source: CausalSource, previous: number, told: readonly Dependency[]): Need[] {
+  needs(source: CausalSource, previous: number, dependencies: readonly Dependency[]): Need[] {
     const needs: Need[] = [{ source, number: previous }]
-    for (const dependency of told as CachedDependency[]) {
+    for (const dependency of dependencies as CachedDependency[]) {
       const needed = this.#needed(dependency)
       if (needed !== undefined) needs.push({ source: needed, number: dependency.number })
       const reliable = dependency.role === Role.dualPath ? this.#reliableSource(dependency) : undefined

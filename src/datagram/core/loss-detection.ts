@@ -43,7 +43,7 @@ export class LossDetection<T> {
   #count = 0
   /** Monotonic times: the base of the probe timeout, and the last acknowledgement or the start of the flight. */
   #lastAt = 0
-  #heardAt = 0
+  #ackedAt = 0
   /** The largest acknowledged number. */
   #largest = -1
   /** When the oldest unacknowledged packet below `#largest` counts as lost. */
@@ -67,11 +67,11 @@ export class LossDetection<T> {
   sent(number: number, bytes: number, what: T, now: number): void {
     if (this.#count++ === 0) {
       this.#oldest = number
-      this.#heardAt = now
+      this.#ackedAt = now
     }
     this.#next = number + 1
     // Unlike in RFC 9002, sends stop postponing the timeout. Otherwise a constant sender would never detect silence.
-    if (now - this.#heardAt < this.roundTrip.timeout) this.#lastAt = now
+    if (now - this.#ackedAt < this.roundTrip.timeout) this.#lastAt = now
     this.bytes += bytes
     const sent = this.#at(number)
     sent.number = number
@@ -99,7 +99,7 @@ export class LossDetection<T> {
     this.#ackBitmap(largest - 32, earlier)
     if (this.#count === before) return false
     this.timeouts = 0
-    this.#heardAt = now
+    this.#ackedAt = now
     // Clamped, so that acknowledging unsent numbers cannot make future packets look lost.
     this.#largest = Math.max(this.#largest, Math.min(largest, this.#next - 1))
     this.#detect(now)

@@ -20,7 +20,7 @@ export class PathMtu {
   size: number = BASE_BYTES
   readonly #maxBytes: number
   #next = 0
-  #trying = 0
+  #probeSize = 0
   #raiseAt = Number.POSITIVE_INFINITY
   #lostInARow = 0
 
@@ -32,7 +32,7 @@ export class PathMtu {
   /** Returns the next probe size, if a probe is due. */
   probe(now: number): number | undefined {
     if (now >= this.#raiseAt) this.#search()
-    if (this.#trying !== 0) return undefined
+    if (this.#probeSize !== 0) return undefined
     while (SIZES[this.#next]! > this.#maxBytes) this.#next++
     const size = SIZES[this.#next]
     if (size === undefined || size <= this.size) {
@@ -40,18 +40,18 @@ export class PathMtu {
       return undefined
     }
     this.#next++
-    this.#trying = size
+    this.#probeSize = size
     return size
   }
 
   arrived(bytes: number): void {
-    if (bytes === this.#trying) this.#trying = 0
+    if (bytes === this.#probeSize) this.#probeSize = 0
     if (bytes > this.size) this.size = bytes
     if (bytes > BASE_BYTES) this.#lostInARow = 0
   }
 
   lost(bytes: number): void {
-    if (bytes === this.#trying && bytes > this.size) this.#trying = 0
+    if (bytes === this.#probeSize && bytes > this.size) this.#probeSize = 0
     else if (bytes > BASE_BYTES && ++this.#lostInARow >= BLACK_HOLE) {
       this.size = BASE_BYTES
       this.#lostInARow = 0
@@ -61,12 +61,12 @@ export class PathMtu {
 
   /** Abandons the outstanding probe. */
   forget(): void {
-    this.#trying = 0
+    this.#probeSize = 0
   }
 
   #search(): void {
     this.#next = 0
-    this.#trying = 0
+    this.#probeSize = 0
     this.#raiseAt = Number.POSITIVE_INFINITY
   }
 }

@@ -31,7 +31,7 @@ export class PathValidator {
    * Handles the source of the newest packet, which changes after a move or NAT rebinding. Returns a token to send
    * there, unless the address is validated or was challenged within `retryAfter` ms.
    */
-  heardFrom(from: Endpoint, now: number, retryAfter: number): number | undefined {
+  receivedFrom(from: Endpoint, now: number, retryAfter: number): number | undefined {
     if (this.proved && isSame(this.endpoints[0]!, from)) {
       this.#claim = undefined
       return undefined

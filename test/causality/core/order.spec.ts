@@ -99,8 +99,8 @@ describe('causal order', () => {
       decoder.read(new Cursor().open(out))
       assert.equal(b.order.arrive(decoder, 'a', `${i}`, 1, 0, { push: () => assert.fail() }), true)
     }
-    assert.equal(sending.past.entries.length, 1)
-    assert.equal(b.order.sending.past.entries.length, 0)
+    assert.equal(sending.history.entries.length, 1)
+    assert.equal(b.order.sending.history.entries.length, 0)
   })
 
   it('waits only for predecessors addressed to this host', () => {
@@ -130,10 +130,10 @@ describe('causal order', () => {
       silent.map(() => 'a full')
     )
     for (const peer of silent) a.send(peer)
-    assert.equal(a.order.sending.past.entries.length, 0)
+    assert.equal(a.order.sending.history.entries.length, 0)
     a.pass(60_000)
     a.send(silent[0]!)
-    assert.equal(a.order.sending.past.entries.length, 1)
+    assert.equal(a.order.sending.history.entries.length, 1)
   })
 
   it('merges a repeated stamp before the next stamp replaces it and before sending', () => {
@@ -203,11 +203,11 @@ describe('causal order', () => {
     b.getPublication('a', 'news', news, 'news')
     b.publish('news', ['d'], ['d'])
     d.get('b', b.send('d'), 'to d')
-    const told = b.order.sending.past.entries.map(({ producer }) => producer)
+    const told = b.order.sending.history.entries.map(({ producer }) => producer)
     assert.deepEqual(told.sort(), ['a', 'b', 'b'])
     b.getPublication('a', 'news', news, 'news', DeliveryPath.reliable)
     b.publish('news', ['d'], ['d'])
-    assert.ok(!b.order.sending.past.entries.some(({ producer }) => producer === 'a'))
+    assert.ok(!b.order.sending.history.entries.some(({ producer }) => producer === 'a'))
   })
 
   it('asks the producer to fill a gap after a link loss', () => {
@@ -381,6 +381,6 @@ describe('causal order', () => {
     assert.deepEqual(a.said('passed'), [])
     a.handle({ kind: 'passed', peer: 'b', statement: { producer: 'a', epoch: 1, number: 3 } })
     assert.equal(a.said('passed').length, 1)
-    assert.equal(a.order.sending.past.entries.length, 0)
+    assert.equal(a.order.sending.history.entries.length, 0)
   })
 })

@@ -58,7 +58,7 @@ class Source {
   /** The reader knows the whole history, except the entry for itself, and no invented number. */
   #check(to: number): void {
     const { told } = this.#streams[to]!
-    for (const entry of this.sending.past.entries) {
+    for (const entry of this.sending.history.entries) {
       if (entry.target.name === this.names[to] && entry.producer === 'self') continue
       assert.ok((told.get(nameOf(entry)) ?? 0) >= entry.number, `${nameOf(entry)} was not transmitted`)
       assert.equal(told.get(nameOf(entry)), entry.number)
@@ -80,7 +80,7 @@ describe('causal stamps on a stream', () => {
   eachSeed('everything that is held, whatever changes in whatever order', (_seed, random) => {
     const source = new Source(12)
     const { sending, names } = source
-    const { past } = sending
+    const { history } = sending
     const any = (below: number): number => Math.floor(random() * below)
     const marks: { to: number; mark: Mark }[] = []
     let [turn, number] = [0, 0]
@@ -107,11 +107,11 @@ describe('causal stamps on a stream', () => {
           epoch: 1,
           number: ++number
         }
-        past.inherit(past.find(heard, target), number, 0)
+        history.inherit(history.find(heard, target), number, 0)
       } else if (rng < 0.95) {
-        const others = past.entries.filter(({ producer }) => producer !== 'self')
+        const others = history.entries.filter(({ producer }) => producer !== 'self')
         const entry = others[any(others.length)]
-        if (entry !== undefined) past.drop(entry, false)
+        if (entry !== undefined) history.drop(entry, false)
       } else {
         sending.stampMany()
         sending.published(sending.destination(DestinationKind.topic, `t${any(2)}`), [], [], 0)

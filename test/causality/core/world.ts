@@ -32,7 +32,7 @@ export interface Event {
   readonly id: number
   readonly from: string
   readonly to: ReadonlySet<string>
-  readonly past: ReadonlySet<number>
+  readonly history: ReadonlySet<number>
   readonly once: boolean
 }
 
@@ -148,8 +148,8 @@ export class World {
 
   #record(from: Host, to: Iterable<string>, once: boolean): Event {
     const id = ++this.#serial
-    const past = from.doomed ? new Set<number>() : new Set(from.history)
-    const event = { id, from: from.name, to: new Set(to), past, once }
+    const history = from.doomed ? new Set<number>() : new Set(from.history)
+    const event = { id, from: from.name, to: new Set(to), history, once }
     if (!from.doomed) from.history.add(id)
     this.stats.sent++
     return event
@@ -325,11 +325,11 @@ export class World {
   #arrive(to: Host, stamp: IncomingStamp, from: string, packet: Packet, publication?: PublicationSource): void {
     if (to.down) return
     const sink = { push: (effect: CausalEffect<Packet>) => this.#perform(to, effect) }
-    const goes =
+    const isDeliverable =
       publication === undefined
         ? to.order.arrive(stamp, from, packet, 1, this.#now, sink)
         : to.order.arrivePublication(stamp, publication, packet, 1, this.#now, sink)
-    if (goes) {
+    if (isDeliverable) {
       this.#hand(to, packet)
       to.order.release(this.#now, sink)
     }
@@ -381,7 +381,7 @@ export class World {
 
   /** A message delivered after a successor violates the order, unless it is a duplicate. */
   #check(host: Host, event: Event, way: DeliveryPath): void {
-    if (event.past.has(event.id)) return
+    if (event.history.has(event.id)) return
     const copy = `${event.id}/${way}`
     const again = host.handed.has(copy)
     assert.ok(
@@ -389,9 +389,9 @@ export class World {
       `${host.name} received ${event.id} of ${event.from} after its successor`
     )
     host.handed.add(copy)
-    for (const id of event.past) host.followed.add(id)
+    for (const id of event.history) host.followed.add(id)
     if (this.#byName.get(event.from)!.doomed) return
-    for (const id of event.past) host.history.add(id)
+    for (const id of event.history) host.history.add(id)
     host.history.add(event.id)
   }
 
