@@ -6,6 +6,7 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   ...Object.fromEntries(PEERS.map((name) => [name, () => loadPeer(name)])),
   application: async () => (await import('./ours/application.ts')).application,
   jobs: async () => (await import('./ours/jobs/throughput.ts')).throughput,
+  topics: async () => (await import('./ours/replicated-topics.ts')).topics,
   plain: async () => (await import('./baselines/libp2p-loops.ts')).plain,
   batched: async () => (await import('./baselines/libp2p-loops.ts')).batched,
   'quic-batched': async () => (await import('./baselines/quic-loops.ts')).batched,

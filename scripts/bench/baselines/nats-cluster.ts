@@ -12,11 +12,11 @@ export function natsCanSync(): boolean {
   return Number(major) > 2 || Number(minor) >= 10
 }
 
-/** Each server's name is its client port. */
-export async function startNatsCluster(): Promise<RunningBroker[]> {
+/** Each server's name is its client port. `sync` requires `natsCanSync()`. */
+export async function startNatsCluster(options: { sync: boolean }): Promise<RunningBroker[]> {
   const routePorts = [await freePort(), await freePort(), await freePort()]
   const routes = JSON.stringify(routePorts.map((port) => `nats://127.0.0.1:${port}`))
-  const sync = natsCanSync() ? ', sync_interval: always' : ''
+  const sync = options.sync ? ', sync_interval: always' : ''
   const servers: RunningBroker[] = []
   for (const routePort of routePorts) {
     const args = (port: number, path: string): string[] => {

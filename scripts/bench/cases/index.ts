@@ -36,6 +36,7 @@ import { lonePublish, overlayPublish, publish } from './publish.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
 import { releaseCases } from './release.ts'
 import { replicatedBacklog, replicatedJobs } from './replicated-jobs.ts'
+import { replicatedTopics } from './replicated-topics.ts'
 import { requests } from './requests.ts'
 import { spilling } from './spill.ts'
 import type { Case } from './types.ts'
@@ -93,6 +94,7 @@ export const cases: readonly Case[] = [
   ...consensus,
   replicatedJobs,
   ...replicatedBacklog,
+  replicatedTopics,
   ...erlang,
   ...releaseCases
 ]

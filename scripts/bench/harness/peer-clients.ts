@@ -10,7 +10,10 @@ const FOLDER = new URL('../peers/', import.meta.url)
 /** A copy of the lock file that was installed last. */
 const INSTALLED = new URL('node_modules/.installed', FOLDER)
 
-export const PEERS = ['nats', 'nats-jetstream', 'nats-kv', 'nats-work-queue', 'rabbitmq', 'grpc', 'zeromq']
+export const PEERS = [
+  ...['nats', 'nats-jetstream', 'nats-kv', 'nats-work-queue', 'nats-stream', 'nats-stream-unsynced'],
+  ...['rabbitmq', 'grpc', 'zeromq']
+]
 
 /** Does nothing if the locked versions are installed. */
 export function installPeerClients(): void {

@@ -45,6 +45,7 @@ export type Pattern =
   | 'consensus-compaction'
   | 'replicated-jobs'
   | 'replicated-backlog'
+  | 'replicated-topics'
   | 'startup'
   | 'tokens'
 

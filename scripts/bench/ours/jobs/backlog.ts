@@ -1,5 +1,7 @@
 /** Fills the control plane with waiting jobs, kills its leader, and replaces that voter with an empty one. */
+
 import { setTimeout as delay } from 'node:timers/promises'
+import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import type { Node } from '../../../../src/index.ts'
 import { peakMiBOf } from '../../harness/other-process.ts'
 import { poll } from '../../harness/poll.ts'
@@ -8,7 +10,7 @@ import { Stopwatch } from '../../harness/stopwatch.ts'
 import type { Solo } from '../../harness/types.ts'
 import { payloads } from '../../payload.ts'
 import { repeat } from '../../workloads/load.ts'
-import { ControlPlane, joinAsClient, Voter } from './control-plane.ts'
+import { ControlPlane, joinAsClient, Voter } from '../control-plane/control-plane.ts'
 
 const OPTIONS = { durable: 'replicated', timeout: 60_000 } as const
 const MB_PER_MIB = 2 ** 20 / 1e6
@@ -21,7 +23,7 @@ const CATCH_UP_TIMEOUT_MS = 600_000
 
 /** The measured time is that of submitting the backlog. The other figures are in `extra`. */
 export const backlog: Solo = async (job) => {
-  await using plane = await ControlPlane.start({ replaceAfter: 1_000 })
+  await using plane = await ControlPlane.start(JOBS_GROUP, { replaceAfter: 1_000 })
   await using node = await joinAsClient('producer', plane.addresses)
   await using spare = await joinAsClient('spare', plane.addresses)
   const producer = await node.agent('producer')
@@ -109,7 +111,7 @@ async function replaceVoter(
     }
   }
   const hasReplaced = async (): Promise<boolean> => {
-    const voters = await voter.calls.voters()
+    const voters = await voter.calls.voters(JOBS_GROUP)
     return voters.length === plane.pids.length && voters.includes(voter.peer)
   }
   const catchUp = async (): Promise<number> => {

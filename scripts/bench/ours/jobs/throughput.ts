@@ -1,15 +1,16 @@
 /** Replicated jobs from a producer to a worker. The worker's process starts the three voters. */
+import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import type { Node } from '../../../../src/index.ts'
 import { poll } from '../../harness/poll.ts'
 import type { Contender } from '../../harness/types.ts'
 import { counter, oneWay } from '../../workloads/load.ts'
-import { ControlPlane, joinAsClient } from './control-plane.ts'
+import { ControlPlane, joinAsClient } from '../control-plane/control-plane.ts'
 
 const OPTIONS = { durable: 'replicated' } as const
 
 export const throughput: Contender = {
   async receive(job, tally) {
-    const plane = await ControlPlane.start()
+    const plane = await ControlPlane.start(JOBS_GROUP)
     const node = await joinAsClient('worker', plane.addresses)
     const count = counter(job, tally)
     await node.agent('worker', { receive: [({ data }) => void count(data), { concurrency: job.inFlight }] })

@@ -1,4 +1,4 @@
-/** A control plane for the job benchmarks, with one process and one data folder per voter. */
+/** A control plane for the benchmarks of replicated jobs and topics, with one process and one data folder per voter. */
 import { createNode, type Node, type NodeOptions } from '../../../../src/index.ts'
 import { folder } from '../../harness/folder.ts'
 import { poll } from '../../harness/poll.ts'
@@ -23,18 +23,20 @@ export class Voter extends Forked<VoterCalls> {
 }
 
 export class ControlPlane implements AsyncDisposable {
+  readonly #group: string
   readonly #settings: Settings
   /** The running members. */
   readonly #voters = new Set<Voter>()
   #started = 0
 
-  private constructor(settings: Settings) {
+  private constructor(group: string, settings: Settings) {
+    this.#group = group
     this.#settings = { expect: VOTERS, ...settings }
   }
 
-  /** Resolves once the voters have elected a leader. */
-  static async start(settings: Settings = {}): Promise<ControlPlane> {
-    const plane = new ControlPlane(settings)
+  /** Resolves once the voters have elected a leader of `group`, the companion group under test. */
+  static async start(group: string, settings: Settings = {}): Promise<ControlPlane> {
+    const plane = new ControlPlane(group, settings)
     const [first, ...others] = Array.from({ length: VOTERS }, () => new Voter())
     await plane.add(first!)
     await Promise.all(others.map((voter) => plane.add(voter)))
@@ -69,7 +71,7 @@ export class ControlPlane implements AsyncDisposable {
 
   leader(): Promise<Voter> {
     const find = async (): Promise<Voter | undefined> => {
-      for (const voter of this.#voters) if (await voter.calls.isLeader()) return voter
+      for (const voter of this.#voters) if (await voter.calls.isLeader(this.#group)) return voter
       return undefined
     }
     return poll('a leader', find, { interval: 20 })

@@ -1,5 +1,4 @@
 /** Entry point of a forked process that runs one member of the control plane. */
-import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import { createNode, type Node, type NodeOptions } from '../../../../src/index.ts'
 import { saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
@@ -8,16 +7,16 @@ export interface VoterCalls {
   /** Resolves once the modules are loaded. */
   load(): Promise<void>
   start(options: NodeOptions): Promise<{ peer: string; address: string }>
-  /** Whether this node leads the group that keeps the jobs. */
-  isLeader(): Promise<boolean>
-  /** The peer IDs of that group's voters. */
-  voters(): Promise<readonly string[]>
+  /** Whether this node leads the companion group. */
+  isLeader(group: string): Promise<boolean>
+  /** The peer IDs of the companion group's voters. */
+  voters(group: string): Promise<readonly string[]>
   startProfile(name: string): Promise<void>
   saveProfile(): Promise<void>
 }
 
 let node: Node
-const status = () => node.controlPlane().groups.find(({ group }) => group === JOBS_GROUP)
+const status = (name: string) => node.controlPlane().groups.find(({ group }) => group === name)
 
 serveCalls<VoterCalls>({
   async load() {},
@@ -27,8 +26,8 @@ serveCalls<VoterCalls>({
     return { peer: String(node.peerId), address: String(node.multiaddrs[0]) }
   },
 
-  isLeader: async () => status()?.role === 'leader',
-  voters: async () => status()?.voters ?? [],
+  isLeader: async (group) => status(group)?.role === 'leader',
+  voters: async (group) => status(group)?.voters ?? [],
   startProfile,
   saveProfile
 })
