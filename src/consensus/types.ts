@@ -265,7 +265,7 @@ export interface ControlPlaneStatus {
       }
     | undefined
   /**
-   * This node's replicas of the further groups that live on the voters, such as that of the replicated jobs. Their
+   * This node's replicas of the further groups that live on the voters, which are `jobs` and `topics`. Their
    * `recovery` is also `'restored'` while the node copies missing or damaged payloads from the other members.
    */
   readonly groups: readonly (ConsensusStatus & { readonly group: string })[]

@@ -32,7 +32,7 @@ describe('replicated jobs under combined faults', () => {
   it('shows a voter whose replica cannot be opened as out of service, until it is repaired', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, until } = kit
-    const status = () => mesh.nodes[0]!.controlPlane().groups[0]
+    const status = () => mesh.nodes[0]!.controlPlane().groups.find(({ group }) => group === JOBS_GROUP)
     await front.send('worker', 1, REPLICATED)
     await mesh.advance(1_000)
     const files = mesh.snapshot(0)
@@ -42,7 +42,7 @@ describe('replicated jobs under combined faults', () => {
     mesh.restore(0, files)
     await mesh.restart(0)
     await until(status)
-    assert.deepEqual([status()!.group, status()!.ended?.code], [JOBS_GROUP, 'ERR_CORRUPT'])
+    assert.equal(status()!.ended?.code, 'ERR_CORRUPT')
     await mesh.repair(0)
     await mesh.restart(0)
     await until(() => status()?.role === 'follower' && status()!.recovery === undefined)

@@ -91,7 +91,7 @@ describe('monitoring of replicated jobs', () => {
     const group = observer.snapshot().groups.find(({ name }) => name === 'control-plane/jobs')!
     assert.deepEqual([group.leader, group.members.length], [String(leader.peerId), 3])
     const { values } = leader.metrics().find(({ name }) => name === 'phoenix_consensus_leader')!
-    assert.deepEqual(values.at(-1), { labels: { group: 'control-plane/jobs' }, value: 1 })
+    assert.equal(values.find(({ labels }) => labels?.['group'] === 'control-plane/jobs')!.value, 1)
   })
 
   it('exports the number of jobs from the leader only', async () => {

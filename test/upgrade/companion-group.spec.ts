@@ -10,7 +10,7 @@ import { until } from '../kit/until.ts'
 const WAIT = { timeout: 120_000 }
 
 needs('git', 'tar').describe('a rolling upgrade of configured voters', () => {
-  it('starts the group of replicated jobs with a majority, and the last voter joins it', async function () {
+  it('starts the groups of replicated jobs and topics with a majority, and the last voter joins them', async function () {
     this.timeout(400_000)
     const released = await importFrom(releaseRoot(LATEST_RELEASE))
     await using folder = await temporaryFolder()
@@ -40,14 +40,23 @@ needs('git', 'tar').describe('a rolling upgrade of configured voters', () => {
       message: /earlier release/
     })
 
-    await upgrade(1)
     const front = await client.agent('front')
+    await assert.rejects(front.publish('orders', 0, { durable: 'replicated', timeout: 200 }), {
+      code: 'ERR_NO_CONSENSUS',
+      message: /"topics".*earlier release/
+    })
+
+    await upgrade(1)
+    await front.publish('orders', 1, { durable: 'replicated', ...WAIT })
     await front.send('worker', 1, { id: 'one', durable: 'replicated', ...WAIT })
 
     await upgrade(2)
-    await until('the last voter to catch up', () => nodes[2]!.controlPlane().groups.some(({ applied }) => applied > 1))
+    const caughtUp = () => nodes[2]!.controlPlane().groups.filter(({ applied }) => applied > 1)
+    await until('the last voter to catch up', () => caughtUp().length === 2)
     await nodes[0]!.stop()
     assert.equal((await client.jobs.get('worker', 'one', WAIT))?.state, 'waiting')
+    await using orders = front.subscribe('orders', { from: { sequence: 1, publisher: 'control-plane/topics' } })
+    assert.equal((await orders[Symbol.asyncIterator]().next()).value.data, 1)
     assert.equal((await client.placement.of('ledger', WAIT))?.peer, String(client.peerId))
   })
 })

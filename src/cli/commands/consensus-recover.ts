@@ -19,7 +19,7 @@ interface Flags {
 
 const HELP = `
 Use this only if a majority of the voters is lost for good. Stop the node first, and recover one survivor only.
-Recovering "control-plane" also recovers the replicated jobs that it holds.
+Recovering "control-plane" also recovers the replicated jobs and topics that it holds.
 
 Examples:
   $ phoenix consensus recover config --data ./data --dry-run

@@ -58,11 +58,14 @@ export function lagging({ id, voters, nodes }: Situation): Diagnosis | undefined
   const members = held.filter(([, { member }]) => member)
   const hasFollowed = (name: string): boolean =>
     members.some(([other, one]) => other === name && isSameSet(one.voters, voters))
-  const behind = members.find(([name]) => !hasFollowed(name))
-  if (behind === undefined) return undefined
+  const behind = new Map(members.filter(([name]) => !hasFollowed(name)))
+  if (behind.size === 0) return undefined
+  const groups = [...behind.keys()].sort().map((name) => {
+    const own = list(behind.get(name)!.voters)
+    return `The group "${name}" has not followed the control plane's change of voters yet. Its voters are ${own}.`
+  })
   const message =
-    `The group "${behind[0]}" has not followed the control plane's change of voters yet. Its voters are ` +
-    `${list(behind[1].voters)}: keep them running. If this lasts, check that each new voter is running this release ` +
+    `${groups.join(' ')} Keep these voters running. If this lasts, check that each voter is running this release ` +
     'with a dataDir, and read its log.'
   return { reason: 'lagging', message }
 }

@@ -1,12 +1,17 @@
 /** The names of the control plane and its companion groups in the store and on the wire. */
 
 import { CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
+import { JOBS_GROUP } from '../../../protocols/replicated-jobs/constants.ts'
+import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import { CONTROL_PLANE } from '../../base/core/control-plane.ts'
 
 export { CONTROL_PLANE }
 
 /** Keys of the control plane's key-value store that record the founders of companion groups. Watches omit them. */
 export const FOUNDERS_PREFIX = 'phoenix.companions/'
+
+/** The companion groups of this release. A data folder of an earlier release has no record of some. */
+export const COMPANIONS: readonly string[] = [JOBS_GROUP, TOPICS_GROUP]
 
 /** The prefix leaves the companion's plain name free for a program's own group. */
 export function companionGroup(name: string): string {

@@ -33,14 +33,16 @@ export function statusOf(
     voters,
     standbys: id === undefined ? [] : peers,
     problem: problemOf(situation, companions),
-    groups: held.flatMap(({ name, replica, isComplete, failure: refusal }) => {
-      if (replica === undefined) return refusal === undefined ? [] : { group: name, ...UNOPENED, ended: refusal }
-      const { group, ended } = replica
-      // Operators wait for `recovery` to clear before they stop or replace the next voter.
-      const recovery = replica.recovery ?? (isComplete ? undefined : 'restored')
-      const failure = ended && { code: ended.code, message: ended.message }
-      return { group, ...statusOfMember(replica), ended: failure, ...(recovery && { recovery }) }
-    })
+    groups: held
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+      .flatMap(({ name, replica, isComplete, failure: refusal }) => {
+        if (replica === undefined) return refusal === undefined ? [] : { group: name, ...UNOPENED, ended: refusal }
+        const { group, ended } = replica
+        // Operators wait for `recovery` to clear before they stop or replace the next voter.
+        const recovery = replica.recovery ?? (isComplete ? undefined : 'restored')
+        const failure = ended && { code: ended.code, message: ended.message }
+        return { group, ...statusOfMember(replica), ended: failure, ...(recovery && { recovery }) }
+      })
   }
 }
 

@@ -5,7 +5,7 @@ import type { Change } from '../../base/core/change.ts'
 import type { Disk } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { companionRecord, companionRecords } from '../control-plane/companion-record.ts'
-import { CONTROL_PLANE, companionGroup } from '../control-plane/names.ts'
+import { COMPANIONS, CONTROL_PLANE, companionGroup } from '../control-plane/names.ts'
 import { members } from '../core/raft/configuration.ts'
 import { withFormerMembers } from '../core/raft/recovery-guard.ts'
 import { inspect } from './load.ts'
@@ -77,10 +77,15 @@ function requestOf(group: string, found: Inspection, alsoFormer: readonly string
   return { key: new Keys(group).recovery, value: encodeRecovery({ ...recovery, former, request: restoreId }) }
 }
 
-/** Companion groups have lost the same majority. One of which this node has no log starts again empty. */
+/**
+ * Companion groups have lost the same majority. One of which this node has no log starts again empty, because it could
+ * otherwise wait forever for the founders that the control plane has recorded.
+ */
 async function companionRequests(store: Store, marks: Disk, self: string, former: string[]): Promise<Change[]> {
   const changes: Change[] = []
-  for await (const [name, voters] of companionRecords(store)) {
+  const records = new Map<string, readonly string[]>(COMPANIONS.map((name) => [name, []]))
+  for await (const [name, voters] of companionRecords(store)) records.set(name, voters)
+  for (const [name, voters] of records) {
     const group = companionGroup(name)
     changes.push(requestOf(group, await inspect(store, group, marks), former))
     if (voters.length === 0) changes.push(companionRecord(name, [self]))

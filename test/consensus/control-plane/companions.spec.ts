@@ -2,24 +2,12 @@ import assert from 'node:assert/strict'
 import { Cluster, type ClusterNode } from '../../../scripts/simulate/scenarios/control-plane/cluster.ts'
 import { planRecovery } from '../../../src/consensus/replica/recovery-plan.ts'
 import { markRestored } from '../../../src/consensus/replica/restore-marker.ts'
-import { FolderFiles } from '../../../src/storage/folder-files.ts'
-import { type OpenFolder, openFolder } from '../../../src/storage/open-folder.ts'
-import { seededRng } from '../../../src/testing/random.ts'
+import { offline } from './offline.ts'
 
 async function configured(cluster: Cluster, labels: string[]): Promise<{ controlPlane: { voters: string[] } }> {
   const options = { controlPlane: { voters: await Promise.all(labels.map((label) => cluster.peerOf(label))) } }
   for (const label of labels) await cluster.start(label, options)
   return options
-}
-
-/** Opens the data folder of a crashed node. */
-async function offline(cluster: Cluster, label: string, use: (folder: OpenFolder) => Promise<void>): Promise<void> {
-  const disk = cluster.world.disks.get(label)!.attach(cluster.world.time.clock())
-  const folder = new FolderFiles(disk, disk.folder('groups'))
-  const peer = await cluster.peerOf(label)
-  const opened = await cluster.run(openFolder({ folder, peer, rng: seededRng(label), markRestored }))
-  await cluster.run(use(opened))
-  await cluster.run(opened.close())
 }
 
 function votersOf(node: ClusterNode | undefined): string[] {

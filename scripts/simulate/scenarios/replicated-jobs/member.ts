@@ -1,22 +1,24 @@
 /** What an operator sees and does on a member of the control plane. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
+import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
+import { COMPANIONS } from '../../../../src/consensus/control-plane/names.ts'
 import type { ConsensusStatus, Node } from '../../../../src/index.ts'
 import type { MemberStatus } from './cluster.ts'
 
 const CHANGE_TIMEOUT_MS = 10_000
 
-/** Undefined until the node has opened both groups. */
+/** Undefined until the node has opened the control plane and its companion groups. */
 export function statusOf(node: Node): MemberStatus | undefined {
   const control = node.consensusGroups()[0]?.status()
-  const [jobs] = node.controlPlane().groups
-  if (control === undefined || jobs === undefined) return undefined
-  const { role, term, voters } = jobs
+  const { groups } = node.controlPlane()
+  if (control === undefined || groups.length < COMPANIONS.length) return undefined
+  const { role, term, voters } = groups.find(({ group }) => group === JOBS_GROUP)!
   return {
     leads: role === 'leader' ? term : undefined,
     voters,
-    isHealthy: [control, jobs].every(hasRejoined),
-    isCorrupt: [control, jobs].some(({ ended }) => ended?.code === 'ERR_CORRUPT')
+    isHealthy: [control, ...groups].every(hasRejoined),
+    isCorrupt: [control, ...groups].some(({ ended }) => ended?.code === 'ERR_CORRUPT')
   }
 }
 
