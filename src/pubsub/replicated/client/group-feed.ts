@@ -117,9 +117,11 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
     const progress = this.#progress!
     const origin = { publisher: REPLICATED_LOG, epoch: run, run: this.#resets }
     if (gap !== undefined) {
-      // The gap holds the cursor back until the application has seen it.
-      const sequence = this.#cursor.after + 1
-      progress.delivered(sequence)
+      // An eviction holds the cursor back until the application has seen it. In a replaced log, the next sequence
+      // number belongs to a publication, so the gap must not settle it.
+      const isEvicted = gap.reason !== 'replaced'
+      const sequence = this.#cursor.after + Number(isEvicted)
+      if (isEvicted) progress.delivered(sequence)
       emit({ kind: 'lost', publisher: REPLICATED_LOG, channel: undefined, packets: gap.messages })
       subscription.gapOrdered(() => replicatedGapError(gap), { ...origin, sequence, time: 0 }, this)
     }
