@@ -19,6 +19,8 @@ export interface Progress {
   /** Nodes that left up to this wall-clock time are accounted for. Defaults to `since`. */
   readonly checked?: number | undefined
   readonly places: readonly EventOffset[]
+  /** The offset in the log of the replicated publications. */
+  readonly replicated?: Pick<EventOffset, 'epoch' | 'sequence'> | undefined
 }
 
 const PLACE = /^([A-Za-z0-9]{1,128})\.([0-9a-z]{1,11})\.([0-9a-z]{1,11})$/
@@ -26,14 +28,16 @@ const PLACE = /^([A-Za-z0-9]{1,128})\.([0-9a-z]{1,11})\.([0-9a-z]{1,11})$/
 /** Annotations have the form of offsets, so that version 0.1.0 accepts them. No peer ID starts with a zero. */
 const ANNOTATION = '0'
 const CHECKED = `${ANNOTATION}t`
+const REPLICATED = `${ANNOTATION}g`
 
 /** The id of an event: `<since>,<publisher>.<epoch>.<sequence>,…`, numbers in base 36. */
-export function formatProgress({ since, checked, places }: Progress): string {
+export function formatProgress({ since, checked, places, replicated }: Progress): string {
   let text = since.toString(36)
   for (const { publisher, epoch, sequence, run } of places) {
     text += entry(publisher, epoch, sequence)
     if (run !== undefined) text += entry(runKey(publisher), run, sequence)
   }
+  if (replicated !== undefined) text += entry(REPLICATED, replicated.epoch, replicated.sequence)
   return checked === undefined ? text : text + entry(CHECKED, checked, 0)
 }
 
@@ -55,7 +59,9 @@ export function parseProgress(id: string): Progress {
     // Version 0.1.0 advances an offset without updating its annotation.
     return run?.sequence === offset.sequence ? { ...offset, run: run.value } : offset
   })
-  const progress = { since: numberOf(since), places }
+  const group = annotations.get(REPLICATED)
+  const replicated = group && { replicated: { epoch: group.value, sequence: group.sequence } }
+  const progress = { since: numberOf(since), places, ...replicated }
   const checked = annotations.get(CHECKED)?.value
   return checked === undefined ? progress : { ...progress, checked }
 }

@@ -50,7 +50,7 @@ const SUBMIT = {
 } as const
 
 export const PARAMETERS = {
-  topic: MESSAGE,
+  topic: { ...MESSAGE, durable: ['string', 'With replicated, answer once a majority of the control plane has it'] },
   messages: { ...ADDRESSED, delivery: ['string', 'at-most-once, at-least-once or exactly-once'] },
   requests: REQUEST,
   streams: REQUEST,
@@ -106,6 +106,14 @@ export function parseTime(text: string): Date {
   // `Date` would turn February 30 into a day in March.
   if (day !== undefined && !Number.isNaN(date.getTime()) && new Date(day).toJSON()?.startsWith(day)) return date
   throw invalid('at', 'must be a time such as 2030-01-31T09:00:00Z')
+}
+
+/** Whether the query of a publication has `durable=replicated`. Throws `ERR_USAGE` for another value. */
+export function asksReplication(pathAndQuery: string): boolean {
+  const start = pathAndQuery.indexOf('?')
+  const values = start < 0 ? [] : new URLSearchParams(pathAndQuery.slice(start)).getAll('durable')
+  if (values.every((value) => value === 'replicated')) return values.length > 0
+  throw invalid('durable', `must be "replicated". To store a publication on this node, send "prefer: respond-async"`)
 }
 
 function invalid(name: string, problem: string): MeshError {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { temporaryFolder } from '../kit/folder.ts'
-import { plainNode } from '../kit/plain-http.ts'
+import { eventsOf, plainNode } from '../kit/plain-http.ts'
 import { until } from '../kit/until.ts'
 
 type Gateway = Awaited<ReturnType<typeof plainNode>>
@@ -26,18 +26,6 @@ function submit(gateway: Gateway, agentAndQuery: string, data: unknown, extra: R
 }
 
 const resultOf = (gateway: Gateway, location: string) => call(gateway, `${location}/result`, { headers: PATIENT })
-
-async function* eventsOf(response: Response) {
-  let text = ''
-  for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
-    const blocks = (text + chunk).split('\n\n')
-    text = blocks.pop()!
-    for (const block of blocks.filter((each) => each !== ':')) {
-      const field = (name: string) => new RegExp(`^${name}: ?(.*)`, 'm').exec(block)?.[1]
-      yield { event: field('event'), id: field('id')!, data: JSON.parse(field('data') ?? 'null') }
-    }
-  }
-}
 
 describe('replicated jobs over HTTP', function () {
   this.timeout(120_000)

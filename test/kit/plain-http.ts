@@ -13,3 +13,16 @@ export async function plainNode(options: Http2Options = {}, more: NodeOptions = 
   }
   return { node, url, post, [Symbol.asyncDispose]: () => node.stop({ drain: false }) }
 }
+
+/** Parses server-sent events with JSON data. An id without data has the data null. */
+export async function* eventsOf(response: Response) {
+  let text = ''
+  for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+    const blocks = (text + chunk).split('\n\n')
+    text = blocks.pop()!
+    for (const block of blocks.filter((each) => each !== ':')) {
+      const field = (name: string) => new RegExp(`^${name}: ?(.*)`, 'm').exec(block)?.[1]
+      yield { event: field('event'), id: field('id')!, data: JSON.parse(field('data') ?? 'null') }
+    }
+  }
+}

@@ -137,7 +137,10 @@ export const gateways: readonly Target[] = [
     name: 'HTTP event id',
     read: (input) => parseProgress(text(input)),
     write: (progress) => Buffer.from(formatProgress(progress)),
-    values: [{ since: 1_700, places: [{ publisher: 'peer', epoch: 3, sequence: 9 }] }]
+    values: [
+      { since: 1_700, places: [{ publisher: 'peer', epoch: 3, sequence: 9 }] },
+      { since: 1, places: [], replicated: { epoch: 2, sequence: 3 } }
+    ]
   }),
   target({
     name: 'HTTP path',

@@ -6,7 +6,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { fromBinary, fromHttp } from '../../../protocols/http2/events.ts'
 import { fromHeaderValue } from '../../../protocols/http2/header-values.ts'
 import { fromPlain, isPlainCall, plainTypeOf } from '../../../protocols/http2/plain.ts'
-import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/query.ts'
+import { asksReplication, PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/query.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { RequestOptions, SendOptions } from '../../messaging/types.ts'
 import type { HttpExchange } from './exchange.ts'
@@ -53,7 +53,9 @@ export class CallReader {
     const { kind } = route
     const optionsOf = OPTIONS_OF[kind]
     // An event has no attribute for some options of a job, such as its delay.
-    const query = kind === 'submit' ? this.#queryOf(kind, exchange.path) : undefined
+    let query = kind === 'submit' ? this.#queryOf(kind, exchange.path) : undefined
+    // Webhook senders add parameters of their own, so the rest of a publication's query is not read.
+    if (kind === 'topic' && asksReplication(exchange.path)) query = { durable: 'replicated', timeout: prefer.wait }
     const events =
       body === undefined ? [fromBinary(headers, NOTHING, now)] : fromHttp(headers, body, now, exchange.limit)
     return events.map((event) => {
@@ -73,7 +75,8 @@ export class CallReader {
     if (path === this.#lastPath) return this.#lastQuery
     const query: Record<string, unknown> = parseQuery(path, PARAMETERS[kind])
     if (typeof query.at === 'string') query.at = parseTime(query.at)
-    // The agent validates the values.
+    if (kind === 'topic' && asksReplication(path)) query.durable = 'replicated'
+    // The agent validates the other values.
     this.#lastQuery = query
     this.#lastPath = path
     return query
@@ -85,8 +88,8 @@ export class CallReader {
     const { async, wait } = preferencesOf(headers)
     const { traceparent, tracestate, 'idempotency-key': id } = headers
     if (typeof id === 'string') options.id ??= fromHeaderValue(id)
-    if (wait !== undefined && kind !== 'topic') options.timeout ??= wait
-    if (async && (kind === 'messages' || kind === 'topic')) options.durable = true
+    if (wait !== undefined && (kind !== 'topic' || options.durable === 'replicated')) options.timeout ??= wait
+    if (async && (kind === 'messages' || kind === 'topic')) options.durable ??= true
     const trace = traceparent === undefined ? undefined : receivedTrace(traceparent, tracestate)
     return { source: PLAIN_SOURCE, data: fromPlain(headers, body, limit), trace, routing: undefined, options }
   }

@@ -266,13 +266,14 @@ export class HttpHandler {
   }
 
   async #publish(caller: string, topic: string, { source, data, options }: HttpCall): Promise<unknown> {
-    const publish = (): Promise<unknown> =>
-      this.#proxies.as(caller, source).publish(topic, data, options as PublishOptions)
-    const { id, type } = options
+    const publish = () => this.#proxies.as(caller, source).publish(topic, data, options as PublishOptions)
+    const { id, type, durable } = options
     if (id === undefined) return publish()
     const content = encodeData([type, data], 'messagepack')
-    const result = await this.#components.actions.once(['publish', caller, source, topic], id, content, publish)
-    return result ?? { id, topic, status: 'duplicate' }
+    // An earlier publication that was not replicated must not count as stored.
+    const scope = [durable === 'replicated' ? 'replicate' : 'publish', caller, source, topic]
+    const result = await this.#components.actions.once(scope, id, content, publish)
+    return result === undefined || result.duplicate ? { id, topic, status: 'duplicate' } : result
   }
 
   async #submit(caller: string, agent: string, call: HttpCall): Promise<Submission> {

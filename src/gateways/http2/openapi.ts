@@ -36,7 +36,10 @@ const SCHEMAS = {
     { subject: STRING, time: STRING, datacontenttype: STRING, data: {}, data_base64: STRING }
   ),
   Receipt: record({ id: STRING, status: STRING }, { attempts: INTEGER, peer: STRING }),
-  Publication: record({ id: STRING, topic: STRING }, { subscribers: INTEGER, status: { const: 'duplicate' } }),
+  Publication: record(
+    { id: STRING, topic: STRING },
+    { subscribers: INTEGER, sequence: INTEGER, status: { const: 'duplicate' } }
+  ),
   Agents: record({ peer: STRING, name: STRING, agents: { type: 'array', items: STRING } }),
   Job: record({
     id: STRING,

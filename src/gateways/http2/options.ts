@@ -38,10 +38,11 @@ export function targetOf(name: string, { routing }: Pick<Message, 'routing'>): T
 }
 
 /**
- * The part of a guarantee that crosses a gateway. `lease` and `durable` describe the sending node, and released
+ * The part of a guarantee that crosses a gateway. `lease`, `durable` and `replicated` describe the sender, and released
  * gateways reject them. A leased timeout is left out, because the other side would take it for a limit on the handler.
  */
-export function requestedGuarantee({ lease, durable: _, timeout, ...rest }: DeliveryGuarantee): DeliveryGuarantee {
+export function requestedGuarantee(guarantee: DeliveryGuarantee): DeliveryGuarantee {
+  const { lease, durable: _, replicated: __, timeout, ...rest } = guarantee
   return lease === true || timeout === undefined ? rest : { ...rest, timeout }
 }
 

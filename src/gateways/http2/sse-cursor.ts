@@ -2,6 +2,7 @@
 
 import { MAX_OFFSETS } from '../../../protocols/http2/constants.ts'
 import { type EventOffset, formatProgress, type Progress } from '../../../protocols/http2/offsets.ts'
+import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 
 /** Publishers that have sent this client nothing are tracked up to this many offsets, since each lengthens every id. */
 const MAX_QUIET_OFFSETS = 16
@@ -25,30 +26,40 @@ export class SseCursor {
   readonly #offsets = new Map<string, EventOffset>()
   /** How many resets of each log were reported on this connection. */
   readonly #resets = new Map<string, number>()
+  /** The topics group is no node, so it never leaves. The subscription reports its gaps. */
+  #replicated: Progress['replicated']
   #checked: number | undefined
 
-  constructor({ since, checked, places }: Progress, onGap: (message: string) => void) {
+  constructor({ since, checked, places, replicated }: Progress, onGap: (message: string) => void) {
     this.since = since
+    this.#replicated = replicated
     this.#checked = checked
     this.#onGap = onGap
     for (const offset of places) this.#offsets.set(offset.publisher, offset)
   }
 
   get offsets(): EventOffset[] {
-    return [...this.#offsets.values()]
+    const replicated = this.#replicated === undefined ? [] : [{ ...this.#replicated, publisher: REPLICATED_LOG }]
+    return [...this.#offsets.values(), ...replicated]
   }
 
   get id(): string {
-    return formatProgress({ since: this.since, checked: this.#checked, places: this.offsets })
+    const places = [...this.#offsets.values()]
+    return formatProgress({ since: this.since, checked: this.#checked, places, replicated: this.#replicated })
   }
 
   /** Whether the offset is from the same run as the last one, which rules out a reset between them. */
   continues({ publisher, epoch, run }: EventOffset): boolean {
+    if (publisher === REPLICATED_LOG) return true
     const known = this.#offsets.get(publisher)
     return known?.epoch === epoch && known.run === run
   }
 
   advance(offset: EventOffset): void {
+    if (offset.publisher === REPLICATED_LOG) {
+      this.#replicated = { epoch: offset.epoch, sequence: offset.sequence }
+      return
+    }
     this.#offsets.delete(offset.publisher)
     // On resume, an evicted publisher's messages are replayed from the time that the client first subscribed.
     if (this.#offsets.size >= MAX_OFFSETS) this.#offsets.delete(this.#offsets.keys().next().value!)
@@ -65,7 +76,7 @@ export class SseCursor {
   checkResets(logs: readonly LogState[]): void {
     for (const log of logs) {
       const { publisher, resets } = log
-      if (resets <= (this.#resets.get(publisher) ?? 0)) continue
+      if (publisher === REPLICATED_LOG || resets <= (this.#resets.get(publisher) ?? 0)) continue
       this.#resets.set(publisher, resets)
       this.advance(log)
       this.#onGap(`Publisher ${publisher} has a new log or was restored. Events may be missing or repeated.`)
@@ -78,7 +89,9 @@ export class SseCursor {
     const left = this.#takeDepartures(departures, now)
     for (const log of logs.toSorted((a, b) => b.sequence - a.sequence)) {
       const known = this.#offsets.get(log.publisher)
-      if (departures.isAbsent(log.publisher)) {
+      if (log.publisher === REPLICATED_LOG) {
+        if (this.#replicated?.epoch !== log.epoch || this.#replicated.sequence < log.sequence) this.advance(log)
+      } else if (departures.isAbsent(log.publisher)) {
         if (log.sequence === 0) this.#offsets.delete(log.publisher)
       } else if (known === undefined ? this.#offsets.size < MAX_QUIET_OFFSETS : known.sequence < log.sequence) {
         this.advance(log)

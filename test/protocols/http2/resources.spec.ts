@@ -49,6 +49,12 @@ describe('the id of a server-sent event', () => {
     assert.deepEqual(parseProgress('1,0rQm1.5.4,Qm1.3.9').places, [{ publisher: 'Qm1', epoch: 3, sequence: 9 }])
   })
 
+  it('carries the offset in the replicated publications as an annotation', () => {
+    const progress = { since: 1, places: [], replicated: { epoch: 2, sequence: 3 } }
+    assert.equal(formatProgress(progress), '1,0g.2.3')
+    assert.deepEqual(parseProgress('1,0g.2.3'), progress)
+  })
+
   it('is rejected if it has a foreign format', () => {
     const many = `1${',a.1.1'.repeat(MAX_OFFSETS + 1)}`
     for (const id of ['', '!', '1,', '1,a', '1,a.1', '1,a.1.1.1', '1,a.zzzzzzzzzzz.1', many]) {

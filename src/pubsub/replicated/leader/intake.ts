@@ -9,7 +9,7 @@ import type { BatchSection, PublishReply, TopicSpan } from '../../../../protocol
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
 import { digestOf } from '../../../delivery/sender/digest.ts'
-import { agentOf } from '../../../messaging/source.ts'
+import { agentOf, isForeign, originOf } from '../../../messaging/source.ts'
 import { producerKey } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Term } from './types.ts'
@@ -145,6 +145,9 @@ function batchOf(publications: readonly Offered[]): Uint8Array {
 
 /** It leaves out the peer ID, which changes with each start. Other data under the same id is another publication. */
 function fingerprintOf(topic: string, message: WireMessage): string {
-  const names = Buffer.from(JSON.stringify([agentOf(message.source), topic, message.type, message.id]))
+  const { source } = message
+  // The ids of an external client's CloudEvents are unique only within their own source.
+  const author = isForeign(source) ? [agentOf(source), originOf(source)] : agentOf(source)
+  const names = Buffer.from(JSON.stringify([author, topic, message.type, message.id]))
   return digestOf(Buffer.concat([names, message.outgoing().data])).toString('latin1')
 }
