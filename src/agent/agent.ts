@@ -266,10 +266,11 @@ export class Agent {
   /**
    * Publishes a message to every subscription whose pattern matches `topic`. With `waitFor`, resolves once that many
    * subscriptions have been reached; the result lists them. With `durable`, also waits until the message is on this
-   * node's disk, where durable and replaying subscriptions can read it.
+   * node's disk, where durable and replaying subscriptions can read it. With `durable: 'replicated'`, it waits for a
+   * majority of the control plane instead.
    *
    * Rejects with `ERR_TIMEOUT` (the partial result is in `details.evidence`), `ERR_INVALID_TOPIC`,
-   * `ERR_INVALID_MESSAGE`, `ERR_CONFIG`, `ERR_NO_DATA_DIR` or `ERR_STORAGE`.
+   * `ERR_INVALID_MESSAGE`, `ERR_CONFIG`, `ERR_NO_DATA_DIR`, `ERR_STORAGE`, `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM`.
    *
    * @example
    * const result = await planner.publish('orders.eu.created', order, { waitFor: { subscribers: 2 }, timeout: 1_000 })

@@ -28,7 +28,7 @@ const COMMAND_AGENT = 'phoenix.command'
 
 const text = v.optional(v.string())
 const ms = v.optional(v.pipe(v.number(), v.minValue(0)))
-const durable = v.optional(v.boolean())
+const durable = v.optional(v.union([v.boolean(), v.literal('replicated')]))
 const target = { agent: v.string(), peer: text, instance: text }
 const explainParameters = v.object({
   type: text,
@@ -43,7 +43,12 @@ const shape = {
   letters: v.object({ agent: text }),
   letter: v.object({ id: v.string() }),
   explain: v.object({ ...target, data: v.unknown(), options: v.optional(explainParameters, {}) }),
-  explainPublication: v.object({ topic: v.string(), data: v.unknown(), options: v.optional(explainParameters, {}) }),
+  explainPublication: v.object({
+    topic: v.string(),
+    data: v.unknown(),
+    options: v.optional(explainParameters, {}),
+    replicated: v.optional(v.boolean())
+  }),
   explainSent: v.object({ id: v.string() }),
   send: v.object({ ...target, data: v.unknown(), options: v.optional(v.record(v.string(), v.unknown()), {}) }),
   cancel: v.object({ id: v.string() }),
@@ -51,6 +56,7 @@ const shape = {
     topic: v.string(),
     data: v.unknown(),
     type: text,
+    id: text,
     waitFor: v.optional(v.number()),
     timeout: ms,
     durable
@@ -103,8 +109,9 @@ export function operationsOf(node: Node): Operations {
       return node.explain(messageOf(data, options), targetOf(to))
     },
     explainPublication: (params) => {
-      const { data, options, topic } = parseParameters(shape.explainPublication, params)
-      return node.explain(messageOf(data, options), { topic })
+      const { data, options, topic, replicated } = parseParameters(shape.explainPublication, params)
+      const guarantee = replicated && ({ guarantee: { mode: 'at-most-once', replicated } } as const)
+      return node.explain({ ...messageOf(data, options), ...guarantee }, { topic })
     },
     explainSent: (params) => node.explain(parseParameters(shape.explainSent, params)),
     request: async (params, signal) => {
@@ -141,14 +148,15 @@ export function operationsOf(node: Node): Operations {
     replayDeadLetter: (params) => node.deadLetters.replay(parseParameters(shape.letter, params).id),
     dropDeadLetter: (params) => node.deadLetters.drop(parseParameters(shape.letter, params).id),
     publish: async (params, signal) => {
-      const { topic, data, type, waitFor, timeout, durable } = parseParameters(shape.publish, params)
-      const options = { type, timeout, signal, durable, ...(waitFor && { waitFor: { subscribers: waitFor } }) }
+      const { topic, data, type, id, waitFor, timeout, durable } = parseParameters(shape.publish, params)
+      const options = { type, id, timeout, signal, durable, ...(waitFor && { waitFor: { subscribers: waitFor } }) }
       return (await sender(signal)).publish(topic, data, options)
     },
     subscribe: async function* (params, signal) {
       const { pattern, options, count } = parseParameters(shape.subscribe, params)
       await using subscription = (await sender(signal)).subscribe(pattern, options as SubscribeOptions)
-      signal.addEventListener('abort', () => void subscription.close(), { once: true })
+      // Closing rejects if a replicated position cannot be saved. Disposal reports that.
+      signal.addEventListener('abort', () => void subscription.close().catch(() => {}), { once: true })
       await subscription.ready
       yield { kind: 'ready' }
       yield* takeMessages(subscription, count ?? Number.POSITIVE_INFINITY)
@@ -167,7 +175,7 @@ async function* takeMessages(
     if (done) return
     if (left === 1) {
       // Calling `next()` acknowledges the last message. Closing releases any message that the call fetched.
-      void messages.next()
+      messages.next().catch(() => {})
       await subscription.close()
     }
     yield { kind: 'message', message: toPlainMessage(value) }

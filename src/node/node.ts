@@ -154,7 +154,7 @@ export interface Node extends AsyncDisposable {
   /**
    * Explains whether a publication would use direct links, a broadcast or a consensus log, without sending it. The
    * result's `publication` describes the known subscribers and the alternatives. Throws `ERR_INVALID_TOPIC`,
-   * `ERR_UNREPRESENTABLE` or `ERR_MESSAGE_TOO_LARGE`.
+   * `ERR_UNREPRESENTABLE` or `ERR_MESSAGE_TOO_LARGE`. Set `guarantee.replicated` to explain a replicated publication.
    *
    * @example
    * const { route, publication } = node.explain({ data: { total: 120 } }, { topic: 'orders.new' })

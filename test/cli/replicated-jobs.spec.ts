@@ -31,6 +31,36 @@ describe('phoenix jobs', function () {
   })
   after(() => stack.disposeAsync())
 
+  it('shares its control plane with replicated publications and subscriptions', async () => {
+    const publish = async (id: string) => (await run('publish', 'orders', id, '--replicated', '--id', id)).stdout
+    const readOne = async (...args: string[]) => {
+      const { stdout } = await run(
+        'subscribe',
+        'orders',
+        '--replicated',
+        '--from',
+        'start',
+        '--count',
+        '1',
+        '--json',
+        ...args
+      )
+      return lines(stdout)[0].data
+    }
+    assert.equal(await publish('a'), 'stored a in orders, sequence number 1\n')
+    assert.equal(await publish('a'), 'duplicate a in orders, sequence number 1\n')
+    await publish('b')
+    for (const args of [
+      ['--name', 'audit'],
+      ['--queue', 'workers']
+    ])
+      assert.deepEqual([await readOne(...args), await readOne(...args)], ['a', 'b'])
+    assert.match((await run('explain', '--topic', 'orders', '--replicated')).stdout, /route +group +a majority/)
+    assert.match((await run('explain', '--sent', 'b')).stdout, /message +stored.*now group: a majority/s)
+    const groups = JSON.parse((await run('consensus', 'status', 'topics', '--json')).stdout)
+    assert.partialDeepStrictEqual([groups].flat()[0], { group: 'topics', role: 'leader' })
+  })
+
   it('prints a result and its progress, and keeps the digits of large integers', async () => {
     const big = '{"n":12345678901234567890}'
     assert.equal((await submit('worker', 'big', big)).stdout, 'stored big\n')

@@ -22,6 +22,7 @@ interface Flags extends SessionFlags {
   latency?: string
   size?: number
   topic?: string
+  replicated?: boolean
   sent?: string
 }
 
@@ -35,6 +36,7 @@ export const explain: Register = (program, cli) => {
     .addOption(new Option('--latency <class>', 'the latency requirement').choices(['realtime', 'interactive', 'batch']))
     .option('--size <bytes>', 'assume a text payload of this size', byteSize)
     .option('--topic <topic>', 'explain a publication to this topic')
+    .option('--replicated', 'with --topic, explain a replicated publication')
     .option('--sent <id>', 'explain a message that the node recently sent or published')
     .addHelpText(
       'after',
@@ -42,12 +44,14 @@ export const explain: Register = (program, cli) => {
     )
     .action(async (first: string | undefined, second: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
-      const { type, key, priority, consistency, latency, delivery, peer, instance, size, topic, sent } = flags
+      const { type, key, priority, consistency, latency, delivery, peer, instance, size, topic, replicated, sent } =
+        flags
       const [agent, argument] = topic === undefined ? [first, second] : [undefined, first]
       const isTooMuch = topic !== undefined && (second ?? peer ?? instance) !== undefined
       if (isTooMuch || [agent, topic, sent].filter((one) => one !== undefined).length !== 1) {
         throw new MeshError('ERR_USAGE', 'explain needs exactly one of: an agent name, --topic <topic> or --sent <id>')
       }
+      if (replicated && topic === undefined) throw new MeshError('ERR_USAGE', '--replicated needs --topic <topic>')
       const read = size === undefined ? await payload(argument, cli.stdin, output) : () => 'x'.repeat(size)
       const options = { type, key, priority, consistency, latency, delivery }
       await using session = await (sent === undefined
@@ -56,7 +60,7 @@ export const explain: Register = (program, cli) => {
       const data = await read(session)
       const asked = (): Promise<unknown> => {
         if (sent !== undefined) return session.call('explainSent', { id: sent })
-        if (topic !== undefined) return session.call('explainPublication', { topic, data, options })
+        if (topic !== undefined) return session.call('explainPublication', { topic, data, options, replicated })
         return session.call('explain', { agent, peer, instance, data, options })
       }
       const explanation = (await asked()) as Explanation

@@ -14,6 +14,7 @@ interface Flags extends SessionFlags {
   overflow?: string
   delivery?: string
   durable?: boolean
+  replicated?: boolean
   name?: string
   from?: From
   queue?: string
@@ -40,11 +41,17 @@ export const subscribe: Register = (program, cli) => {
     )
     .option('--queue <name>', 'join a queue group: each publication goes to one of its members')
     .option('--durable', 'resume where the last subscription with this --name stopped')
+    .addOption(
+      new Option(
+        '--replicated',
+        'like --durable, but the control plane keeps the position; also works with --queue'
+      ).conflicts('durable')
+    )
     .option('--name <name>', 'the name of the durable subscription')
     .option('--from <position>', 'now, start, a sequence number, or a time such as 2026-01-31T12:00:00Z', parseFrom)
     .addHelpText(
       'after',
-      `\nExamples:\n  $ phoenix subscribe 'orders.*.created'\n  $ phoenix subscribe 'orders.>' --count 10 --json\n  $ phoenix subscribe 'orders.>' --durable --name audit --from start\n  $ phoenix subscribe 'jobs.>' --queue workers --delivery at-least-once`
+      `\nExamples:\n  $ phoenix subscribe 'orders.*.created'\n  $ phoenix subscribe 'orders.>' --count 10 --json\n  $ phoenix subscribe 'orders.>' --durable --name audit --from start\n  $ phoenix subscribe 'jobs.>' --queue workers --delivery at-least-once\n  $ phoenix subscribe 'orders.>' --replicated --name audit`
     )
     .action(async (pattern: string, flags: Flags) => {
       await using session = await openSession(cli, flags)
@@ -54,7 +61,8 @@ export const subscribe: Register = (program, cli) => {
 
 async function follow(cli: Cli, session: Session, pattern: string, flags: Flags): Promise<void> {
   const output = new Output(cli, flags)
-  const { overflow, delivery, durable, name, from, queue } = flags
+  const { overflow, delivery, name, from, queue } = flags
+  const durable = flags.replicated ? 'replicated' : flags.durable
   const options = { overflow, delivery, durable, name, from, queue }
   let left = flags.count ?? Number.POSITIVE_INFINITY
   if (left === 0) return

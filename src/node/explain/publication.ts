@@ -1,6 +1,7 @@
 /** Builds the `node.explain()` result for a publication. */
 
 import type { Message } from '../../../protocols/envelope/message.ts'
+import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { PublishPath } from '../../base/core/topic.ts'
 import { groupEntry } from '../../consensus/total-order/sequences.ts'
@@ -22,10 +23,13 @@ export function explainPublication(
   const type = message.type ?? PUBLISHED_TYPE
   const ordering = orderingChoice(components, { ...message, routing: { ...message.routing, topic } }, topic, type)
   const unordered = components.pubsub.explain(topic)
-  const { path, runnersUp, readers } =
-    ordering.chosen === 'total' ? inGroup(components, unordered, message.guarantee?.group) : unordered
+  const isReplicated = message.guarantee?.replicated === true
+  let route = unordered
+  if (isReplicated) route = inTopicsGroup(components, unordered)
+  else if (ordering.chosen === 'total') route = inGroup(components, unordered, message.guarantee?.group)
+  const { path, runnersUp, readers } = route
   const { format, compression } = messageBuilder.explainForAll(message, size)
-  const isHeard = readers.some(({ peer }) => peer !== host.peer) || path.chosen === 'gossip'
+  const isHeard = readers.some(({ peer }) => peer !== host.peer) || path.chosen === 'gossip' || isReplicated
   return {
     sent: undefined,
     pattern: { chosen: 'publish-subscribe', reason: 'a message to a topic' },
@@ -68,6 +72,21 @@ function inGroup(
   }
 }
 
+/** Explains the route of a replicated publication. The route without replication becomes the runner-up. */
+function inTopicsGroup({ hasControlPlane }: ExplainComponents, { path, readers }: RouteExplanation): RouteExplanation {
+  const stored = `a majority of the control plane stores it in the group ${TOPICS_GROUP}`
+  const missing = hasControlPlane() ? '' : '; this node sees no control plane, so publishing would fail'
+  const readerOf = (reader: Reader): Reader =>
+    reader.delivery === 'at-least-once'
+      ? { ...reader, path: 'group', reason: `it fetches from the leader of the group ${TOPICS_GROUP}` }
+      : { ...reader, reason: `once it is stored: ${reader.reason}` }
+  return {
+    path: { chosen: 'group', reason: stored + missing },
+    runnersUp: [{ chosen: path.chosen, reason: `without replication: ${path.reason}` }],
+    readers: readers.map(readerOf)
+  }
+}
+
 function guaranteeOf(readers: readonly Reader[]): Choice<string> {
   const reliable = readers.filter(({ delivery }) => delivery === 'at-least-once')
   const others =
@@ -85,7 +104,7 @@ export function publicationTransport(
 ): TransportChoice {
   const only = (chosen: string, reason: string): TransportChoice => ({ chosen, reason, runnersUp: [] })
   if (path === 'local') return only('local', 'it does not leave this node')
-  if (path === 'group') return only('raft', 'the group replicates its log to the subscribing nodes')
+  if (path === 'group') return only('raft', 'the group commits it before any subscriber gets it')
   if (path === 'gossip') {
     const chosen = overlay.type === 'full-mesh' ? 'gossipsub' : 'plumtree'
     return only(chosen, `the broadcast protocol of the ${overlay.type} overlay`)

@@ -51,7 +51,12 @@ export function explainPublished(components: ExplainComponents, sent: SentPublic
   const then = acknowledged ? `${many} acknowledged it` : `${many} known then`
   return {
     ...usual,
-    sent: { id, status: acknowledged ? 'delivered' : 'sent', attempts: 1, at },
+    sent: {
+      id,
+      status: acknowledged ? 'delivered' : attributes.guarantee?.replicated ? 'stored' : 'sent',
+      attempts: 1,
+      at
+    },
     ordering: orderingAtSend(components, usual.ordering, explicit, attributes),
     format: formatAtSend(usual.format, formatOf(code)),
     compression: compressionAtSend(usual.compression, { ...sent, code }),
@@ -72,7 +77,7 @@ function explicitOptions(attributes: AttributeSet, key: string | undefined): Par
   const { pattern, priority, topic } = routing ?? {}
   const isPlain = pattern === undefined || pattern === 'point-to-point'
   const implied = characteristicsOf(type)
-  const { mode = implied.delivery, ordering, group, duplicateDetection } = guarantee ?? {}
+  const { mode = implied.delivery, ordering, group, duplicateDetection, replicated } = guarantee ?? {}
   const asked = ordering === 'total' ? { mode, ordering, group } : { mode }
   return {
     source,
@@ -82,7 +87,7 @@ function explicitOptions(attributes: AttributeSet, key: string | undefined): Par
     dataschema,
     qos,
     data: undefined,
-    guarantee: { ...asked, duplicateDetection },
+    guarantee: { ...asked, duplicateDetection, ...(replicated && { replicated }) },
     routing: { ...(isPlain ? {} : { pattern }), priority, topic, key }
   }
 }
