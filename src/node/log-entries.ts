@@ -28,6 +28,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   reachability: 'info',
   refused: 'info',
   'slow-consumer': 'info',
+  'subscription-standby': 'info',
   expired: 'info',
   reclaimed: 'info',
   'circuit-closed': 'info',
@@ -105,6 +106,18 @@ export function messageOf(event: NodeEvent): string {
         `clock-skew: the clock of ${event.peer} is ${Math.round(Math.abs(event.offset)) / 1_000} s ` +
         `${event.offset > 0 ? 'ahead of' : 'behind'} this node's, more than security.clockSkew allows. ` +
         'Protected messages and rumours may be refused. Synchronise both clocks.'
+      )
+    case 'replicated-log-unreadable':
+      return (
+        'replicated-log-unreadable: subscriptions get no replicated publications at present. They keep their positions ' +
+        `and try again. ${event.code}: ${event.message}`
+      )
+    case 'subscription-standby':
+      return (
+        `subscription-standby: the subscription "${event.name}" of agent "${event.owner}" to "${event.pattern}" ` +
+        (event.released
+          ? 'has taken over the position and reads now.'
+          : 'waits, because another process holds its position. To share the messages instead, use "queue".')
       )
     case 'peer-joined':
       return `joined by ${event.name}, PeerId ${event.peer}`

@@ -122,7 +122,12 @@ class MeshPubSub implements PubSub {
   }
 
   queueStatuses(): [queue: string, status: QueueGroupStatus][] {
-    return this.#assembly.queue.dispatcher.statuses()
+    const { queue, replicated } = this.#assembly
+    const statuses = new Map(queue.dispatcher.statuses())
+    // The leader of the topics group may also publish to a queue group. Report the view that is stalled for longer.
+    for (const [name, status] of replicated.statuses())
+      if (status.stalledFor >= (statuses.get(name)?.stalledFor ?? 0)) statuses.set(name, status)
+    return [...statuses]
   }
 
   async replay(queue: string, message: WireMessage): Promise<void> {

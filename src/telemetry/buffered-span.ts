@@ -56,7 +56,8 @@ export class BufferedSpan implements Span {
       target: undefined,
       transport: undefined,
       status: textOf(attributes['phoenix.status']),
-      replicated: attributes['phoenix.durable'] === 'replicated' || undefined,
+      // Observers look up the job of such a span, and a publication has none.
+      replicated: (attributes['phoenix.durable'] === 'replicated' && name !== 'publish') || undefined,
       error: undefined,
       unsampled: undefined
     }

@@ -91,7 +91,11 @@ function recordedPublish(
   node: Node,
   ...[source, topic, data, options, parent]: Parameters<Node['publish']>
 ): Promise<PublishResult> {
-  const attributes = { 'cloudevents.event_type': options.type, 'cloudevents.event_source': source }
+  const attributes = {
+    'cloudevents.event_type': options.type,
+    'cloudevents.event_source': source,
+    'phoenix.durable': options.durable === 'replicated' ? options.durable : undefined
+  }
   const operation = { role: 'producer', name: 'publish', type: 'send', destination: topic, attributes } as const
   const publish = (trace: typeof parent) => node.publish(source, topic, data, options, trace)
   return withSpan(tracer.start(operation, parent), publish, publishedFacts)
@@ -107,8 +111,14 @@ function sentFacts({ id, status, attempts, transport, peer }: Receipt): Attribut
   }
 }
 
-function publishedFacts({ id, path, subscribers }: PublishResult): Attributes {
-  return { 'messaging.message.id': id, 'phoenix.path': path, 'phoenix.subscribers': subscribers }
+function publishedFacts({ id, path, subscribers, sequence, duplicate }: PublishResult): Attributes {
+  return {
+    'messaging.message.id': id,
+    'phoenix.path': path,
+    'phoenix.subscribers': subscribers,
+    'phoenix.sequence': sequence,
+    'phoenix.status': duplicate && 'duplicate'
+  }
 }
 
 const NO_SEND_OVERRIDES = {

@@ -8,6 +8,7 @@ import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { PagedClient } from '../../consensus/paged/paged-client.ts'
 import { randomId } from '../common/random-id.ts'
 import type { Replication, SubscribeOptions } from '../common/types.ts'
+import type { QueueGroupStatus } from '../core/queue-group.ts'
 import { type CursorStorage, CursorStore } from '../log/cursor-store.ts'
 import { logStartOf } from '../log/log-start.ts'
 import { QueueSubscription } from '../queue/queue-subscription.ts'
@@ -145,6 +146,10 @@ export class ReplicatedTopics {
   /** The unfinished publications of each queue group, if this node leads. */
   backlogs(): [queue: string, messages: number][] {
     return this.#group.member?.leadership?.consumers.backlogs() ?? []
+  }
+
+  statuses(): [queue: string, status: QueueGroupStatus][] {
+    return this.#group.member?.leadership?.consumers.statuses() ?? []
   }
 
   async stop(reason: MeshError): Promise<void> {

@@ -7,6 +7,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Memory, SubscribeOptions } from '../common/types.ts'
+import type { QueueGroupStatus } from '../core/queue-group.ts'
 import type { CursorStorage } from '../log/cursor-store.ts'
 import type { LogManager } from '../log/log-manager.ts'
 import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
@@ -129,6 +130,10 @@ export class ReplicatedWay implements Way {
 
   backlogs(): [queue: string, messages: number][] {
     return this.#topics?.backlogs() ?? []
+  }
+
+  statuses(): [queue: string, status: QueueGroupStatus][] {
+    return this.#topics?.statuses() ?? []
   }
 
   drain(): number {

@@ -12,6 +12,7 @@ import {
 import type { Call, HoldReply, MemberCall, PullReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedSet } from '../../../base/core/bounded-map.ts'
 import { Limiter } from '../../../base/limiter.ts'
+import type { QueueGroupStatus } from '../../core/queue-group.ts'
 import { memberKey } from '../../core/queue-group.ts'
 import { type Consumer, consumerKey, entrySize } from '../core/topic-table.ts'
 import { UnreadCounter } from '../core/unread-counter.ts'
@@ -262,6 +263,11 @@ export class Consumers {
   backlogs(): [queue: string, messages: number][] {
     const queues = this.#consumers.values().filter(({ queue }) => queue !== '')
     return Array.from(queues, (consumer) => [consumer.queue, this.#backlogOf(consumer)])
+  }
+
+  /** Covers the queue groups that have had a member recently. */
+  statuses(): [queue: string, status: QueueGroupStatus][] {
+    return Array.from(this.#queues.values(), (shared) => [shared.queue, shared.status()])
   }
 
   #backlogOf(consumer: Consumer): number {

@@ -16,6 +16,7 @@ import type {
 import { waitingEvent } from '../../common/incident-reporter.ts'
 import { randomId } from '../../common/random-id.ts'
 import type { Job } from '../../core/queue-backlog.ts'
+import type { QueueGroupStatus } from '../../core/queue-group.ts'
 import { memberKey, type QueueDropReason, type QueueFailure, QueueGroup } from '../../core/queue-group.ts'
 import { poisonedEvent } from '../../queue/queue-letters.ts'
 import type { Consumer } from '../core/topic-table.ts'
@@ -101,6 +102,14 @@ export class SharedQueue {
   get isAbandoned(): boolean {
     const { clock, limits } = this.#term
     return this.#outboxes.size === 0 && clock.monotonic() - this.#activeAt >= limits.queue.retention / 2
+  }
+
+  get queue(): string {
+    return this.#consumer.queue
+  }
+
+  status(): QueueGroupStatus {
+    return this.#group.status(this.#term.clock.monotonic())
   }
 
   async pull(peer: string, call: Extract<Call, { op: 'pull' }>): Promise<PullReply> {
