@@ -23,7 +23,7 @@ import { delegate } from '../../security/authorization/delegate.ts'
 import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
 import type { ProtectionPolicy } from '../../security/core/policy.ts'
 import type { HostKey } from '../../security/keys/host-key.ts'
-import type { Sealer } from '../../security/sealed/sealer.ts'
+import { needsGroupKey, type Sealer } from '../../security/sealed/sealer.ts'
 import type { TopicReaders } from '../../security/sealed/topic-readers.ts'
 import type { Unsealer } from '../../security/sealed/unsealer.ts'
 import type { Tracer } from '../../telemetry/types.ts'
@@ -99,17 +99,18 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         const refusal = authority.refusal('publish', by, topic, message.type, options.delegation)
         if (refusal !== undefined) throw refusal
       }
-      if (options.durable === 'replicated' && (protection !== 0 || options.delegation !== undefined))
+      const isReplicated = options.durable === 'replicated'
+      if (isReplicated && (needsGroupKey(protection) || options.delegation !== undefined))
         throw protectedReplicationError(topic)
       if (protection !== 0 && isForeign(source)) throw externalClientError(source, topic)
-      const outlivesHost = protection !== 0 && message.guarantee?.ordering === 'total'
+      const outlivesHost = protection !== 0 && (isReplicated || message.guarantee?.ordering === 'total')
       const sealed =
         protection === 0 && sealer.idle
           ? undefined
           : sealer.protect(agentOf(source), topic, message.draft, protection, outlivesHost)
       if (sealed === undefined) return pubsub.publish(message, options)
       const published = sealed.then(() => pubsub.publish(message, options))
-      return options.durable ? published.then((result) => sealer.keysStored().then(() => result)) : published
+      return options.durable === true ? published.then((result) => sealer.keysStored().then(() => result)) : published
     },
     subscribe: (source, pattern, given, closed) => {
       const agent = agentOf(source)
@@ -163,11 +164,11 @@ function externalClientError(source: string, topic: string): MeshError {
   )
 }
 
-/** Readers would need the publisher's keys, and it may be gone by then. */
+/** Readers would need a group key from the publisher, which may be gone by then. */
 function protectedReplicationError(topic: string): MeshError {
-  const problem = `A replicated publication to "${topic}" cannot have a delegation or end-to-end protection`
+  const problem = `A replicated publication to "${topic}" cannot be encrypted or only authenticated, or have a delegation`
   return new MeshError(
     'ERR_UNSUPPORTED',
-    `${problem}, which the options or security.policy ask for. Use durable: true.`
+    `${problem}, which the options or security.policy ask for. Use sign: true alone, or durable: true.`
   )
 }

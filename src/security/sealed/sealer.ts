@@ -32,6 +32,11 @@ interface PendingBatch {
 
 const EMPTY = new Uint8Array(0)
 
+/** Whether readers need a group key for these `Protection` flags. A signature already authenticates the sender. */
+export function needsGroupKey(protection: number): boolean {
+  return (protection & Protection.encrypted) !== 0 || protection === Protection.authenticated
+}
+
 /** Up to 64 messages from one event loop iteration share a signature over their Merkle root. */
 export class Sealer {
   readonly #components: SealerComponents
@@ -69,8 +74,7 @@ export class Sealer {
     // A key that is created on first use must not be younger than the message.
     if (isSigned && turn === undefined) this.#components.keys.own(agent)
     const time = turn?.time ?? Math.floor(this.#components.clock.now())
-    // A signature already authenticates the sender.
-    const seal = isSigned && !isEncrypted ? undefined : this.#seal(agent, topic, draft, time, isEncrypted)
+    const seal = needsGroupKey(protection) ? this.#seal(agent, topic, draft, time, isEncrypted) : undefined
     if (!isSigned) {
       attachProof(draft, { time, signature: undefined, seal })
       return turn?.left.promise

@@ -203,8 +203,8 @@ describe('replicated publications', () => {
   it('refuse what they cannot keep', async () => {
     await using kit = await topicsMesh()
     const publish = (options: object) => kit.shop.publish('orders.eu', 0, { ...REPLICATED, ...options })
-    await assert.rejects(publish({ sign: true }), { code: 'ERR_UNSUPPORTED' })
-    await assert.rejects(publish({ encrypt: true }), { code: 'ERR_UNSUPPORTED' })
+    await assert.rejects(publish({ authenticate: true }), { code: 'ERR_UNSUPPORTED' })
+    await assert.rejects(publish({ sign: true, encrypt: true }), { code: 'ERR_UNSUPPORTED' })
     await assert.rejects(publish({ ordering: 'total' }), { code: 'ERR_CONFIG' })
     await assert.rejects(publish({ waitFor: { subscribers: 1 }, timeout: 100 }), { code: 'ERR_TIMEOUT' })
     assert.throws(() => kit.shop.subscribe('a', REPLICATED), { code: 'ERR_CONFIG', message: /name/ })
