@@ -21,6 +21,8 @@ export const MAX_FRAME_BYTES = 64 * 1024
 export const CHUNK_BYTES = 60 * 1024
 /** Maximum members in a digest. At 80 bytes each they fit one frame. */
 export const MAX_DIGEST_ITEMS = 768
+/** Pinned members that a view holds beyond its size. The largest view and its owner then still fit one digest. */
+export const MAX_PINNED = 255
 /** Members in one delta. */
 export const MAX_DELTA_ITEMS = 768
 /** Entries of one member in one delta: the smallest takes 6 bytes. */

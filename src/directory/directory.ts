@@ -47,6 +47,7 @@ export function createDirectory(init: DirectoryInit): Directory {
     provided: (name, wait) => provided(announcer, name, wait),
     withdraw: (name) => announcer.withdraw(name),
     find: (name, wait = {}): AsyncIterable<Location> => finder.find(name, wait),
+    locate: (peer, wait = {}) => finder.locate(peer, wait),
     forget: (name, peer) => finder.forget(name, peer)
   }
 }

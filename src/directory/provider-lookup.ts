@@ -73,7 +73,7 @@ export class ProviderLookup {
     const take = (done: boolean, peer: string): void => {
       next = done ? undefined : advance()
       if (done || peer === this.#host.peer) return
-      const fetch = this.#locate(peer, options).then((location) => () => {
+      const fetch = this.locate(peer, options).then((location) => () => {
         fetches.delete(fetch)
         return location
       })
@@ -94,7 +94,7 @@ export class ProviderLookup {
   }
 
   /** Returns undefined if the peer has no valid record, so that the lookup continues with other providers. */
-  async #locate(peer: string, options: WaitOptions): Promise<Location | undefined> {
+  async locate(peer: string, options: WaitOptions): Promise<Location | undefined> {
     const known = this.#hosts.get(peer, this.#clock.monotonic())
     if (known !== undefined) return known
     try {

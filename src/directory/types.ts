@@ -27,6 +27,8 @@ export interface Directory {
    * found.
    */
   find(name: string, options?: WaitOptions): AsyncIterable<Location>
+  /** Returns the addresses of a host that has announced a name, or undefined if it has no valid record. */
+  locate(peer: string, options?: WaitOptions): Promise<Location | undefined>
   /** Invalidates the cached name and host, after the host proved unreachable or lacked the agent. */
   forget(name: string, peer: string): void
 }

@@ -109,6 +109,26 @@ export class SwimDriver implements MembershipDriver {
     return this.#machine.version
   }
 
+  pin(peer: string, pinned: boolean): void {
+    this.#handle({ kind: 'pin', peer, pinned })
+  }
+
+  isPinned(peer: string): boolean {
+    return this.#machine.isPinned(peer)
+  }
+
+  get version(): number {
+    return this.#machine.version
+  }
+
+  versionAt(peer: string): number | undefined {
+    return this.#machine.versionAt(peer)
+  }
+
+  hasExchanged(peer: string): boolean {
+    return this.#machine.hasExchanged(peer)
+  }
+
   announced(version: number, options?: WaitOptions): Promise<void> {
     // Rechecking visits every waiter, and there may be thousands, so skip it unless the version has changed.
     if (this.#announced !== this.#machine.announced.version) this.#recheckWaiters()

@@ -30,6 +30,22 @@ export interface Membership {
   subscribe(listener: (event: MembershipEvent) => void): () => void
 }
 
+/** Keeps chosen peers in a view that cannot hold the whole mesh. */
+export interface Pinning {
+  /**
+   * A pinned peer is admitted to a full view once it is connected, is not evicted, and keeps its connection. The caller
+   * dials it. Beyond `MAX_PINNED`, pinned members take the places of ordinary ones.
+   */
+  pin(peer: string, pinned: boolean): void
+  isPinned(peer: string): boolean
+  /** The version of the latest local change. */
+  readonly version: number
+  /** The local version that a connected peer holds in its view. Undefined if it is not known to hold this node. */
+  versionAt(peer: string): number | undefined
+  /** Whether the peer is connected and the two nodes have exchanged their views. */
+  hasExchanged(peer: string): boolean
+}
+
 export interface MembershipDriverOptions extends Partial<MembershipOptions> {
   /** Multiaddrs, or a function that supplies them at each attempt (see `bootstrapFile`). Default: none. */
   bootstrap?: readonly string[] | BootstrapSource
@@ -64,7 +80,7 @@ export interface MembershipInit {
 }
 
 /** The membership view plus the lifecycle and network hooks that the node's wiring uses. */
-export interface MembershipDriver extends Membership {
+export interface MembershipDriver extends Membership, Pinning {
   /** Called when the node must stop because another copy keeps its identity. */
   onDisplaced: () => void
   /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */

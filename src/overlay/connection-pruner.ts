@@ -16,7 +16,7 @@ const MAX_CLOSES = 2
 export interface ConnectionPrunerComponents {
   host: Host
   links: Pick<LinkTable, 'usedAt'>
-  membership: Pick<MembershipDriver, 'member' | 'parting'>
+  membership: Pick<MembershipDriver, 'member' | 'parting' | 'isPinned'>
   clock: Clock
   neighbours: NeighbourManager
 }
@@ -57,7 +57,7 @@ export class ConnectionPruner {
   /** Also keeps peers that use a full mesh, because they would redial immediately. */
   #isKept(peer: string, now: number): boolean {
     const { links, membership, neighbours } = this.#components
-    if (neighbours.has(peer) || now - links.usedAt(peer) < LINGER_MS) return true
+    if (neighbours.has(peer) || membership.isPinned(peer) || now - links.usedAt(peer) < LINGER_MS) return true
     const member = membership.member(peer)
     return member === undefined || (overlayOf(member)?.type ?? 'full-mesh') === 'full-mesh'
   }

@@ -19,6 +19,7 @@ export type MembershipInput =
   /** The connection is being closed deliberately, so its end does not suggest a failure. */
   | { kind: 'parting'; peer: string; parting: boolean }
   /** Whether an overlay manages the connections and keeps only a few per node. */
+  | { kind: 'pin'; peer: string; pinned: boolean }
   | { kind: 'sparse'; sparse: boolean }
   /** An undefined `value` deletes the entry. */
   | { kind: 'set'; key: string; value: unknown }

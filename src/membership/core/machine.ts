@@ -77,6 +77,10 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         if (contact !== undefined) contact.parting = input.parting
         break
       }
+      case 'pin':
+        if (input.pinned) this.#pin(input.peer)
+        else view.unpin(input.peer)
+        break
       case 'sparse':
         view.sparse = input.sparse
         break
@@ -148,6 +152,20 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return member === undefined || member.signed.blob.byteLength === 0 ? undefined : member.signed
   }
 
+  isPinned(peer: string): boolean {
+    return this.#view.pinned.has(peer)
+  }
+
+  /** The local version that a connected peer holds in its view. Undefined if it is not known to hold this node. */
+  versionAt(peer: string): number | undefined {
+    const contact = this.#view.contacts.get(peer)
+    return contact === undefined || contact.declined || contact.acked === 0 ? undefined : contact.acked
+  }
+
+  hasExchanged(peer: string): boolean {
+    return this.#view.contacts.get(peer)?.exchanged === true
+  }
+
   rtt(peer: string): number | undefined {
     return this.#view.contacts.get(peer)?.rtt
   }
@@ -196,6 +214,15 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     if (member?.isLive) met(view, member)
     this.#dialer.connected(peer)
     if (view.ready) askFor(view, contact, false)
+  }
+
+  #pin(peer: string): void {
+    const view = this.#view
+    if (view.pinned.has(peer)) return
+    view.pinned.add(peer)
+    // A peer that the full view has turned down sends its record again only in answer to a digest.
+    const contact = view.contacts.get(peer)
+    if (contact !== undefined && view.ready && !view.known.has(peer)) askFor(view, contact, false)
   }
 
   #disconnected(peer: string): void {

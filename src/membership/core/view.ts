@@ -3,6 +3,7 @@
  * updates.
  */
 
+import { MAX_PINNED } from '../../../protocols/overlay/constants.ts'
 import type { Claim, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import { tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
@@ -29,6 +30,7 @@ export interface PendingUpdate {
 
 /**
  * `known` never contains this node. It holds at most `maxMembers` live members, and half as many dead or departed ones.
+ * Up to `MAX_PINNED` pinned members do not count towards that limit.
  */
 export class MembershipView {
   readonly own: MemberEntry
@@ -36,6 +38,8 @@ export class MembershipView {
   readonly random: Random
   readonly known = new Map<string, MemberEntry>()
   readonly contacts = new Map<string, Contact>()
+  /** Peers that a higher layer needs in the view. They may not be members yet. */
+  readonly pinned = new Set<string>()
   readonly conflict = new IdentityConflict()
   readonly updates = new Map<string, PendingUpdate>()
   /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
@@ -60,7 +64,24 @@ export class MembershipView {
   }
 
   get closed(): boolean {
-    return this.live >= this.options.maxMembers
+    return this.live >= this.#capacity()
+  }
+
+  /** The limit on live members, if `joining` were one of them. */
+  #capacity(joining?: string): number {
+    let pinned = 0
+    for (const peer of this.pinned) if (peer === joining || this.known.get(peer)?.isLive) pinned++
+    return this.options.maxMembers + Math.min(pinned, MAX_PINNED)
+  }
+
+  /** Makes the peer an ordinary member, and evicts a member if the view is then over its limit. */
+  unpin(peer: string): void {
+    if (this.pinned.delete(peer) && this.live > this.#capacity()) this.#evict(this.#weakest()!)
+  }
+
+  #evict(member: MemberEntry): void {
+    this.remove(member, 'evicted')
+    this.known.delete(member.peer)
   }
 
   /** True if the mesh is not fully connected by design. */
@@ -106,12 +127,11 @@ export class MembershipView {
   /** Adds a member. A full view admits it only by evicting a more distant one. */
   admit(signed: SignedRecord, claim: Claim): MemberEntry | undefined {
     const { peer } = signed.record
-    if (this.closed) {
+    if (this.live >= this.#capacity(peer)) {
       const weakest = this.#weakest()
       if (weakest === undefined || this.#closeness(peer, signed) <= this.#closeness(weakest.peer, weakest.signed))
         return
-      this.remove(weakest, 'evicted')
-      this.known.delete(weakest.peer)
+      this.#evict(weakest)
     }
     const member = new MemberEntry(signed, claim, this.now)
     member.evidenceAt = this.steady
@@ -134,7 +154,7 @@ export class MembershipView {
 
   /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
   revive(member: MemberEntry): boolean {
-    if (this.closed) {
+    if (this.live >= this.#capacity(member.peer)) {
       this.known.delete(member.peer)
       return false
     }
@@ -176,7 +196,7 @@ export class MembershipView {
 
   #count(): void {
     this.live++
-    this.partial ||= this.closed
+    this.partial ||= this.live >= this.options.maxMembers
   }
 
   #weakest(): MemberEntry | undefined {
@@ -193,9 +213,9 @@ export class MembershipView {
     return weakest
   }
 
-  /** Ranks connected members highest, then those in the same zone, then those in the same region. */
+  /** Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. */
   #closeness(peer: string, { record }: SignedRecord): number {
-    return (this.contacts.has(peer) ? 4 : 0) - tierOf(this.own.record, record)
+    return (this.pinned.has(peer) ? 8 : 0) + (this.contacts.has(peer) ? 4 : 0) - tierOf(this.own.record, record)
   }
 }
 

@@ -1,0 +1,125 @@
+/** Subscriber side of a partial view: keeps the publishers of this node's patterns in its view. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
+import type { Clock, Host, Timer } from '../../base/ports.ts'
+import type { Directory } from '../../directory/types.ts'
+import type { Membership, Pinning } from '../../membership/types.ts'
+
+export interface PinnedPublishersComponents {
+  readonly host: Pick<Host, 'learn' | 'dial' | 'isConnected'>
+  readonly membership: Pick<Membership, 'member'> & Pinning
+  readonly directory: Pick<Directory, 'locate'>
+  readonly clock: Clock
+  /** The peer was added or removed. */
+  changed(peer: string): void
+  /** A connected publisher of the pattern has no room for this node in its view, or this node has none for it. */
+  unserved(publisher: string, pattern: string, full: 'publisher' | 'subscriber'): void
+}
+
+interface Meeting {
+  readonly pattern: string
+  /** The local version that the publisher must hold. */
+  readonly version: number
+  /** Monotonic ms. */
+  readonly deadline: number
+  answer: (() => void) | undefined
+}
+
+const POLL_MS = 10
+/** How long two connected nodes may take to admit each other to their views. */
+const MEETING_TIMEOUT_MS = 10_000
+/** No view holds more. */
+const MAX_PUBLISHERS = MAX_DIGEST_ITEMS
+
+/** A publisher stays pinned until it leaves the view or this node lists no pattern. */
+export class PinnedPublishers {
+  readonly #c: PinnedPublishersComponents
+  readonly #publishers = new Set<string>()
+  readonly #meetings = new Map<string, Meeting>()
+  readonly #stopped = new AbortController()
+  #timer: Timer | undefined
+
+  constructor(components: PinnedPublishersComponents) {
+    this.#c = components
+  }
+
+  has(peer: string): boolean {
+    return this.#publishers.has(peer)
+  }
+
+  /** Pins a publisher. Calls `answer` once both nodes hold each other in their views, or have failed to. */
+  meet(peer: string, pattern: string, answer?: () => void): void {
+    const { membership, clock, changed } = this.#c
+    const deadline = clock.monotonic() + MEETING_TIMEOUT_MS
+    const meeting = this.#meetings.get(peer) ?? { pattern, version: membership.version, deadline, answer }
+    meeting.answer = answer
+    this.#meetings.set(peer, meeting)
+    this.#publishers.add(peer)
+    changed(peer)
+    this.#check(peer, meeting)
+    this.#poll()
+  }
+
+  /**
+   * Handles a broadcast that matches the pattern. A publisher of an older release reads no listings, but its full view
+   * admits a connected peer in place of an unconnected one.
+   */
+  discovered(peer: string, pattern: string): void {
+    const isPinned = this.#publishers.has(peer) && (this.#c.host.isConnected(peer) || this.#meetings.has(peer))
+    if (isPinned || this.#meetings.has(peer) || this.#meetings.size >= MAX_PUBLISHERS) return
+    this.meet(peer, pattern)
+    if (!this.#c.host.isConnected(peer)) void this.#dial(peer)
+  }
+
+  async #dial(peer: string): Promise<void> {
+    const { host, membership, directory } = this.#c
+    const { signal } = this.#stopped
+    try {
+      const location = membership.member(peer) === undefined ? await directory.locate(peer, { signal }) : undefined
+      if (location !== undefined) host.learn(peer, location.addresses)
+      await host.dial(peer, { signal, detour: true })
+    } catch (error) {
+      // The meeting times out, and the next broadcast starts another.
+      if (!(error instanceof MeshError)) throw error
+    }
+  }
+
+  #poll(): void {
+    if (this.#meetings.size === 0 || this.#stopped.signal.aborted) return
+    this.#timer ??= this.#c.clock.after(POLL_MS, () => {
+      this.#timer = undefined
+      for (const [peer, meeting] of this.#meetings) this.#check(peer, meeting)
+      this.#poll()
+    })
+  }
+
+  #check(peer: string, { pattern, version, deadline, answer }: Meeting): void {
+    const { host, membership, clock, unserved } = this.#c
+    const member = membership.member(peer)
+    const holds = member?.state === 'alive' || member?.state === 'suspect'
+    const held = membership.versionAt(peer)
+    if (!(holds && held !== undefined && held >= version) && clock.monotonic() < deadline) return
+    this.#meetings.delete(peer)
+    if (!holds) this.remove(peer)
+    if (membership.hasExchanged(peer) && host.isConnected(peer)) {
+      if (member === undefined) unserved(peer, pattern, 'subscriber')
+      if (holds && held === undefined) unserved(peer, pattern, 'publisher')
+    }
+    answer?.()
+  }
+
+  /** Unpins a publisher, unless it has just asked to be pinned. */
+  remove(peer: string): void {
+    if (!this.#meetings.has(peer) && this.#publishers.delete(peer)) this.#c.changed(peer)
+  }
+
+  clear(): void {
+    for (const peer of this.#publishers) this.remove(peer)
+  }
+
+  stop(): void {
+    this.#stopped.abort()
+    this.#timer?.cancel()
+  }
+}

@@ -1,0 +1,228 @@
+/** Brings publishers and subscribers into each other's views in a mesh that is larger than the view. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { LISTING_FRAME, LISTINGS } from '../../../protocols/publish-subscribe/constants.ts'
+import { decodeMeet, encodeMeet, type Listing } from '../../../protocols/publish-subscribe/listing-codec.ts'
+import { PatternTrie } from '../../base/core/pattern-trie.ts'
+import { channelOfPattern, validatePattern } from '../../base/core/topic.ts'
+import type { Clock, Host, RandomSource, Timer } from '../../base/ports.ts'
+import type { Directory } from '../../directory/types.ts'
+import type { Link, LinkHandler, Links } from '../../links/types.ts'
+import type { Membership, Pinning } from '../../membership/types.ts'
+import { TopicCache } from '../core/cache.ts'
+import type { PublishedTopics } from '../core/published-topics.ts'
+import { ListingExchange, reply } from './listing-exchange.ts'
+import { OwnListing } from './own-listing.ts'
+import { PinnedPublishers, type PinnedPublishersComponents } from './pinned-publishers.ts'
+import { HOLD_MS, PinnedSubscribers } from './pinned-subscribers.ts'
+
+export interface RendezvousComponents extends Pick<PinnedPublishersComponents, 'unserved'> {
+  readonly host: Host
+  readonly links: Links
+  readonly membership: Membership & Pinning
+  readonly directory: Pick<Directory, 'locate'>
+  readonly clock: Clock
+  readonly rng: RandomSource
+  readonly topics: Pick<PublishedTopics, 'mayMatch'>
+  readonly channels: { need(channel: number): void; release(channel: number): void }
+  /** The size of the per-topic cache. */
+  readonly cachedTopics: number
+  /** Publications may no longer have to wait. */
+  released(): void
+  /** The peer's listing did not fit. */
+  refused(peer: string): void
+}
+
+const ROUND_MS = 1_000
+const EMPTY = new Uint8Array(0)
+
+/**
+ * Subscribers list their patterns in a table that every node holds. Before a node first publishes on a listed pattern,
+ * it and the subscriber pin each other in their views. Every way of delivery then works as in a small mesh.
+ *
+ * Nothing is sent, signed or scheduled until `activate`.
+ */
+export class Rendezvous implements LinkHandler {
+  readonly protocol = LISTINGS
+  readonly lanes = ['normal'] as const
+  readonly upkeep = true
+  readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing])
+  /** Whether some node's view has been full. */
+  active = false
+  readonly #c: RendezvousComponents
+  readonly #exchange: ListingExchange
+  readonly #own: OwnListing
+  readonly #subscribers: PinnedSubscribers
+  readonly #publishers: PinnedPublishers
+  /** The number of local subscriptions with each pattern. `#index` has the same patterns. */
+  readonly #patterns = new Map<string, number>()
+  readonly #index = new PatternTrie<string>()
+  /** The topics whose listed subscribers have all been asked and no longer hold publications back. */
+  readonly #cleared: TopicCache<true>
+  /** Set until the table has been filled from a neighbour. */
+  #filling: { timer: Timer; ended: PromiseWithResolvers<void> } | undefined
+  #round: Timer | undefined
+  #unsubscribe: (() => void) | undefined
+  #stopped = false
+
+  constructor(components: RendezvousComponents) {
+    const { host, membership, clock, links } = components
+    this.#c = components
+    this.#cleared = new TopicCache(components.cachedTopics)
+    const exchange = (this.#exchange = new ListingExchange({
+      ...components,
+      listed: (listing) => this.#listed(listing),
+      synced: () => this.#filled()
+    }))
+    const patterns = (): string[] => [...this.#patterns.keys()].sort()
+    this.#own = new OwnListing({ host, membership, clock, patterns, flood: (listing) => exchange.flood(listing) })
+    const changed = (peer: string): void =>
+      membership.pin(peer, this.#subscribers.has(peer) || this.#publishers.has(peer))
+    this.#publishers = new PinnedPublishers({ ...components, changed })
+    this.#subscribers = new PinnedSubscribers({
+      ...components,
+      changed,
+      listing: (peer) => exchange.table.get(peer),
+      publishedOn: (listing) => this.#publishedOn(listing),
+      meet: (peer, pattern) => exchange.send(peer, LISTING_FRAME.meet, encodeMeet(pattern), false)
+    })
+    links.register(this)
+  }
+
+  activate(): void {
+    if (this.active || this.#stopped) return
+    const { membership, clock } = this.#c
+    this.active = true
+    this.#filling = { timer: clock.after(HOLD_MS, () => this.#filled()), ended: Promise.withResolvers() }
+    this.#unsubscribe = membership.subscribe((event) => {
+      if (event.kind !== 'member-down') return
+      const { peer } = event.member.record
+      this.#subscribers.lost(peer)
+      // Unpinning changes the view, which must not happen while the view reports another change.
+      if (event.reason !== 'replaced') clock.endOfTurn(() => this.#publishers.remove(peer))
+    })
+    for (const pattern of this.#patterns.keys()) {
+      this.#listen(pattern, 'need')
+      void this.#own.include(pattern)
+    }
+    clock.endOfTurn(() => this.#review())
+  }
+
+  #review(): void {
+    if (this.#stopped) return
+    this.#round = this.#c.clock.after(ROUND_MS, () => this.#review())
+    this.#exchange.compare()
+    this.#own.review()
+    this.#subscribers.review()
+    if (this.#own.isEmpty) this.#publishers.clear()
+  }
+
+  #filled(): void {
+    const filling = this.#filling
+    if (filling === undefined) return
+    this.#filling = undefined
+    filling.timer.cancel()
+    filling.ended.resolve()
+    this.#c.released()
+  }
+
+  /** Lists a subscription's pattern until `closed` aborts. */
+  list(pattern: string, closed: AbortSignal): void {
+    this.#count(pattern, 1)
+    closed.addEventListener('abort', () => this.#count(pattern, -1), { once: true })
+    if (this.active) void this.#own.include(pattern)
+  }
+
+  /** Resolves once every reachable node has the listed pattern, and those that publish on it have met this node. */
+  listed(pattern: string): Promise<void> | undefined {
+    return this.active && this.#patterns.has(pattern) ? this.#own.include(pattern) : undefined
+  }
+
+  #count(pattern: string, change: 1 | -1): void {
+    const count = (this.#patterns.get(pattern) ?? 0) + change
+    if (count === 0) {
+      this.#patterns.delete(pattern)
+      this.#index.delete(pattern)
+      this.#listen(pattern, 'release')
+      return
+    }
+    if (!this.#patterns.has(pattern)) {
+      this.#index.set(pattern, pattern)
+      this.#listen(pattern, 'need')
+    }
+    this.#patterns.set(pattern, count)
+  }
+
+  /** Broadcasts reveal the publishers that read no listings. */
+  #listen(pattern: string, change: 'need' | 'release'): void {
+    const channel = this.active ? channelOfPattern(pattern) : undefined
+    if (channel !== undefined) this.#c.channels[change](channel)
+  }
+
+  /** Handles a publication that arrived by broadcast. */
+  broadcast(publisher: string, topic: string): void {
+    const [pattern] = this.#index.match(topic, [])
+    if (pattern !== undefined) this.#publishers.discovered(publisher, pattern)
+  }
+
+  /** Pins the topic's listed subscribers. Returns a promise while its publications should wait for them. */
+  introduce(topic: string): Promise<unknown> | undefined {
+    if (this.#filling !== undefined) return this.#filling.ended.promise.then(() => this.introduce(topic))
+    const { table } = this.#exchange
+    if (!this.active || this.#stopped || this.#cleared.get(topic, table.generation)) return undefined
+    const holds = [...table.match(topic)].flatMap(([peer, pattern]) =>
+      peer === this.#c.host.peer ? [] : (this.#subscribers.add(table.get(peer)!, pattern) ?? [])
+    )
+    if (holds.length > 0) return Promise.all(holds)
+    this.#cleared.set(topic, table.generation, true)
+    return undefined
+  }
+
+  /** The number of subscribers that a stopping node still waits to meet. */
+  get unanswered(): number {
+    return this.#subscribers.unanswered
+  }
+
+  #publishedOn({ patterns }: Listing): string | undefined {
+    return patterns.find((pattern) => this.#c.topics.mayMatch(pattern))
+  }
+
+  #listed(listing: Listing): Promise<void> | undefined {
+    if (listing.peer === this.#c.host.peer) return undefined
+    if (listing.patterns.length === 0) this.#subscribers.withdrawn(listing.peer)
+    const pattern = this.#publishedOn(listing)
+    return pattern === undefined ? undefined : this.#subscribers.add(listing, pattern)
+  }
+
+  frame(link: Link, kind: number, body: Uint8Array): void {
+    if (this.#stopped) return
+    this.activate()
+    if (kind === LISTING_FRAME.met) this.#subscribers.met(link.peer)
+    else if (kind === LISTING_FRAME.meet) {
+      const pattern = decodeMeet(body)
+      validatePattern(pattern)
+      const answer = (): void => reply(link, LISTING_FRAME.met, EMPTY)
+      if (this.#own.isEmpty) answer()
+      else this.#publishers.meet(link.peer, pattern, answer)
+    } else this.#exchange.frame(link, kind, body)
+  }
+
+  closed({ peer, direction }: Link, error?: Error): void {
+    if (direction !== 'outbound' || this.#stopped) return
+    const isUnsupported = error instanceof MeshError && error.code === 'ERR_UNSUPPORTED'
+    this.#exchange.unlinked(peer, isUnsupported)
+    this.#subscribers.lost(peer)
+    if (isUnsupported && this.#filling !== undefined) this.#exchange.compare()
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true
+    this.#round?.cancel()
+    this.#unsubscribe?.()
+    this.#filled()
+    this.#subscribers.stop()
+    this.#publishers.stop()
+    await this.#own.withdraw()
+    this.#exchange.stop()
+  }
+}
