@@ -73,6 +73,13 @@ export const ANY_PUBLISHER = '*'
 /** Logs in one `departed` frame. */
 export const MAX_DEPARTED = 1_024
 
+/** The membership entry of nodes that read the frame `missed`. */
+export const GAP_NOTICES_KEY = 'gap-notices'
+/** Topics in one `missed` frame. */
+export const MAX_MISSED_TOPICS = 64
+/** A queue group's name has at most 128 UTF-16 units. */
+export const MAX_QUEUE_BYTES = 384
+
 /** Protocol id for the listings of subscribers in a mesh that is larger than the view. Uses the `normal` lane. */
 export const LISTINGS = '/phoenix/subscriber-listings/1.0.0'
 export const LISTING_SIGNATURE_DOMAIN = 'phoenix-subscriber-listing-1:'
@@ -120,6 +127,8 @@ export const FRAME = {
   report: 0x1c,
   /** `entries` with the log's history, for a reader that sent its own. Counted. */
   markedEntries: 0x1d,
+  /** Reports publications that the receiver will not get. Not counted, so that it passes a blocked link. */
+  missed: 0x28,
   /** Answers a digest for `ANY_PUBLISHER`. Counted. */
   departed: 0x1e
 } as const

@@ -35,10 +35,13 @@ export interface Member {
   readonly entries: ReadonlyMap<string, Entry>
 }
 
+/** Why a member is no longer in the view. */
+export type Departure = 'left' | 'dead' | 'replaced' | 'evicted'
+
 export type MembershipEvent =
   /** One `entry` event per entry follows, although `member.entries` may already contain them. */
   | { kind: 'member-up'; member: Member }
   /** The member left, was declared dead, restarted or was evicted from a full view. */
-  | { kind: 'member-down'; member: Member; reason: 'left' | 'dead' | 'replaced' | 'evicted' }
+  | { kind: 'member-down'; member: Member; reason: Departure }
   | { kind: 'member-suspect'; member: Member }
   | { kind: 'entry'; member: Member; entry: Entry; before: Entry | undefined }

@@ -14,6 +14,36 @@ export function missing(publisher: string, what: string, details: Record<string,
   })
 }
 
+const EXPLANATIONS = {
+  'log-replaced': 'its log was replaced or restored before it had been read to the end',
+  'publisher-gone': 'it is gone, and no other node holds them',
+  unlogged: 'it could not write them to its log',
+  retention: 'its log no longer held them when the two nodes met',
+  'too-large': 'they exceed the limits of this node (limits.decodedBytes)',
+  malformed: 'they could not be decoded',
+  'broadcast-lost': 'it has no stream to this node, and broadcast packets were lost',
+  'view-full': 'its membership view or that of this node has no room for the other (limits.members)',
+  stopped: 'it stopped before it had sent them',
+  'backlog-full': 'the backlog of the queue group was full',
+  'no-members': 'the queue group had no member for too long',
+  closed: 'the node or member that held them stopped, and no other member could take them'
+} as const
+
+/** The value of `details.reason` in an `ERR_GAP`. */
+export type GapReason = keyof typeof EXPLANATIONS
+
+/** `messages` is 0 if their number is unknown. */
+export function missingFor(publisher: string, reason: GapReason, messages: number): MeshError {
+  const what = messages > 0 ? `${EXPLANATIONS[reason]} (count: ${messages})` : EXPLANATIONS[reason]
+  return missing(publisher, what, { reason, ...(messages > 0 && { messages }) })
+}
+
+/** The error for a total-order log that no longer continues a stored position. */
+export function rewoundError(group: string): MeshError {
+  const message = `The log of group "${group}" was replaced or restored. Publications after the stored position may be lost.`
+  return new MeshError('ERR_GAP', message, { details: { group, reason: 'log-replaced' } })
+}
+
 /** The event for a gap in a total-order sequence. */
 export function gapEvent(group: string, { sequence, from, to }: Missing, owner: string, pattern: string): OrderedEvent {
   const topic = topicOf(sequence)

@@ -54,15 +54,18 @@ export function readInterest(value: unknown): InterestEntry | undefined {
 export interface QueueInterest extends Pick<InterestEntry, 'pattern' | 'delivery'> {
   queue: string
   member: number
+  /** When the member was created, in wall-clock ms. Older releases do not announce it. */
+  since?: number
 }
 
 /** Returns undefined unless the announced value describes a member of a queue group. */
 export function readQueueInterest(value: unknown): QueueInterest | undefined {
-  const { queue, member, acknowledges } = Object(value) as Record<string, unknown>
+  const { queue, member, acknowledges, since } = Object(value) as Record<string, unknown>
   if (typeof queue !== 'string' || typeof member !== 'number') return undefined
   const pattern = readInterest(value)?.pattern
   if (pattern === undefined || !Number.isSafeInteger(member) || member < 0) return undefined
-  return { pattern, queue, member, delivery: acknowledges === true ? 'at-least-once' : 'at-most-once' }
+  const delivery = acknowledges === true ? 'at-least-once' : 'at-most-once'
+  return { pattern, queue, member, delivery, ...(typeof since === 'number' && { since }) }
 }
 
 export function readChannels(value: unknown): ReadonlySet<number> {

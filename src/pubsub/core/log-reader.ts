@@ -23,12 +23,23 @@ interface LogRange {
   readonly to: number
 }
 
+/**
+ * What a subscription stands to lose if the publisher's log is replaced:
+ *
+ * - `unmatched`: no entry has matched its pattern;
+ * - `matched`: entries have matched, and more may follow;
+ * - `complete`: the publisher stopped gracefully, and its log was read to the end;
+ * - `unreported`: the log was replaced, and no loop has been given the error yet.
+ */
+export type LogStake = 'unmatched' | 'matched' | 'complete' | 'unreported'
+
 /** What a reader needs in order to resume. */
 export interface LogCheckpoint extends LogPosition {
   /** The log's latest runs. The publisher checks them to detect that its log was restored from a copy. */
   readonly history?: LogHistory | undefined
   /** Entries that were skipped while the publisher was gone. */
   readonly hole?: LogRange | undefined
+  readonly stake?: LogStake | undefined
 }
 
 /** How much a subscription may buffer from one publisher. */
@@ -72,6 +83,7 @@ export class LogReader {
   #processed: LogRange | undefined
   /** The newest sequence number known to exist. */
   head = 0
+  stake: LogStake
   /** How often the log was replaced or rolled back. */
   resets = 0
   /** The end of the received range. Undefined before the first response. */
@@ -99,6 +111,12 @@ export class LogReader {
     if (at !== undefined) this.#restart({ epoch: at.epoch, sequence: at.sequence })
     this.history = at?.history ?? []
     this.#hole = at?.hole
+    this.stake = at?.stake ?? (at !== undefined && at.sequence > 0 ? 'matched' : 'unmatched')
+  }
+
+  /** Whether the reader starts at this wall-clock time, and not at a stored position. */
+  startsAt(time: number): boolean {
+    return this.#begin.beginning === 'time' && this.#begin.value === time
   }
 
   get received(): LogPosition | undefined {
@@ -112,7 +130,7 @@ export class LogReader {
 
   get checkpoint(): LogCheckpoint | undefined {
     const { position } = this
-    return position && { ...position, history: this.history, hole: this.#hole }
+    return position && { ...position, history: this.history, hole: this.#hole, stake: this.stake }
   }
 
   /** The number of entries known to exist and not yet received. */

@@ -47,14 +47,20 @@ export class PublishedTopics {
 
   /** Whether a recorded entry in `(after, to]`, published at the wall-clock time `since` or later, may match. */
   mayMatch(pattern: string, after = 0, to = Number.POSITIVE_INFINITY, since = 0): boolean {
+    return this.find(pattern, after, to, since) !== undefined
+  }
+
+  /** Returns a topic for which `mayMatch` holds. If only its first token is recorded, returns one made of the pattern. */
+  find(pattern: string, after: number, to: number, since: number): string | undefined {
+    if (after >= to) return undefined
     const overlaps = ({ first, last, time }: Occurrence): boolean => last > after && first <= to && time >= since
-    for (const [topic, occurrence] of this.#topics) if (overlaps(occurrence) && matches(pattern, topic)) return true
+    for (const [topic, occurrence] of this.#topics) if (overlaps(occurrence) && matches(pattern, topic)) return topic
     const token = firstToken(pattern)
     const isWildcard = token === '*' || token === '>'
     for (const [key, occurrence] of this.#prefixes) {
-      if (overlaps(occurrence) && (isWildcard || key === '' || key === token)) return true
+      if (overlaps(occurrence) && (isWildcard || key === '' || key === token)) return pattern.replace(/[*>]/g, '_')
     }
-    return false
+    return undefined
   }
 
   /** Whether it is certain that no entry in `(after, to]` matches. */

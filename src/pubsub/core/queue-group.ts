@@ -2,7 +2,7 @@
 
 import { MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
-import { matches } from '../../base/core/topic-pattern.ts'
+import { covers, matches } from '../../base/core/topic-pattern.ts'
 import { Charges, type Outcome, STALL_LIMIT_MS } from '../../delivery/core/failure-policy.ts'
 import type { QueueInterest } from './interest.ts'
 import { type Job, QueueBacklog } from './queue-backlog.ts'
@@ -122,6 +122,8 @@ export class QueueGroup {
   /** When a job last ended, or arrived in an empty backlog. */
   #progressAt = 0
   readonly #reportedAt = new Map<QueueWaitReason, number>()
+  /** Whether the group has had an at-least-once member. */
+  acknowledges = false
 
   constructor(limits: QueueGroupLimits, ports: QueueGroupPorts) {
     this.#limits = limits
@@ -167,6 +169,11 @@ export class QueueGroup {
   /** Whether publications of the topic belong in the backlog. */
   wants(topic: string): boolean {
     return this.serves(topic) || this.#collecting().some(([pattern]) => matches(pattern, topic))
+  }
+
+  /** Whether publications of every topic that the pattern matches belong in the backlog. */
+  covers(pattern: string): boolean {
+    return [...this.#patterns, ...this.vacancies().map(([vacant]) => vacant)].some((own) => covers(own, pattern))
   }
 
   /** Whether the group counts as a subscription. A publisher that has never seen a member does not rely on one. */
@@ -225,6 +232,7 @@ export class QueueGroup {
 
   join(member: QueueMember, now: number): void {
     const key = memberKey(member.peer, member.member)
+    this.acknowledges ||= member.delivery === 'at-least-once'
     if (this.#lost.has(key)) this.reconnected(member.peer, now)
     const known = this.#members.get(key)
     if (known !== undefined && known.removeAt === undefined) return
@@ -275,6 +283,7 @@ export class QueueGroup {
   /** Another node reports that the pattern has lost its last member, and collects publications until then. */
   vacate(pattern: string, until: number, now: number): void {
     if (this.#vacant.has(pattern) || this.#patterns.includes(pattern)) return
+    this.acknowledges = true
     const bounded = Math.min(until, now + this.#limits.retention)
     this.#vacant.set(pattern, { until: bounded, collects: true, witnessed: false })
     this.#ports.vacanciesChanged()

@@ -246,15 +246,15 @@ export class QueueWorker {
   }
 
   /**
-   * Returns unstarted tasks to their publishers and discards those that cannot go back. Returns how many it discarded.
+   * Returns unstarted tasks to their publishers and discards those that cannot go back. Returns the discarded ones.
    */
-  close(): number {
+  close(): Task[] {
     this.state = 'closed'
     this.#release(Number.POSITIVE_INFINITY)
     this.returnUnstarted()
     this.bytes = 0
     for (const { settled } of this.#tasks) settled?.('closed')
-    return this.#tasks.splice(0).length
+    return this.#tasks.splice(0)
   }
 
   /** The publisher's link closed. Outcomes are kept until it sends again. */

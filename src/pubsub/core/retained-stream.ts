@@ -91,6 +91,12 @@ export class RetainedStream {
     return Number.POSITIVE_INFINITY
   }
 
+  /** The batches that the receiver has not confirmed. */
+  unconfirmedBatches(): (Span & { batch: Uint8Array })[] {
+    const first = Math.max(0, this.#received + 1 - this.#lowest)
+    return this.#batches.slice(first).map(({ span, batch }) => ({ ...span, batch }))
+  }
+
   #bound(): void {
     const { packets, bytes } = this.#limits.history
     while (this.#batches.length > packets || (this.#bytes > bytes && this.#batches.length > 1)) this.#drop()

@@ -1,7 +1,8 @@
 /** Tracks remote subscriptions by following the membership view. */
 
-import type { Member } from '../../membership/core/types.ts'
-import type { Membership } from '../../membership/types.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { Departure, Member } from '../../membership/core/types.ts'
+import type { Membership, Pinning } from '../../membership/types.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import {
   type InterestEntry,
@@ -55,12 +56,16 @@ export class InterestView {
   readonly table: InterestTable
   /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetReliable`. */
   readonly reliable: InterestTable
-  readonly #membership: Membership
+  readonly #membership: Membership & Pinning
   readonly #admission: Pick<TopicAuthorizer, 'reads'>
-  readonly #peers = new Set<string>()
+  /** When each live peer joined the view, in wall-clock ms. */
+  readonly #peers = new Map<string, number>()
+  readonly #clock: Pick<Clock, 'now'>
   /** The incarnation of each peer in `reliable`. */
   readonly #incarnations = new Map<string, number>()
   #partial: boolean
+  /** Set once some node's view has been full. */
+  isMeshCrowded = false
   #listeners: readonly PeerListener[] = []
   readonly #unsubscribe: () => void
 
@@ -107,12 +112,31 @@ export class InterestView {
 
   /** The members that joined the view last. */
   newest(count: number): string[] {
-    return [...this.#peers].slice(-count)
+    return [...this.#peers.keys()].slice(-count)
   }
 
-  /** Whether the peer is in the view, which implies that it knows this node too. */
+  /** Whether the peer is in the view. */
   knows(peer: string): boolean {
     return this.#peers.has(peer)
+  }
+
+  /** Whether the peer has this node in its view. Undefined unless the two are connected. */
+  isKnownTo(peer: string): boolean | undefined {
+    return this.#membership.hasExchanged(peer) ? this.#membership.versionAt(peer) !== undefined : undefined
+  }
+
+  /** Whether announcements may pass through other nodes, so that `ready` does not wait for every publisher. */
+  get hearsIndirectly(): boolean {
+    return this.isMeshCrowded || this.#membership.partial
+  }
+
+  /**
+   * Whether a subscription between this node and the peer, created at that wall-clock time, may have been ready before
+   * the publisher heard of it.
+   */
+  learnsLate(peer: string, created: number): boolean {
+    if (peer === this.#membership.self.peer) return false
+    return this.hearsIndirectly || Math.floor(this.#peers.get(peer) ?? Number.POSITIVE_INFINITY) > created
   }
 
   /** Returns undefined for an unknown peer. */
@@ -145,13 +169,13 @@ export class InterestView {
     }
     this.#incarnations.set(peer, incarnation)
     this.reliable.generation++
-    this.#peers.add(peer)
+    this.#peers.set(peer, this.#clock.now())
     this.#notify((listener) => listener.joining?.(peer, incarnation))
     for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
     this.#notify((listener) => listener.up?.(peer, incarnation))
   }
 
-  #down(member: Member, reason: string): void {
+  #down(member: Member, reason: Departure): void {
     const { peer, incarnation } = member.record
     const mayReturn = reason === 'dead' || reason === 'evicted'
     this.#peers.delete(peer)

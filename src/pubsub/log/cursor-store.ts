@@ -27,6 +27,7 @@ export interface StoredPosition extends LogCheckpoint {
 }
 
 const KINDS = ['now', 'start', 'time', 'sequence'] as const
+const STAKES = ['unmatched', 'matched', 'complete', 'unreported'] as const
 
 /**
  * `cursors/<agent>/<name>` describes the subscription, and `cursors/<agent>/<name>/<publisher>` holds each position.
@@ -57,8 +58,10 @@ export class CursorStore {
       // Earlier versions wrote fewer fields.
       const lived = position.left > 0 ? position.number() : undefined
       const history = position.left > 0 ? readHistory(position) : undefined
-      const hole = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
-      positions.set(key.slice(below.length), { ...at, lived, history, hole })
+      const range = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
+      const hole = range !== undefined && range.after < range.to ? range : undefined
+      const stake = position.left > 0 ? STAKES[position.number(STAKES.length - 1)] : undefined
+      positions.set(key.slice(below.length), { ...at, lived, history, hole, stake })
     }
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
   }
@@ -70,10 +73,12 @@ export class CursorStore {
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }
   }
 
-  at(publisher: string, { epoch, sequence, history, hole }: LogCheckpoint, lived: number): Change {
+  at(publisher: string, { epoch, sequence, history, hole, stake }: LogCheckpoint, lived: number): Change {
     const writer = new ByteWriter(64).number(epoch).number(sequence).number(lived)
     writeHistory(writer, history ?? [])
-    if (hole !== undefined) writer.number(hole.after).number(hole.to)
+    // An empty hole at the position has no effect, also on a release that reads no further.
+    writer.number(hole?.after ?? sequence).number(hole?.to ?? sequence)
+    if (stake !== undefined) writer.number(STAKES.indexOf(stake))
     return { key: `${this.#key}/${publisher}`, value: writer.finish() }
   }
 

@@ -3,6 +3,7 @@
 import type { Entries, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { GapReason } from '../common/gaps.ts'
 import type { FetchCapacity, FetchResult, LogPosition, LogReader } from '../core/log-reader.ts'
 import type { LogTailLimits } from '../core/log-tail.ts'
 import { mayHaveReceived } from '../core/witness.ts'
@@ -19,8 +20,10 @@ export interface FollowedLogComponents {
   fetched(log: FollowedLog, fetched: FetchResult): void
   /** Called when no peer has further entries. */
   exhausted?(): void
-  /** The publisher is gone and no peer holds these entries. */
-  unavailable(from: number, to: number, publisher: string): void
+  /** The publisher is gone and no peer holds these entries. `hasLater` is true if a peer holds the ones after them. */
+  unavailable(from: number, to: number, log: FollowedLog, hasLater: boolean): void
+  /** The publisher reports matching publications that are not in its log. */
+  missed(log: FollowedLog, reason: GapReason, messages: number): void
   /**
    * True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries.
    */
@@ -67,6 +70,8 @@ export class FollowedLog {
   #digests: { peer: string; first: number; last: number }[] | undefined
   /** Monotonic ms since when this reader has missed the publisher. */
   #absentSince: number
+  /** The publisher is alive, but no longer in the view. */
+  #isEvicted = false
   /** The end of the last range reported as unavailable. */
   #reported = 0
 
@@ -82,11 +87,28 @@ export class FollowedLog {
     return this.reader.publisher
   }
 
+  /** Whether the publisher itself is being read. */
+  get isLive(): boolean {
+    return this.#source === this.publisher
+  }
+
+  missed(reason: GapReason, messages: number): void {
+    this.#c.missed(this, reason, messages)
+  }
+
+  /** Stops reading a publisher that was evicted from the view. It returns to the view if it publishes on the pattern. */
+  evicted(): void {
+    this.stop()
+    this.#timer = undefined
+    this.#isEvicted = true
+  }
+
   /** Switches to the publisher, which is alive. */
   up(): void {
     if (this.#source !== undefined && this.#source !== this.publisher) this.#c.ask(this.#source, this.reader.leave())
     this.#tries = 0
     this.#reported = 0
+    this.#isEvicted = false
     this.reader.rewind()
     this.#read(this.publisher)
   }
@@ -130,7 +152,7 @@ export class FollowedLog {
     this.#source = undefined
     this.#timer?.cancel()
     this.#timer = undefined
-    if (this.reader.received === undefined) {
+    if (this.reader.received === undefined || this.#isEvicted) {
       this.#c.exhausted?.()
       return
     }
@@ -161,7 +183,7 @@ export class FollowedLog {
       this.#timer = clock.after(grace, () => this.#seek())
       return false
     }
-    if (to > this.#reported) unavailable(from, to, this.publisher)
+    if (to > this.#reported) unavailable(from, to, this, hasLater)
     this.#reported = to
     if (!isFeed || !hasLater) return false
     // Skipping gives up the publisher's order, so it waits until the subscriber has nothing else to do.

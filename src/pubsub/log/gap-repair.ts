@@ -1,7 +1,9 @@
 /** Fetches the log entries that one subscription missed on an at-least-once stream. */
 
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import { matches } from '../../base/core/topic-pattern.ts'
 import type { Clock } from '../../base/ports.ts'
+import type { Departure } from '../../membership/core/types.ts'
 import type { LogOffset } from '../common/types.ts'
 import { type FetchCapacity, type FetchResult, LogReader } from '../core/log-reader.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
@@ -20,6 +22,14 @@ export interface LogGap {
    * When the stream was last complete, in wall-clock ms. A newer subscription gets nothing from before its creation.
    */
   known: number
+  /** Starts at this wall-clock time if `after` is 0. Older entries are not missing. */
+  since?: number
+  /** Leaves out the topics of these patterns, which the stream has delivered. */
+  except?: readonly string[]
+  /** Called if peers hold only entries above this sequence number. */
+  heldAbove?: (sequence: number) => void
+  /** If set, nothing is delivered. The repair ends at the first matching entry and passes its sequence number. */
+  peek?: (sequence: number) => void
 }
 
 export interface GapRepairComponents {
@@ -57,8 +67,9 @@ export class GapRepair {
     this.#c = components
     this.pattern = subscription.pattern
     this.at = gap.after
-    const begin = { beginning: 'position' as const, value: gap.after }
-    const at = { epoch: gap.epoch, sequence: gap.after }
+    const since = gap.after === 0 ? gap.since : undefined
+    const begin = { beginning: since === undefined ? 'position' : 'time', value: since ?? gap.after } as const
+    const at = since === undefined ? { epoch: gap.epoch, sequence: gap.after } : undefined
     this.log = register((id) => {
       const reader = new LogReader(id, gap.publisher, this.pattern, begin, at)
       return new FollowedLog(reader, {
@@ -68,7 +79,11 @@ export class GapRepair {
         replica: undefined,
         capacity: () => this.#capacity(),
         fetched: (_log, fetched) => this.#deliver(fetched),
-        unavailable: components.unavailable,
+        unavailable: (from, to, _log, hasLater) => {
+          components.unavailable(from, to)
+          if (hasLater) gap.heldAbove?.(to)
+        },
+        missed: (_log, reason, messages) => subscription.gap(gap.publisher, reason, messages),
         isFeed: false,
         exhausted: () => this.#exhausted()
       })
@@ -101,7 +116,8 @@ export class GapRepair {
   }
 
   /** A bounded repair stops if the publisher leaves again. */
-  down(peer: string): void {
+  down(peer: string, reason?: Departure): void {
+    if (reason === 'evicted' && peer === this.log.publisher) return
     if (peer === this.log.publisher && this.#c.gap.to !== undefined) this.#end()
     else this.log.down(peer)
   }
@@ -112,12 +128,15 @@ export class GapRepair {
 
   poll(): void {
     const { others, gap } = this.#c
-    this.#idlePolls = others().includes(gap.publisher) ? this.#idlePolls + 1 : 0
+    const isMember = others().includes(gap.publisher)
+    this.#idlePolls = isMember || gap.to !== undefined ? this.#idlePolls + 1 : 0
     if (this.#idlePolls < MAX_IDLE_POLLS) this.log.poll()
-    else this.#reached(gap.to ?? this.at)
+    // Only silence shows that a publisher outside the view has left.
+    else if (isMember) this.#reached(gap.to ?? this.at)
+    else this.#end()
   }
 
-  #deliver({ after, entries, restarted }: FetchResult): void {
+  #deliver({ after, entries, missing, restarted }: FetchResult): void {
     const { subscription, gap } = this.#c
     const { publisher, epoch, known } = gap
     const to = gap.to ?? Number.POSITIVE_INFINITY
@@ -128,10 +147,16 @@ export class GapRepair {
       this.#reached(to)
       return
     }
-    this.#missing(Math.min(after, to))
+    if (gap.peek !== undefined && entries.length > 0) {
+      gap.peek(entries[0]!.sequence)
+      this.#end()
+      return
+    }
+    if (missing > 0 && gap.peek === undefined) this.#missing(Math.min(after, to))
     for (const { sequence, time, topic, bytes } of entries) {
       const offset = { publisher, epoch, sequence, time }
-      const wanted = sequence <= to && (subscription.created <= known || time >= subscription.created)
+      const isOwed = sequence <= to && (subscription.created <= known || time >= subscription.created)
+      const wanted = isOwed && !gap.except?.some((pattern) => matches(pattern, topic))
       if (!wanted || !subscription.offerLogged(publisher, topic, bytes, offset, this))
         this.settled(offset, bytes.length)
     }

@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_DEPARTED } from '../../../protocols/publish-subscribe/constants.ts'
 import type { DepartedLog, DepartedLogs, Entries, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -49,7 +50,7 @@ export class LogClient {
       const { peer, incarnation } = event.member.record
       for (const feed of this.#feeds) {
         if (event.kind === 'member-up') feed.up(peer, incarnation)
-        else feed.down(peer)
+        else feed.down(peer, event.reason)
       }
     })
   }
@@ -195,6 +196,11 @@ export class LogClient {
     const log = this.#readers.get(frame.reader)
     log?.entries(peer, frame)
     if (log?.replica !== undefined) this.replicas.extended(log.replica)
+  }
+
+  missed(peer: string, { reader, reason, messages }: Missed): void {
+    const log = this.#readers.get(reader)
+    if (log?.publisher === peer) log.missed(reason, messages)
   }
 
   /** The publishers that subscriptions here have read and that left after `since` (wall-clock ms). */

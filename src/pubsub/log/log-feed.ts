@@ -5,6 +5,7 @@ import { ANY_PUBLISHER } from '../../../protocols/publish-subscribe/constants.ts
 import type { DepartedLog, DepartedLogs, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 import type { Clock } from '../../base/ports.ts'
+import type { Departure } from '../../membership/core/types.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogOffset, PubSubEvent } from '../common/types.ts'
@@ -47,6 +48,8 @@ export class LogFeed {
   /** Shared by all logs, because those of departed publishers are kept for days. */
   readonly #logComponents: FollowedLogComponents
   readonly #live = new Set<string>()
+  /** Logs without a match that were resumed from storage, and that may have had one while the subscription was closed. */
+  readonly #unwitnessed = new WeakSet<FollowedLog>()
   readonly #departed: CursorExpiry
   /** Batches the cursor writes of a durable subscription. */
   readonly #cursorWriter: WriteBehind | undefined
@@ -75,9 +78,11 @@ export class LogFeed {
       others: (publisher) => members().filter((peer) => peer !== publisher),
       capacity: () => this.#creditShare(),
       isFeed: true,
-      unavailable: (from, to, publisher) => {
-        const { owner, pattern } = this.#c.subscription
-        this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
+      unavailable: (from, to, log, hasLater) => this.#unavailable(log, from, to, hasLater),
+      missed: ({ publisher, reader }, reason, messages) => {
+        // A subscription that asks for the past is owed only what the log still holds.
+        const isOwed = reason !== 'retention' || reader.startsAt(this.#created)
+        if (isOwed) this.#c.subscription.gap(publisher, reason, messages)
       },
       fetched: (log, fetched) => this.#deliver(log, fetched)
     }
@@ -149,7 +154,9 @@ export class LogFeed {
     this.#established = true
     const positions = [...remembered.positions].sort(([, a], [, b]) => (a.lived ?? now) - (b.lived ?? now))
     for (const [publisher, at] of positions) {
-      this.#log(publisher, at)
+      const log = this.#log(publisher, at)
+      if (at.stake === 'unreported') this.#reportReplaced(log)
+      else if (log.reader.stake === 'unmatched') this.#unwitnessed.add(log)
       this.#departed.left(publisher, at.lived ?? now)
     }
   }
@@ -209,8 +216,15 @@ export class LogFeed {
     }
   }
 
-  down(peer: string): void {
+  down(peer: string, reason: Departure = 'dead'): void {
     this.#asked.delete(peer)
+    const own = this.#logs.get(peer)
+    if (own?.isLive) {
+      const { reader } = own
+      const isCurrent = reader.unfetched === 0 || reader.stake === 'unmatched'
+      if (reason === 'evicted' && isCurrent) own.evicted()
+      else if (reason === 'left' && isCurrent && reader.stake === 'matched') reader.stake = 'complete'
+    }
     if (this.#live.delete(peer)) {
       this.#departed.left(peer, this.#c.clock.now())
       this.#cursorWriter?.changed(peer)
@@ -248,6 +262,7 @@ export class LogFeed {
     const { publisher, reader } = log
     const { epoch } = reader.received!
     if (restarted) emit({ kind: 'lost', publisher, channel: undefined, packets: undefined })
+    this.#updateStake(log, restarted, entries.length > 0)
     if (missing > 0) {
       emit({ kind: 'lost', publisher, channel: undefined, packets: missing })
       subscription.missed({ publisher, epoch, sequence: after, time: 0 }, missing)
@@ -258,6 +273,36 @@ export class LogFeed {
       if (!taken) this.settled(offset, bytes.length)
     }
     this.#cursorWriter?.changed(publisher)
+  }
+
+  /** Reports a replaced log, unless it was read to its end or its publisher does not publish on the pattern. */
+  #updateStake(log: FollowedLog, restarted: boolean, hasMatch: boolean): void {
+    const { reader } = log
+    if (reader.resets === 0 && log.isLive) this.#unwitnessed.delete(log)
+    const isFirstMatchSinceLoss = hasMatch && this.#unwitnessed.delete(log) && reader.resets > 0
+    if ((restarted && reader.stake === 'matched') || isFirstMatchSinceLoss) this.#reportReplaced(log)
+    else if (reader.stake === 'complete' ? log.isLive : hasMatch && reader.stake === 'unmatched') reader.stake = 'matched'
+  }
+
+  #reportReplaced({ publisher, reader }: FollowedLog): void {
+    reader.stake = 'unreported'
+    this.#c.subscription.gap(publisher, 'log-replaced', 0, () => {
+      reader.stake = 'matched'
+      this.#cursorWriter?.changed(publisher)
+      return true
+    })
+  }
+
+  /** Entries before those that a peer holds are skipped and reported by the reader. */
+  #unavailable(log: FollowedLog, from: number, to: number, hasLater: boolean): void {
+    const { subscription, emit } = this.#c
+    const { owner, pattern } = subscription
+    const { publisher, reader } = log
+    emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
+    if (hasLater || reader.stake !== 'matched') return
+    const { resets } = reader
+    const isStillMissing = (): boolean => reader.resets > resets || (!log.isLive && reader.unfetched > 0)
+    subscription.gap(publisher, 'publisher-gone', to - from + 1, isStillMissing)
   }
 
   /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */

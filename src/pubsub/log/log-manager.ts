@@ -11,6 +11,7 @@ import {
   encodeFetch
 } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
@@ -43,6 +44,8 @@ export interface LogManagerComponents {
   report: StorageReport
   /** Returns a stream replica of that epoch that is complete for the pattern. */
   streamed(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
+  /** Sends a notice to a peer or to this node. */
+  tell(peer: string, notice: Missed): void
   /** Resumes publishers that were waiting for the disk. */
   open(): void
   /** Called when a reader opens. */
@@ -68,7 +71,8 @@ export class LogManager {
       epoch: membership.self.incarnation,
       newRun: () => randomId(components.rng),
       grown: () => this.#server.pump(),
-      failed: (messages) => {
+      failed: (messages, topics) => {
+        this.#server.unlogged(topics)
         for (let i = 0; i < messages; i++)
           coalescer.note('unlogged', 0, (count) => emit({ kind: 'unlogged', messages: count }))
       }
@@ -81,6 +85,8 @@ export class LogManager {
       send: (peer, kind, body) => (peer === this.#self ? this.#here(kind, body) : outbound.offer(peer, kind, body)),
       unreadable: (peer, error) =>
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
+      missed: (peer, reader, reason, messages) =>
+        components.tell(peer, { reason, messages, reader, queue: '', publisher: '', topics: [] }),
       readers: limits.readers,
       reads: (peer, pattern) => peer === this.#self || components.admission.reads(peer, pattern),
       read: (anyReader) => {
@@ -127,6 +133,11 @@ export class LogManager {
 
   entries(peer: string, kind: number, body: Uint8Array): void {
     this.#client.entries(peer, kind === FRAME.entries ? decodeEntries(body) : decodeMarkedEntries(body))
+  }
+
+  /** Handles a notice for one of this node's readers. */
+  missed(peer: string, notice: Missed): void {
+    this.#client.missed(peer, notice)
   }
 
   /** An outbound link carried the entries that the peer reads, and an inbound link those that this node reads. */

@@ -6,6 +6,7 @@ import type { Fetch, LogEntry, LogHistory } from '../../../protocols/publish-sub
 import { matches } from '../../base/core/topic-pattern.ts'
 import { commonPrefix, headOf } from '../core/log-history.ts'
 import type { LogScan, ReadableLog } from './types.ts'
+import { UnloggedEntries } from './unlogged-entries.ts'
 import { Watches } from './watches.ts'
 
 export interface LogServerComponents {
@@ -17,6 +18,8 @@ export interface LogServerComponents {
   /** Returns false if the link is full. `pump` is called when it drains. */
   send(peer: string, kind: number, body: Uint8Array): boolean
   unreadable(peer: string, error: unknown): void
+  /** Tells a reader of matching publications that are not in the log. `messages` is 0 if their number is unknown. */
+  missed(peer: string, reader: number, reason: 'unlogged' | 'retention', messages: number): void
   /** Maximum readers per peer. */
   readers: number
   /** Called with true when a reader opens, and with false when the last one closes. */
@@ -41,6 +44,10 @@ interface Reader {
   sentThrough: number
   /** The last sequence number passed to the link. */
   written: number
+  /** The end of the log that the latest frame stated. */
+  stated: number
+  /** The reader starts by time at the oldest entry, which has yet to be read. */
+  startsAtOldest: boolean
   granted: { messages: number; bytes: number }
   sent: { messages: number; bytes: number }
   /** A response is due even if no entry matches. */
@@ -67,6 +74,7 @@ export class LogServer {
   readonly #readers = new Map<string, Map<number, Reader>>()
   /** Each peer's latest history, which applies to the fetch that follows it. */
   readonly #histories = new Map<string, { reader: number; history: LogHistory }>()
+  readonly #unlogged = new UnloggedEntries()
   readonly #watches = new Watches<Reader>()
 
   constructor(components: LogServerComponents) {
@@ -118,7 +126,9 @@ export class LogServer {
       fetch,
       log,
       at,
-      sentThrough: at,
+      sentThrough: diverged ? at : coveredFrom(fetch, log, at),
+      stated: 0,
+      startsAtOldest: fetch.beginning === 'time' && at > 0 && at === log.first - 1,
       written: at,
       scan: log.scan(at),
       granted: { messages, bytes },
@@ -137,8 +147,24 @@ export class LogServer {
     if (readers.size >= this.#c.readers) return
     this.#readers.set(peer, readers.set(fetch.reader, reader))
     this.#c.read(true)
+    if (isOwn && fetch.beginning === 'position') this.#reportUnlogged([reader], at)
     if (end instanceof Promise) this.#await(reader, end)
     else this.#serve(reader)
+  }
+
+  /** Reports a failed write to the readers that are open now, and to those that resume before it. */
+  unlogged(topics: readonly string[]): void {
+    this.#unlogged.add(this.#c.own.last, topics)
+    this.#reportUnlogged(this.#ownReaders(), this.#c.own.last)
+  }
+
+  #reportUnlogged(readers: readonly Reader[], position: number): void {
+    for (const same of Map.groupBy(readers, ({ peer, fetch }) => `${peer} ${fetch.pattern}`).values()) {
+      const { peer, fetch } = same[0]!
+      const messages = this.#unlogged.take(peer, fetch.pattern, position)
+      if (messages === 0 || !this.#c.reads(peer, fetch.pattern)) continue
+      for (const reader of same) this.#c.missed(peer, reader.fetch.reader, 'unlogged', messages)
+    }
   }
 
   /** Serves the reader once its starting point is known. */
@@ -191,12 +217,21 @@ export class LogServer {
         } else this.#found(reader, chunk)
         continue
       }
+      // A reader that was told of further entries must learn that they did not match, or it would miss them.
+      reader.owed ||= reader.stated > reader.sentThrough && reader.at >= reader.log.last
       if (!reader.owed) return
       this.#queueFrame(reader, new EntriesWriter(reader.sentThrough), reader.at)
     }
   }
 
   #found(reader: Reader, { after, to, entries }: { after: number; to: number; entries: readonly LogEntry[] }): void {
+    const { peer, fetch, log } = reader
+    if (reader.startsAtOldest && entries.length > 0) {
+      reader.startsAtOldest = false
+      const mayHaveMissed = entries[0]!.time >= fetch.value && log.topics?.mayMatch(fetch.pattern, 0, after, fetch.value)
+      if (mayHaveMissed && this.#c.reads(peer, fetch.pattern)) this.#c.missed(peer, fetch.reader, 'retention', 0)
+    }
+    if (after > reader.at && log.topics?.excludes(fetch.pattern, reader.at, after)) reader.at = after
     if (after > reader.at) {
       // Entries are missing. Report the progress before them first, so that the next frame shows the exact gap.
       if (reader.sentThrough < reader.at) this.#queueFrame(reader, new EntriesWriter(reader.sentThrough), reader.at)
@@ -232,6 +267,7 @@ export class LogServer {
     const body = this.#finish(reader, writer, to)
     const { marked, log, runs, diverged } = reader
     reader.frame = { body: marked ? markEntries(log.history!.slice(-runs), diverged, body) : body, to }
+    reader.stated = log.last
     reader.runs = 1
     reader.diverged = false
     reader.sentThrough = to
@@ -270,7 +306,16 @@ export class LogServer {
 
   /** Tells every reader how long the log is, including readers that have no room for more. */
   reportHead(): void {
-    for (const reader of this.#ownReaders()) reader.owed = true
+    for (const reader of this.#ownReaders()) {
+      const { log, fetch, at, busy } = reader
+      reader.owed = true
+      if (busy || at >= log.last || !log.topics?.excludes(fetch.pattern, at, log.last)) continue
+      // A reader without credit has missed nothing if the rest does not match.
+      reader.scan.close()
+      reader.scan = log.scan(log.last)
+      reader.ahead = undefined
+      reader.at = log.last
+    }
     this.pump()
   }
 
@@ -312,6 +357,12 @@ function agreedPrefix({ beginning, epoch }: Fetch, log: ReadableLog, seen: LogHi
     return undefined
   // Entries that are no longer retained cannot be compared.
   return log.history.length === 0 ? log.last : Math.max(log.first - 1, commonPrefix(log.history, seen))
+}
+
+/** Returns where the first frame starts. It covers the deleted entries before `at` if none of them matched. */
+function coveredFrom({ beginning, epoch, value, pattern }: Fetch, log: ReadableLog, at: number): number {
+  const position = epoch === log.epoch ? value : 0
+  return beginning === 'position' && position < at && log.topics?.excludes(pattern, position, at) ? position : at
 }
 
 /** Returns the sequence number after which the scan starts. */

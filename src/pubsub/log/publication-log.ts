@@ -2,7 +2,7 @@
 
 import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
 import { decodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
-import type { LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
+import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
 import { openLog } from '../../storage/open-log.ts'
 import { HEADER_BYTES } from '../../storage/record.ts'
@@ -10,6 +10,7 @@ import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
 import { LogTail } from '../core/log-tail.ts'
+import { PublishedTopics } from '../core/published-topics.ts'
 import { Retention } from '../core/retention.ts'
 import { readEpoch } from './epoch.ts'
 import { RecordWriter } from './record-writer.ts'
@@ -31,8 +32,8 @@ export interface PublicationLogComponents {
   grown(): void
   /** Called when the write buffer has capacity again. */
   open(): void
-  /** Called with the number of latest publications that could not be written. */
-  failed(messages: number): void
+  /** Called with the number of latest publications that could not be written, and the topics of those in memory. */
+  failed(messages: number, topics: string[]): void
 }
 
 /**
@@ -45,6 +46,7 @@ export class PublicationLog implements ReadableLog {
   readonly #c: PublicationLogComponents
   readonly #recent: LogTail
   readonly #retention: Retention
+  readonly topics = new PublishedTopics()
   #disk: SegmentLog | undefined
   #records: RecordWriter | undefined
   epoch: number
@@ -102,7 +104,10 @@ export class PublicationLog implements ReadableLog {
       segmentBytes: Math.ceil(limits.retention.bytes / 16),
       report,
       visit: ({ index, payload }) => {
-        const { time, run = 0 } = decodeRecord(index, payload)
+        const { time, topic, run = 0 } = decodeRecord(index, payload)
+        // Entries that were deleted or damaged may have had any topic.
+        if (index > this.last + 1) this.topics.unknownThrough = index - 1
+        this.topics.note(topic, index, time)
         this.#time = Math.max(time, this.#time)
         this.#advance(run, index)
         this.#retention.add(index, this.#time, HEADER_BYTES + payload.length)
@@ -112,6 +117,7 @@ export class PublicationLog implements ReadableLog {
     })
     this.#disk = log
     this.#records = new RecordWriter(log)
+    if (log.last > this.last) this.topics.unknownThrough = log.last
     this.#newest = this.last = this.began = this.#recent.base = log.last
     this.#trim()
   }
@@ -131,6 +137,7 @@ export class PublicationLog implements ReadableLog {
     const sequence = ++this.#newest
     const run = (this.#run ??= this.#c.newRun())
     this.#recent.push(sequence, time, topic, bytes, head)
+    this.topics.note(topic, sequence, time)
     if (this.#records === undefined) {
       this.#advance(run, sequence)
       if (this.eager) this.#schedule()
@@ -176,7 +183,11 @@ export class PublicationLog implements ReadableLog {
   }
 
   #lost(last: number): void {
-    this.#c.failed(this.#newest - last)
+    const lost = this.#recent.between(Math.max(last, this.#recent.base), this.#newest, Number.POSITIVE_INFINITY)
+    this.#c.failed(
+      this.#newest - last,
+      lost.map(({ topic }) => topic)
+    )
     this.#newest = last
     this.#unwritten = 0
     this.#recent.truncate(last)
@@ -206,6 +217,18 @@ export class PublicationLog implements ReadableLog {
 
   before(time: number): number {
     return this.#disk === undefined ? this.#recent.base : Math.max(this.first - 1, this.#retention.before(time))
+  }
+
+  /**
+   * Returns the entries in memory above `after` that were published at the wall-clock time `since` or later, unless
+   * none can match the pattern. `evictedTopic` is set if such entries may have matched and are no longer in memory.
+   */
+  recentSince(pattern: string, after: number, since: number): { entries: LogEntry[]; evictedTopic?: string | undefined } {
+    if (!this.topics.mayMatch(pattern, after, this.#newest, since)) return { entries: [] }
+    const { base } = this.#recent
+    const all = this.#recent.between(Math.max(after, base), this.#newest, Number.POSITIVE_INFINITY)
+    const entries = all.filter(({ time }) => time >= since)
+    return entries.length < all.length ? { entries } : { entries, evictedTopic: this.topics.find(pattern, after, base, since) }
   }
 
   scan(after: number): LogScan {

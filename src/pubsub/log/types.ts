@@ -1,6 +1,7 @@
 /** Interfaces shared by publication logs, their replicas and their readers. */
 
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
+import type { PublishedTopics } from '../core/published-topics.ts'
 
 /** All entries in `(after, to]`. */
 export interface Chunk {
@@ -28,6 +29,8 @@ export interface ReadableLog {
   readonly began?: number
   /** The newest number assigned, which may not be readable yet. Undefined for a replica. */
   readonly newest?: number
+  /** Undefined for a replica. */
+  readonly topics?: Pick<PublishedTopics, 'mayMatch' | 'excludes'>
   /** Returns the current end of the log once pending writes have succeeded or failed. */
   end(): number | Promise<number>
   /** Returns a sequence number below all entries published at or after `time` (wall-clock ms). */

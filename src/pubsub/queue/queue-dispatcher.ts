@@ -1,7 +1,9 @@
 /** Drives the publisher side of queue groups. */
 
-import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { LogEntry, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { matches } from '../../base/core/topic-pattern.ts'
 import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
 import type { PubSubLimits } from '../common/limits.ts'
 import { randomId } from '../common/random-id.ts'
@@ -19,6 +21,8 @@ import {
   type QueueWaitReason
 } from '../core/queue-group.ts'
 import { type AnnouncedVacancy, fittingVacancies } from '../core/queue-vacancies.ts'
+import type { PublicationLog } from '../log/publication-log.ts'
+import { QueueLosses } from './queue-losses.ts'
 
 export interface QueueDispatcherComponents {
   readonly self: string
@@ -36,6 +40,13 @@ export interface QueueDispatcherComponents {
   announce(vacancies: AnnouncedVacancy[]): void
   /** Publishers that wait for room in a backlog may try again. */
   relieved(): void
+  log(): Pick<PublicationLog, 'newest' | 'began' | 'recentSince'>
+  /** Whether a subscription that the peer created at that wall-clock time may have been ready before it got here. */
+  learnsLate(peer: string, created: number): boolean
+  /** Sends a notice to a peer or to this node's members. Returns false if it was not taken. */
+  tell(peer: string, notice: Missed): boolean
+  /** The peers with an open link. */
+  linked(): readonly string[]
   /** The groups that want a topic may have changed. */
   rerouted(): void
 }
@@ -62,8 +73,13 @@ export class QueueDispatcher {
   readonly #lostPeers = new BoundedMap<string, number>(MAX_LOST_PEERS)
   /** The drops since the last dispatch, by reason and queue. */
   readonly #drops = new Map<string, { queue: string; reason: QueueDropReason; messages: number }>()
+  readonly #losses: QueueLosses
+  /** For each queue, the end of this node's log when a member last left. Earlier publications were in its backlog. */
+  readonly #servedThrough = new BoundedMap<string, number>(MAX_GROUPS)
   #vacanciesChanged = false
   #generation = 0
+  /** The generation in which members were last sought for the losses. It changes at least once per tick. */
+  #checkedLosses = 0
   #serial = 0
   #session: number | undefined
   #timer: Timer | undefined
@@ -73,6 +89,7 @@ export class QueueDispatcher {
   constructor(components: QueueDispatcherComponents) {
     this.#c = components
     this.#routes = new TopicCache(components.limits.topics)
+    this.#losses = new QueueLosses({ ...components, members: (queue, topic) => this.members(queue, topic) })
   }
 
   /** Records the member that a peer announces under `key`; undefined withdraws it. */
@@ -84,16 +101,38 @@ export class QueueDispatcher {
     this.#reroute()
     if (before !== undefined) {
       entries.delete(key)
+      this.#servedThrough.touch(before.queue, this.#c.log().newest)
       this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
     }
     if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
       const group = this.#touch(this.#group(interest.queue))
       entries.set(key, interest)
+      const missed = this.#missedBy(group, peer, interest)
       group.join({ ...interest, peer }, now)
+      for (const { topic, bytes } of missed) group.push(topic, bytes, now)
       this.#groupOf.set(memberKey(peer, interest.member), group)
     }
     if (entries.size > 0) this.#entries.set(peer, entries)
     else this.#entries.delete(peer)
+  }
+
+  /** The publications that a new member was owed before this node heard of it, and that no other member was given. */
+  #missedBy(group: QueueGroup, peer: string, { queue, pattern, delivery, since }: QueueInterest): LogEntry[] {
+    const { self, learnsLate } = this.#c
+    if (since === undefined || group.covers(pattern) || !learnsLate(peer, since)) return []
+    const log = this.#c.log()
+    const { entries, evictedTopic } = log.recentSince(pattern, this.#servedThrough.get(queue) ?? log.began, since)
+    if (evictedTopic !== undefined && delivery === 'at-least-once' && !group.wants(evictedTopic)) {
+      this.lost({ queue, publisher: self, reason: 'retention', messages: 0, topics: [[evictedTopic, 0]] })
+    }
+    return entries.filter(({ topic }) => matches(pattern, topic) && !group.wants(topic))
+  }
+
+  /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
+  lost(notice: Omit<Missed, 'reader'>): void {
+    this.#losses.add(notice, this.#c.clock.monotonic())
+    const group = this.#groups.get(notice.queue)
+    if (group !== undefined) this.#touch(group)
   }
 
   /** Call before `set` for the peer's entries. */
@@ -222,6 +261,7 @@ export class QueueDispatcher {
     this.#timer?.cancel()
     for (const group of this.#groups.values()) group.close()
     this.#reportDrops()
+    this.#losses.flush(this.#c.clock.monotonic(), this.#c.linked())
     this.#groups.clear()
     this.#groupOf.clear()
   }
@@ -271,11 +311,14 @@ export class QueueDispatcher {
     return group
   }
 
-  #dropped(queue: string, { settled }: Job, reason: QueueDropReason): void {
+  #dropped(queue: string, { settled, topic }: Job, reason: QueueDropReason): void {
     // A replay that fails leaves its dead letter in place, so nothing is lost.
     if (settled !== undefined) {
       settled(reason === 'closed' ? 'closed' : 'dropped')
       return
+    }
+    if (reason !== 'member-lost' && this.#groups.get(queue)?.acknowledges) {
+      this.lost({ queue, publisher: this.#c.self, reason, messages: 1, topics: [[topic, 0]] })
     }
     const key = `${reason} ${queue}`
     this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + 1 })
@@ -310,6 +353,8 @@ export class QueueDispatcher {
     this.#changed.clear()
     for (const group of groups) group.dispatch(clock.monotonic(), this.#handoverAt === undefined ? undefined : self)
     this.#reportDrops()
+    if (this.#checkedLosses !== this.#generation) this.#losses.flush(clock.monotonic())
+    this.#checkedLosses = this.#generation
     if (this.#vacanciesChanged) this.#announce()
     this.#timer ??= clock.after(TICK_MS, () => this.#tick())
     relieved()

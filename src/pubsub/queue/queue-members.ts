@@ -3,6 +3,7 @@ import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
 import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { decodeAssignment, encodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
@@ -68,6 +69,7 @@ export class QueueMembers {
     const { self, membership, dispatcher, rng, stopped } = this.#c
     const { queue } = options
     const member = randomId(rng)
+    const since = Math.floor(this.#c.clock.now())
     const key = `${SUBSCRIPTION_PREFIX}q${member.toString(36)}`
     const interest: QueueInterest = { pattern, queue, member, delivery: deliveryOf(options) }
     const subscription: QueueSubscription = new QueueSubscription(interest, options, limits, owner, {
@@ -77,6 +79,8 @@ export class QueueMembers {
       hasPeers: (topic) => dispatcher.members(queue, topic).length > 1,
       gaveUp: (task, charges) => this.#c.gaveUp(queue, task, charges),
       dropped: (messages, reason) => this.#c.dropped(queue, messages, reason),
+      abandoned: ({ publisher, topic }) =>
+        dispatcher.lost({ queue, publisher, reason: 'closed', messages: 1, topics: [[topic, 0]] }),
       closed: () => {
         this.#members.delete(member)
         dispatcher.set(self, key, undefined)
@@ -96,6 +100,7 @@ export class QueueMembers {
         pattern,
         count: 1,
         linked: true,
+        since,
         queue,
         member,
         acknowledges: interest.delivery === 'at-least-once'
@@ -129,6 +134,15 @@ export class QueueMembers {
   #judges(peer: string): boolean {
     const version = this.#c.membership.member(peer)?.entries.get(QUEUES_KEY)?.value
     return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_VERSION)
+  }
+
+  /** Reports a loss to one at-least-once member on this node. Returns false if there is none that will read it. */
+  missed({ queue, publisher, reason, messages, topics }: Missed): boolean {
+    const isAffected = (one: QueueSubscription): boolean =>
+      one.queue === queue && one.throwsOnGap && topics.some(([topic]) => matches(one.pattern, topic))
+    const member = this.#draining ? undefined : this.#members.values().find(isAffected)
+    member?.gap(publisher, reason, messages)
+    return member !== undefined
   }
 
   /** Gives another node's publication to a member of the group on this node. Returns false if there is none. */

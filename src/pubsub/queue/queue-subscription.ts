@@ -8,12 +8,14 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { GapReason } from '../common/gaps.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
 import type { QueueInterest } from '../core/interest.ts'
 import type { Settled } from '../core/queue-backlog.ts'
 import type { QueueDropReason, QueueGroupLimits } from '../core/queue-group.ts'
 import { QueueWorker, type QueueWorkerPorts, type Task } from '../core/queue-worker.ts'
+import { GapNotices } from '../subscription/gap-notices.ts'
 import { MessageFilter, type MessageFilterComponents } from '../subscription/message-filter.ts'
 import type { OrderedSubscription, Settling } from '../subscription/ordered-subscription.ts'
 import type { Publication } from '../subscription/subscription-spill.ts'
@@ -27,6 +29,8 @@ export interface QueueSubscriptionComponents extends MessageFilterComponents, Qu
   /** Whether this member is the one to take a message that all members receive. */
   isChosen(topic: string, bytes: Uint8Array): boolean
   dropped(messages: number, reason: QueueDropReason): void
+  /** An at-least-once member closes with a message that cannot go back to its publisher. */
+  abandoned(publication: Publication): void
   /** Resolves once a replicated position has the member's last outcomes. */
   closed(): Promise<void>
   forgotten(): Promise<void>
@@ -72,6 +76,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly #running = new Map<Loop, Run>()
   /** Gaps that no loop has been failed with yet. Each function returns the error. */
   readonly #gaps: (() => MeshError)[] = []
+  readonly #notices = new GapNotices()
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** Set by `finish`. Resolves when the subscription has closed. */
@@ -138,6 +143,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.#stats.received++
     if (this.full) {
       this.#drop(1, 'backlog-full')
+      this.gap(publisher, 'backlog-full', 1)
       return false
     }
     this.#worker.add({
@@ -174,6 +180,14 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
       return gap()
     })
     this.#serve()
+  }
+
+  /** Fails one loop of an at-least-once member with `ERR_GAP`. `messages` is 0 if their number is unknown. */
+  gap(publisher: string, reason: GapReason, messages = 0): void {
+    const gap = this.throwsOnGap ? this.#notices.note(publisher, reason, messages) : undefined
+    if (gap === undefined) return
+    this.#gaps.push(gap)
+    queueMicrotask(this.#serve)
   }
 
   unlinked(peer: string): void {
@@ -269,14 +283,18 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     const { publisher, topic, bytes } = task
     const isWanted = matches(this.pattern, topic) && this.#c.admission.mayDeliver(publisher, topic, bytes)
     if (isWanted && !task.isCommitted && this.#messageFilter.refuses(task)) {
+      this.#messageFilter.takeFailure()
       // Another member may have a higher limit. If none has, the publication becomes a dead letter.
       this.#worker.failed(task, this.#c.codec.header(bytes, publisher).id, 'failed', this.#c.clock.monotonic())
       return undefined
     }
     const admitted = isWanted && this.#messageFilter.admit(task)
     const message = admitted === false ? undefined : this.#messageFilter.read(task, admitted)
-    if (message === undefined) this.#worker.settle(task, admitted === false ? 'declined' : 'done')
-    return message
+    if (message !== undefined) return message
+    const failure = this.#messageFilter.takeFailure()
+    if (failure !== undefined) this.gap(publisher, failure, 1)
+    this.#worker.settle(task, admitted === false && failure === undefined ? 'declined' : 'done')
+    return undefined
   }
 
   #schedule(): void {
@@ -325,9 +343,13 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
     this.#idle.end()
     for (const loop of this.#running.keys()) this.#settle(loop, this.#redelivers ? 'interrupted' : 'done')
-    this.#drop(this.#worker.close(), 'closed')
+    const discarded = this.#worker.close()
+    this.#drop(discarded.length, 'closed')
+    // A replay keeps its dead letter.
+    const lost = this.#redelivers ? discarded.filter(({ settled }) => settled === undefined) : []
     this.#flush()
     this.#ended = this.#c.closed()
+    for (const task of lost) this.#c.abandoned(task)
     this.#finishing?.resolve(this.#ended)
     return this.#ended
   }

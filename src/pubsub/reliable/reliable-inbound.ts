@@ -15,7 +15,23 @@ export interface Reached {
   time: number
 }
 
+/** What is known of a publisher across its streams. */
+export interface PublisherState {
+  /** The highest announcement number of this node that the publisher is known to serve. */
+  interest: number
+  /** How far each subscription has read the log or its replicas, so that a catch-up does not repeat it. */
+  readonly fetched: WeakMap<ReliableSubscription, number>
+  /**
+   * The highest sequence number that is known to match a subscription and that may not have reached it. Infinite after
+   * an interrupted repair.
+   */
+  readonly owed: WeakMap<ReliableSubscription, number>
+  /** The incarnation that was seen to stop gracefully. */
+  stoppedEpoch: number | undefined
+}
+
 export interface ReliableInbound {
+  readonly state: PublisherState
   readonly currentEpoch: PublisherEpoch
   epoch: number
   stream: number

@@ -10,6 +10,7 @@ import { ReliableStream, type ReliableStreamComponents } from './reliable-stream
 
 export interface ReliablePublisherComponents extends ReliableStreamComponents {
   view: InterestView
+  tell(peer: string, notice: Missed): void
   /** Called when a receiver's window reopens. */
   resume(): void
 }
@@ -160,7 +161,7 @@ export class ReliablePublisher {
 
   /** Handles a subscription announcement. */
   wanted(peer: string, interest: number, first: boolean): void {
-    this.#stream(peer).wanted(interest, first)
+    this.#stream(peer).wanted(interest, first, this.#c.view.hearsIndirectly)
   }
 
   /** Handles a peer that returned without restarting. */
@@ -177,7 +178,10 @@ export class ReliablePublisher {
   }
 
   stop(): void {
-    for (const [peer, { unconfirmed }] of this.#streams) {
+    for (const [peer, stream] of this.#streams) {
+      const { unconfirmed } = stream
+      const topics = unconfirmed > 0 ? [...stream.unconfirmedTopics()] : []
+      if (topics.length > 0) this.#c.tell(peer, { reason: 'stopped', messages: 0, reader: 0, queue: '', publisher: '', topics })
       for (let i = 0; i < unconfirmed; i++) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
     }
     for (const peer of [...this.#streams.keys()]) this.forget(peer)

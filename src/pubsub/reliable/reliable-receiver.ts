@@ -9,10 +9,13 @@ import {
 } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Link } from '../../links/types.ts'
 import type { PubSubStats } from '../common/stats.ts'
+import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { InterestView } from '../interest/interest-view.ts'
 import type { LogGap } from '../log/gap-repair.ts'
@@ -22,6 +25,8 @@ import type { Backpressure } from '../subscription/backpressure.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
 import type { PublicationDispatcher } from '../subscription/publication-dispatcher.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import { BroadcastFallback } from './broadcast-fallback.ts'
+import { lastSequences } from './last-sequences.ts'
 import type { ReliableInbound } from './reliable-inbound.ts'
 import { ReliableRepair } from './reliable-repair.ts'
 
@@ -31,7 +36,8 @@ export interface ReliableReceiverComponents {
   pressure: Backpressure
   stats: PubSubStats
   arrivals: PublicationDispatcher
-  view: Pick<InterestView, 'incarnationOf'>
+  admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  view: Pick<InterestView, 'incarnationOf' | 'learnsLate' | 'isKnownTo'>
   /** The maximum number of tracked publishers. */
   publishers: number
   lost(publisher: string, batches: number | undefined): void
@@ -41,6 +47,9 @@ export interface ReliableReceiverComponents {
   createReplica(incarnation: number, base: number): StreamReplica
 }
 
+/** Positions kept beyond `limits.publishers`. A publisher without one is read again from the subscription's start. */
+const MAX_DORMANT = 16_384
+
 /**
  * Delivers each publisher's batches in order, without duplicates while the stream is tracked. Acknowledges once per
  * turn: `received` immediately, and `taken` when no subscription applies backpressure.
@@ -49,17 +58,25 @@ export class ReliableReceiver {
   readonly #c: ReliableReceiverComponents
   /** Least recently heard first. */
   readonly #inbound = new Map<string, ReliableInbound>()
+  /** Evicted streams, without their links and replicas. */
+  readonly #dormant = new BoundedMap<string, ReliableInbound>(MAX_DORMANT)
   readonly #due = new Set<string>()
   readonly repair: ReliableRepair
+  readonly fallback: BroadcastFallback
 
   constructor(components: ReliableReceiverComponents) {
     this.#c = components
-    const { clock, local, lost, repair } = components
+    const { clock, local, lost, repair, view, admission } = components
+    // A stream resumes after a loss of contact, unless the publisher's view has no room.
+    const hasStream = (publisher: string): boolean =>
+      this.#inbound.has(publisher) && (view.isKnownTo(publisher) ?? true)
+    this.fallback = new BroadcastFallback({ clock, local, admission, hasStream })
     this.repair = new ReliableRepair({
       clock,
       local,
       lost,
       repair,
+      learnsLate: (publisher, created) => view.learnsLate(publisher, created),
       inbound: (publisher) => this.#inbound.get(publisher),
       repaired: (publisher) => this.#scheduleAck(publisher)
     })
@@ -73,12 +90,28 @@ export class ReliableReceiver {
     const { number, token, batch } = numbered
     this.#scheduleAck(link.peer)
     const awaited = inbound.next
-    if (!this.#ready(link.peer, inbound, numbered)) return
+    if (!this.#ready(link.peer, inbound, numbered)) {
+      if (number >= inbound.next) this.#owe(inbound, lastSequences([numbered]))
+      return
+    }
     // A batch already obtained from a replica is counted but not delivered again.
     const reached =
       number === awaited && inbound.next === awaited ? this.#deliver(link.peer, inbound, batch) : this.#count(batch)
     if (token !== 0) {
       link.send(FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers: reached }), false)
+    }
+  }
+
+  /** Handles the notice of a publisher that stops with unsent batches. */
+  missed(publisher: string, { topics }: Missed): void {
+    const inbound = this.#inbound.get(publisher)
+    if (inbound !== undefined) this.#owe(inbound, topics)
+    else for (const one of new Set(topics.flatMap(([topic]) => this.#c.local.matching(topic)))) one.gap(publisher, 'stopped')
+  }
+
+  #owe({ state: { owed } }: ReliableInbound, topics: Iterable<readonly [topic: string, sequence: number]>): void {
+    for (const [topic, sequence] of topics) {
+      for (const one of this.#c.local.matching(topic)) owed.set(one, Math.max(sequence, owed.get(one) ?? 0))
     }
   }
 
@@ -90,7 +123,7 @@ export class ReliableReceiver {
   /** Returns the batch's stream, or undefined if a newer stream has replaced it. */
   #stream(link: Link, { epoch, stream, lowest }: NumberedBatch): ReliableInbound | undefined {
     const { peer } = link
-    let known = this.#inbound.get(peer)
+    let known = this.#inbound.get(peer) ?? this.#dormant.get(peer)
     const incarnation = this.#c.view.incarnationOf(peer)
     const { currentEpoch } = known ?? { currentEpoch: new PublisherEpoch() }
     if (currentEpoch.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
@@ -99,6 +132,7 @@ export class ReliableReceiver {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
       if (known !== undefined) this.#setReplica(known, undefined)
       known = {
+        state: known?.state ?? { interest: 0, fetched: new WeakMap(), owed: new WeakMap(), stoppedEpoch: undefined },
         currentEpoch,
         epoch,
         stream,
@@ -115,9 +149,9 @@ export class ReliableReceiver {
       known.complete = false
     }
     known.link = link
-    this.#inbound.delete(peer)
+    if (!this.#inbound.delete(peer)) this.#dormant.delete(peer)
     this.#inbound.set(peer, known)
-    if (this.#inbound.size > this.#c.publishers) this.#forget(this.#inbound.keys().next().value!)
+    if (this.#inbound.size > this.#c.publishers) this.#evict(...this.#inbound.entries().next().value!)
     return known
   }
 
@@ -126,9 +160,11 @@ export class ReliableReceiver {
     const { number, before, last, interest, epoch } = numbered
     if (number > inbound.next || this.repair.busy(publisher)) return false
     if (number < inbound.next - 1) return true
+    if (inbound.reached === undefined) this.#begin(inbound, numbered)
+    const broadcastUntil = this.fallback.end(publisher)
+    if (interest > inbound.state.interest && !this.repair.catchUp(publisher, inbound, numbered, broadcastUntil)) return false
     if (!inbound.complete) {
-      if (inbound.reached === undefined) this.#begin(inbound, numbered)
-      else if (!this.repair.ensureComplete(publisher, inbound, numbered, before)) return false
+      if (!this.repair.ensureComplete(publisher, inbound, numbered, before)) return false
       this.#setReplica(inbound, this.#c.createReplica(epoch, before))
     }
     inbound.replica?.knows(interest, before)
@@ -146,6 +182,7 @@ export class ReliableReceiver {
 
   #begin(inbound: ReliableInbound, { epoch, log, before }: NumberedBatch): void {
     inbound.complete = true
+    this.#setReplica(inbound, this.#c.createReplica(epoch, before))
     inbound.reached = { epoch, log, sequence: before, time: this.#c.clock.now() }
   }
 
@@ -222,11 +259,15 @@ export class ReliableReceiver {
   /** Resets all streams for the first subscription, so that earlier messages do not count as a gap. */
   forget(): void {
     this.repair.stop()
-    for (const publisher of [...this.#inbound.keys()]) this.#forget(publisher)
+    this.fallback.stop()
+    for (const [publisher, inbound] of this.#inbound) this.#evict(publisher, inbound)
+    this.#dormant.clear()
   }
 
-  #forget(publisher: string): void {
-    this.#setReplica(this.#inbound.get(publisher)!, undefined)
+  #evict(publisher: string, inbound: ReliableInbound): void {
+    this.#setReplica(inbound, undefined)
+    inbound.link = undefined
+    this.#dormant.set(publisher, inbound)
     this.#inbound.delete(publisher)
   }
 }

@@ -3,6 +3,7 @@
 import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { Departure } from '../../membership/core/types.ts'
 import { mayHaveReceived } from '../core/witness.ts'
 import type { LogGap } from '../log/gap-repair.ts'
 import { epochOfIncarnation } from '../log/stream-replica.ts'
@@ -14,6 +15,8 @@ export interface ReliableRepairComponents {
   clock: Clock
   local: LocalSubscriptions<ReliableSubscription>
   inbound(publisher: string): ReliableInbound | undefined
+  /** Whether the publisher may have heard of a subscription, created at that wall-clock time, only after `ready`. */
+  learnsLate(publisher: string, created: number): boolean
   lost(publisher: string, batches: number | undefined): void
   /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
   repair(subscription: ReliableSubscription, gap: LogGap): Promise<number>
@@ -24,6 +27,9 @@ export interface ReliableRepairComponents {
 /** Exponential backoff for asking peers about a departed publisher. The retries span about three hours. */
 const RETRY_MS = 5_000
 const MAX_BACKOFF_EXPONENT = 10
+
+/** Searches after which the messages that are known to be missing are reported: 15 s after the publisher has gone. */
+const SEARCHES_BEFORE_GAP = 2
 
 interface Gone {
   /** When the publisher was last known to be alive, in wall-clock ms. */
@@ -50,6 +56,49 @@ export class ReliableRepair {
     return this.#busy.has(publisher)
   }
 
+  /**
+   * Handles the first frame that serves new subscriptions. Returns whether they have what was published between their
+   * creation and that frame. If not, starts to fetch it. Broadcasts were delivered until `broadcastUntil`.
+   */
+  catchUp(publisher: string, inbound: ReliableInbound, numbered: NumberedBatch, broadcastUntil: number): boolean {
+    const { epoch, log, before, interest } = numbered
+    const { state } = inbound
+    const reached = inbound.reached!
+    const all = this.#c.local.all()
+    // If the stream has a gap, its repair continues from `reached`.
+    const to = reached.epoch !== epoch ? 0 : inbound.complete ? before : reached.sequence
+    const except = all.filter((one) => one.interest > 0 && one.interest <= state.interest).map((one) => one.pattern)
+    const wasStreamed = (one: ReliableSubscription): boolean =>
+      state.interest > 0 && except.length === 0 && one.hasReceivedFrom(publisher)
+    const after = (one: ReliableSubscription): number => state.fetched.get(one) ?? (wasStreamed(one) ? reached.sequence : 0)
+    const isNew = (one: ReliableSubscription): boolean => one.interest > state.interest && one.interest <= interest
+    const lacking = all.filter((one) => isNew(one) && after(one) < to && this.#c.learnsLate(publisher, one.created))
+    if (lacking.length === 0) {
+      state.interest = interest
+      return true
+    }
+    void this.#work(publisher, async () => {
+      const fetches = lacking.map((one) => {
+        const since = Math.max(one.created, broadcastUntil)
+        return this.#fetch(one, inbound, { publisher, epoch: log, after: after(one), to, known: 0, since, except })
+      })
+      if ((await Promise.all(fetches)).some((end) => end < to)) return
+      state.interest = interest
+      reached.sequence = Math.max(reached.sequence, to)
+    })
+    return false
+  }
+
+  /** Reads a range of the publisher's log. Resolves with the position reached. */
+  async #fetch(one: ReliableSubscription, { state }: ReliableInbound, gap: LogGap & { to: number }): Promise<number> {
+    const end = await this.#c.repair(one, gap)
+    if (end > gap.after) state.fetched.set(one, end)
+    if (one.signal.aborted) return gap.to
+    if (end < gap.to && one.hasReceivedFrom(gap.publisher)) state.owed.set(one, Number.POSITIVE_INFINITY)
+    else if (state.owed.get(one) === Number.POSITIVE_INFINITY) state.owed.delete(one)
+    return end
+  }
+
   /** Whether every subscription has the log up to `to`. If not, starts a repair. */
   ensureComplete(
     publisher: string,
@@ -69,9 +118,9 @@ export class ReliableRepair {
       const more = reached.epoch === epoch && Math.max(0, ...(ahead?.values() ?? [])) > to
       if (!more) inbound.ahead = undefined
     }
-    // The guarantee does not cover a publisher that lost its log, so this emits an event and fails no loop.
     const other = reached.log !== log
     if (other) this.#c.lost(publisher, undefined)
+    if (reached.epoch !== epoch) this.#restarted(publisher, inbound, other ? undefined : began)
     if (lacking.length === 0) {
       done()
       return true
@@ -82,7 +131,7 @@ export class ReliableRepair {
       // Only replicas still have entries of the previous log.
       if (other) await Promise.all(lacking.map((one) => this.#readReplicas(one, publisher, reached, has(one))))
       const ends = await Promise.all(
-        lacking.map((one) => this.#c.repair(one, { publisher, epoch: log, after: after(one), to, known }))
+        lacking.map((one) => this.#fetch(one, inbound, { publisher, epoch: log, after: after(one), to, known }))
       )
       if (ends.every((end) => end >= to)) {
         done()
@@ -95,13 +144,55 @@ export class ReliableRepair {
     return false
   }
 
+  /** Reports what the previous incarnation took with it. `began` is the end of its log, or undefined if that is gone. */
+  #restarted(publisher: string, inbound: ReliableInbound, began: number | undefined): void {
+    const { state, reached } = inbound
+    for (const one of this.#c.local.all()) {
+      const owed = state.owed.get(one) ?? 0
+      const isLost = owed > Math.max(positionOf(one, inbound), began ?? 0)
+      const hasCrashed = state.stoppedEpoch !== reached!.epoch && one.hasReceivedFrom(publisher)
+      if (began === undefined && (isLost || hasCrashed)) one.gap(publisher, 'log-replaced')
+      else if (isLost && Number.isFinite(owed)) one.gap(publisher, 'unlogged')
+      state.owed.delete(one)
+      state.fetched.delete(one)
+    }
+  }
+
   #readReplicas(
     one: ReliableSubscription,
     publisher: string,
     { epoch, time }: Reached,
-    after: number
+    after: number,
+    options?: Pick<LogGap, 'heldAbove' | 'peek'>
   ): Promise<number> {
-    return this.#c.repair(one, { publisher, epoch: epochOfIncarnation(epoch), after, to: undefined, known: time })
+    const gap = { publisher, epoch: epochOfIncarnation(epoch), after, to: undefined, known: time }
+    return this.#c.repair(one, { ...gap, ...options })
+  }
+
+  /** Reads what peers hold for a subscription, and notes matching messages beyond a range that none of them holds. */
+  async #search(one: ReliableSubscription, publisher: string, inbound: ReliableInbound): Promise<number> {
+    const { state, reached } = inbound
+    const after = positionOf(one, inbound)
+    let skipped: number | undefined
+    const end = await this.#readReplicas(one, publisher, reached!, after, { heldAbove: (to) => (skipped = to) })
+    if (end > after) state.fetched.set(one, end)
+    if (skipped === undefined || state.owed.has(one) || !this.#gone.has(publisher)) return end
+    await this.#readReplicas(one, publisher, reached!, skipped, { peek: (sequence) => state.owed.set(one, sequence) })
+    return end
+  }
+
+  /** Reports the messages of a departed publisher that are known to exist and that no peer has supplied. */
+  #reportOwed(publisher: string, inbound: ReliableInbound): void {
+    const { owed } = inbound.state
+    for (const one of this.#c.local.all()) {
+      const sequence = owed.get(one) ?? 0
+      if (sequence <= positionOf(one, inbound)) continue
+      const { log } = inbound.reached!
+      const isStillMissing = (): boolean => this.#gone.has(publisher) || this.#c.inbound(publisher)?.reached?.log !== log
+      // The entry stays, so that later searches do not report the same messages again.
+      owed.set(one, 0)
+      one.gap(publisher, 'publisher-gone', 0, isStillMissing)
+    }
   }
 
   async #work(publisher: string, work: () => Promise<void>): Promise<void> {
@@ -113,8 +204,10 @@ export class ReliableRepair {
   }
 
   /** Asks peers for messages of a departed publisher that did not arrive here. */
-  down(peer: string): void {
-    if (this.#c.inbound(peer)?.reached === undefined) return
+  down(peer: string, reason: Departure = 'dead'): void {
+    const inbound = this.#c.inbound(peer)
+    if (inbound?.reached === undefined || reason === 'evicted') return
+    if (reason === 'left') inbound.state.stoppedEpoch = inbound.epoch
     for (const publisher of this.#gone.keys()) if (this.#c.inbound(publisher) === undefined) this.#forget(publisher)
     this.#gone.set(peer, { lived: this.#c.clock.now(), tries: 0, timer: undefined })
     this.#seek(peer)
@@ -145,12 +238,12 @@ export class ReliableRepair {
       this.#forget(publisher)
       return
     }
-    const { reached, ahead } = inbound
+    const { reached } = inbound
     const all = this.#c.local.all()
     void this.#work(publisher, async () => {
-      const has = (one: ReliableSubscription) => Math.max(reached.sequence, ahead?.get(one) ?? 0)
-      const ends = await Promise.all(all.map((one) => this.#readReplicas(one, publisher, reached, has(one))))
+      const ends = await Promise.all(all.map((one) => this.#search(one, publisher, inbound)))
       if (ends.some((end) => end > reached.sequence)) inbound.ahead = new Map(all.map((one, i) => [one, ends[i]!]))
+      if ((this.#gone.get(publisher)?.tries ?? 0) >= SEARCHES_BEFORE_GAP) this.#reportOwed(publisher, inbound)
     })
   }
 
@@ -163,6 +256,11 @@ export class ReliableRepair {
     for (const { timer } of this.#gone.values()) timer?.cancel()
     this.#gone.clear()
   }
+}
+
+/** The sequence number up to which a subscription has the publisher's messages. */
+function positionOf(one: ReliableSubscription, { reached, ahead }: ReliableInbound): number {
+  return Math.max(reached!.sequence, ahead?.get(one) ?? 0)
 }
 
 /**

@@ -10,6 +10,7 @@ import type { PublisherLinks } from '../common/publisher-links.ts'
 import type { PubSubStats } from '../common/stats.ts'
 import { type Numbered, RetainedStream, type Span } from '../core/retained-stream.ts'
 import type { PublicationLog } from '../log/publication-log.ts'
+import { lastSequences } from './last-sequences.ts'
 
 export interface ReliableStreamComponents {
   clock: Clock
@@ -41,6 +42,9 @@ export class ReliableStream {
   #probePending = false
   /** The peer's highest announcement number. */
   #interest = 0
+  /** The announcement number that a frame must state even if nothing is published, and the highest one stated. */
+  #interestToState = 0
+  #statedInterest = 0
   /** Expires the stream of an unreachable peer. */
   #expiry: Timer | undefined
 
@@ -93,6 +97,7 @@ export class ReliableStream {
   #frame(numbered: Numbered): Uint8Array {
     const { epoch, log } = this.#components
     const { epoch: own, began } = log()
+    this.#statedInterest = Math.max(this.#statedInterest, numbered.interest)
     return encodeNumbered({ epoch, stream: this.#serial, log: own, began, ...numbered })
   }
 
@@ -125,7 +130,7 @@ export class ReliableStream {
   acknowledged({ epoch, stream, received, taken }: StreamAck): boolean {
     if (epoch !== this.#components.epoch || stream !== this.#serial) return false
     const unheard = this.#probePending
-    this.#probePending = false
+    this.#probePending = this.#statedInterest < this.#interestToState
     if (this.#stream.acknowledge(received, taken) || unheard) this.#resetBackoff()
     this.send()
     return true
@@ -153,10 +158,20 @@ export class ReliableStream {
     this.#retransmit()
   }
 
-  /** On the peer's first announcement, sends the stream's starting position so that it can detect later gaps. */
-  wanted(interest: number, first: boolean): void {
+  /** The log number of each topic's last publication that the peer has not confirmed. */
+  unconfirmedTopics(): Map<string, number> {
+    return lastSequences(this.#stream.unconfirmedBatches())
+  }
+
+  /**
+   * On the peer's first announcement, sends the stream's position so that it can detect later gaps. It does the same
+   * for an announcement that may be `late`, so that the peer fetches what it has missed.
+   */
+  wanted(interest: number, first: boolean, late: boolean): void {
+    const isNew = interest > this.#interest
     this.#interest = Math.max(this.#interest, interest)
-    if (!first) return
+    if (!first && !(late && isNew)) return
+    if (late) this.#interestToState = this.#interest
     this.#probePending = true
     this.#retransmit()
   }

@@ -18,6 +18,7 @@ let serial = 0
 export class MessageFilter {
   readonly counts = { filtered: 0, filterErrors: 0, malformed: 0, expired: 0 }
   readonly #id = ++serial
+  #failure: 'too-large' | 'malformed' | undefined
   readonly #filter: SubscribeOptions['filter']
   readonly #names: { owner: string; pattern: string }
   readonly #components: MessageFilterComponents
@@ -41,6 +42,7 @@ export class MessageFilter {
     const error = codec.refusal(bytes, peer, head)
     if (error === undefined) return false
     this.counts.malformed++
+    this.#failure = 'too-large'
     const message = `A publication to "${topic}" was not delivered. ${error.message}`
     coalescer.note(`too large ${this.#id} ${peer}`, 0, (count) =>
       emit({ kind: 'dropped', agent: this.#names.owner, peer, code: error.code, message, count })
@@ -81,15 +83,25 @@ export class MessageFilter {
     return undefined
   }
 
+  /** Returns why the latest publication was unreadable, once. A forgery is not a publication, so it has no reason. */
+  takeFailure(): 'too-large' | 'malformed' | undefined {
+    const failure = this.#failure
+    this.#failure = undefined
+    return failure
+  }
+
   decode({ publisher, topic, bytes, head, owned }: Publication): Message | undefined {
+    let isForged = false
     try {
       const message = this.#components.codec.decode(bytes, publisher, head, owned)
       // The envelope must name the topic that was authorized.
       if (message.routing?.topic === topic) return message
     } catch (error) {
       // Also counted as malformed below.
-      if (error instanceof MeshError && error.code === 'ERR_UNTRUSTED') this.#forged(publisher)
+      isForged = error instanceof MeshError && error.code === 'ERR_UNTRUSTED'
     }
+    if (isForged) this.#forged(publisher)
+    else this.#failure = 'malformed'
     this.counts.malformed++
     return undefined
   }

@@ -16,7 +16,7 @@ export interface OrderedSubscription {
   /** Whether a gap fails its loops in addition to emitting an event. */
   readonly throwsOnGap: boolean
 
-  gapOrdered(gap: () => MeshError, offset: LogOffset, feed: Settling): void
+  gapOrdered(gap: () => MeshError, offset?: LogOffset, feed?: Settling): void
 }
 
 export type Settling = Pick<Feed, 'settled'>

@@ -2,9 +2,10 @@
 
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { BoundedSet } from '../../base/core/bounded-map.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
-import { missing } from '../common/gaps.ts'
+import { type GapReason, missing, missingFor } from '../common/gaps.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
 import { type Lease, LeaseQueue } from '../core/lease-queue.ts'
@@ -12,6 +13,7 @@ import { type Shed, SheddingPolicy } from '../core/shedding.ts'
 import { STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import type { Feed } from './feed.ts'
+import { GapNotices } from './gap-notices.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription, Settling } from './ordered-subscription.ts'
 import { PendingKeyQueue, type Postponement, type ReliableIterator } from './pending-key-queue.ts'
@@ -36,8 +38,17 @@ export interface ReplicatedFeed extends Settling {
   relieved(): void
 }
 
+interface Gap {
+  /** Returns undefined if the gap has closed meanwhile. */
+  gap: () => MeshError | undefined
+  /** The size of the fetched message that the notice stands for. */
+  size?: number
+}
+
+const MAX_PUBLISHERS = 4_096
+
 /** An encoded message, decoded afresh for each attempt, or a gap notice. `offset` is set if it came from a log. */
-type Item = (Publication | { gap: () => MeshError }) & {
+type Item = (Publication | Gap) & {
   offset: LogOffset | undefined
   /** See `BacklogIterator`. */
   backlogSince?: number
@@ -76,6 +87,9 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #working = 0
   /** Set by `finish`. Settles when the subscription has closed. */
   #finishing: PromiseWithResolvers<void> | undefined
+  readonly #gaps = new GapNotices()
+  readonly #publishers = new BoundedSet<string>(MAX_PUBLISHERS)
+  #latestPublisher = ''
   #closed = false
   #ended: Promise<void> | undefined
   #forgotten: Promise<void> | undefined
@@ -140,12 +154,44 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     if (this.#closed) return false
     this.#stats.received++
     const publication = { publisher, topic, bytes }
-    return !this.#messageFilter.refuses(publication) && this.#receive(publication, offset, feed)
+    if (publisher !== this.#latestPublisher) this.#publishers.add((this.#latestPublisher = publisher))
+    if (this.#messageFilter.refuses(publication)) return this.#unreadable(publication, offset, feed)
+    return this.#receive(publication, offset, feed)
+  }
+
+  /** Whether the publisher is known to publish on the pattern. */
+  hasReceivedFrom(publisher: string): boolean {
+    return this.#publishers.has(publisher)
+  }
+
+  /** Queues a gap notice in place of an unreadable message. Returns whether the notice will settle its offset. */
+  #unreadable({ publisher, bytes }: Publication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
+    const reason = this.#messageFilter.takeFailure()
+    const gap = reason && this.#gaps.note(publisher, reason, 1)
+    if (gap === undefined) return false
+    this.#queue.push({ gap, size: bytes.length, offset, feed }, 0)
+    this.#serve()
+    return offset !== undefined
+  }
+
+  /**
+   * Fails a loop with `ERR_GAP` after the queued messages. `messages` is 0 if their number is unknown. `confirm` is
+   * called when the notice is due, and cancels it by returning false.
+   */
+  gap(publisher: string, reason: GapReason, messages = 0, confirm?: () => boolean): void {
+    const build = this.#closed ? undefined : this.#gaps.note(publisher, reason, messages)
+    if (build === undefined) return
+    const gap = (): MeshError | undefined => {
+      const error = build()
+      return confirm?.() === false ? undefined : error
+    }
+    this.#queue.push({ gap, offset: undefined }, 0)
+    this.#serve()
   }
 
   #receive(publication: Publication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
     const { publisher, topic, bytes } = publication
-    if (this.#messageFilter.admit(publication) === false) return false
+    if (this.#messageFilter.admit(publication) === false) return this.#unreadable(publication, offset, feed)
     if (offset === undefined && this.#shedding.active) {
       this.#drop(publisher, this.#shedding.drop(publisher))
       return false
@@ -209,7 +255,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     return this.#receive({ publisher, topic, bytes }, offset, feed)
   }
 
-  gapOrdered(gap: () => MeshError, offset: LogOffset, feed: Settling | undefined): void {
+  gapOrdered(gap: () => MeshError, offset?: LogOffset, feed?: Settling): void {
     if (this.#closed) return
     this.#queue.push({ gap, offset, feed }, 0)
     this.#serve()
@@ -279,6 +325,13 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     if (held !== undefined) this.#settle(held)
   }
 
+  #read(publication: Publication): Message | MeshError | undefined {
+    const message = this.#messageFilter.read(publication)
+    if (message !== undefined) return message
+    const reason = this.#messageFilter.takeFailure()
+    return reason && missingFor(publication.publisher, reason, 1)
+  }
+
   /** Takes the loop's lease. Returns undefined after close. */
   #release(loop: Loop): Lease<Item> | undefined {
     const { held } = loop
@@ -290,7 +343,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #settle(lease: Lease<Item>): void {
     this.#queue.acknowledge(lease)
     const { item } = lease
-    if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? undefined : item.bytes.length)
+    if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? item.size : item.bytes.length)
     this.#shedding.settled()
     this.#relieve()
   }

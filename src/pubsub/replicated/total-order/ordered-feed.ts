@@ -13,7 +13,7 @@ import {
 import { topicOf } from '../../../consensus/total-order/sequences.ts'
 import { WriteBehind } from '../../../storage/write-behind.ts'
 import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
-import { gapError, gapEvent } from '../../common/gaps.ts'
+import { gapError, gapEvent, rewoundError } from '../../common/gaps.ts'
 import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'
 import type { LogOffset } from '../../common/types.ts'
 import type { OrderedSubscription, Settling } from '../../subscription/ordered-subscription.ts'
@@ -71,6 +71,7 @@ export class OrderedFeed implements Settling {
       diverged: () => {
         this.#marks.delete(group)
         this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
+        if (subscription.throwsOnGap) subscription.gapOrdered(() => rewoundError(group))
       },
       clock,
       client,

@@ -1,0 +1,58 @@
+/** Holds the losses of at-least-once queue groups until a member can be told. */
+
+import { MAX_MISSED_TOPICS } from '../../../protocols/publish-subscribe/constants.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
+import type { QueueMember } from '../core/queue-group.ts'
+
+export interface QueueLossesComponents {
+  readonly self: string
+  members(queue: string, topic: string): QueueMember[]
+  /** Returns false if the peer cannot read the notice, or if no member on this node takes it. */
+  tell(peer: string, notice: Missed): boolean
+}
+
+interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
+  messages: number
+  readonly topics: Set<string>
+  /** Monotonic ms of the latest loss. */
+  at: number
+}
+
+const MAX_LOSSES = 1_024
+/** A group that gains a member later than this counts as a new group. */
+const EXPIRY_MS = 24 * 3_600_000
+
+/** Each loss is reported to one member. A stopping node passes the remaining ones to a peer. */
+export class QueueLosses {
+  readonly #c: QueueLossesComponents
+  readonly #losses = new BoundedMap<string, Loss>(MAX_LOSSES)
+
+  constructor(components: QueueLossesComponents) {
+    this.#c = components
+  }
+
+  add({ queue, publisher, reason, messages, topics }: Omit<Missed, 'reader'>, now: number): void {
+    const key = `${reason} ${publisher} ${queue}`
+    const loss = this.#losses.get(key) ?? { queue, publisher, reason, messages: 0, topics: new Set(), at: now }
+    this.#losses.set(key, loss)
+    loss.messages = Math.min(loss.messages + messages, Number.MAX_SAFE_INTEGER)
+    loss.at = now
+    for (const [topic] of topics) if (loss.topics.size < MAX_MISSED_TOPICS) loss.topics.add(topic)
+  }
+
+  /** Reports the losses that have a member. The others go to the first of the `heirs` that takes them. */
+  flush(now: number, heirs: readonly string[] = []): void {
+    const { self, members, tell } = this.#c
+    for (const [key, loss] of this.#losses) {
+      const matching = [...loss.topics].flatMap((topic) => members(loss.queue, topic))
+      const peers = matching.filter(({ delivery }) => delivery === 'at-least-once').map(({ peer }) => peer)
+      // A local member comes first, or two nodes with members would pass the notice back and forth.
+      const candidates = new Set([...peers.filter((peer) => peer === self), ...peers, ...heirs])
+      const { queue, publisher, reason, messages } = loss
+      const topics = Array.from(loss.topics, (topic) => [topic, 0] as const)
+      const notice = { queue, publisher, reason, messages, reader: 0, topics }
+      if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => tell(peer, notice))) this.#losses.delete(key)
+    }
+  }
+}
