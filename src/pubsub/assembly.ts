@@ -34,21 +34,30 @@ export class PubSubAssembly {
   readonly #stopped = new AbortController()
 
   constructor(components: PubSubComponents) {
-    const context = (this.context = createContext(components, {
+    const context: Context = (this.context = createContext(components, {
       stopped: this.#stopped.signal,
       senders: () => senders,
       switched: (topic, before, after) => broadcast.fence(topic, before, after),
-      linkWritable: () => this.#linkWritable()
+      linkWritable: () => this.#linkWritable(),
+      rendezvous: {
+        hasPublished: (pattern) => log.logs.log.topics.mayMatch(pattern),
+        channels: () => broadcast.channels,
+        released: () => {
+          context.publisher.pump()
+          changed()
+        },
+        unserved: (...unserved) => this.subscriptions.unserved(...unserved)
+      }
     }))
     const changed = () => this.ackTracker.changed()
-    const log = (this.log = createLogWay(context, {
+    const log: LogWay = (this.log = createLogWay(context, {
       streamed: (publisher, pattern, epoch) => reliable.receiver.replica(publisher, pattern, epoch),
       read: changed
     }))
-    const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context))
+    const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context, () => reliable.receiver.fallback))
     const reliable: ReliableWay = (this.#reliable = createReliableWay(context, log.logs, broadcast.channels))
     const local = createLocalWay(context, broadcast.channels)
-    const queue = (this.queue = createQueueWay(context))
+    const queue = (this.queue = createQueueWay(context, log.logs.log))
     const replicated = (this.replicated = new ReplicatedWay(context, queue.dispatcher, log.logs))
     const ways: readonly Way[] = [log, createDirectWay(context), broadcast, reliable, local, queue, replicated]
     const senders: WaySender[] = ways.flatMap((way) => way.senders ?? [])
@@ -68,6 +77,7 @@ export class PubSubAssembly {
       ...context,
       ways: { local, reliable, log, queue, replicated },
       groups: replicated,
+      hasRemoteMember: (name) => queue.dispatcher.hasRemoteMember(name),
       opened: changed
     })
     this.#listen()
@@ -115,13 +125,14 @@ export class PubSubAssembly {
   }
 
   async stop(): Promise<void> {
-    const { publisher, view, acknowledgements, pressure, outbound, coalescer, stopped } = this.context
+    const { publisher, view, acknowledgements, pressure, outbound, coalescer, rendezvous, stopped } = this.context
     if (stopped.aborted) return
     const error = new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
     publisher.stop(error)
     this.ackTracker.stop()
     this.#stopped.abort(error)
     await this.subscriptions.close()
+    await rendezvous.stop()
     // The other ways keep handling acknowledgements while the log waits for the disk.
     for (const way of new Set([this.queue, this.replicated, this.log, ...this.#ways])) await way.stop?.()
     view.stop()

@@ -1,5 +1,7 @@
 /** Creates the components that all ways share. */
 
+import { FRAME, GAP_NOTICES_KEY } from '../../protocols/publish-subscribe/constants.ts'
+import { encodeMissed } from '../../protocols/publish-subscribe/missed-codec.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { Acknowledgements } from './common/acknowledgements.ts'
 import { CompactFrames } from './common/compact-frames.ts'
@@ -11,6 +13,7 @@ import { ALLOW_ALL } from './common/topic-authorizer.ts'
 import type { PubSubComponents } from './common/types.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
 import { InterestView } from './interest/interest-view.ts'
+import { Rendezvous, type RendezvousComponents } from './interest/rendezvous.ts'
 import { Publisher } from './publisher.ts'
 import { Backpressure } from './subscription/backpressure.ts'
 import { LocalSubscriptions } from './subscription/local-subscriptions.ts'
@@ -21,6 +24,7 @@ import type { WayContext } from './way.ts'
 /** How the shared components reach the ways, which are created after them. */
 export interface ContextPorts extends Pick<TopicRoutesComponents, 'senders' | 'switched'> {
   readonly stopped: AbortSignal
+  readonly rendezvous: Pick<RendezvousComponents, 'hasPublished' | 'channels' | 'released' | 'unserved'>
   linkWritable(): void
 }
 
@@ -36,17 +40,30 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const stats = emptyStats()
   const coalescer = new Coalescer(clock)
   const incidents = new IncidentReporter(components, stats, coalescer)
-  const view = new InterestView(membership, limits.patternsPerPeer, admission)
+  const view = new InterestView(membership, clock, limits.patternsPerPeer, admission)
   const routes = new TopicRoutes({ ...ports, view, clock, limits, order })
-  const publisher = new Publisher({ self, clock, codec, order, limits, stats, view, routes })
+  const rendezvous = new Rendezvous({
+    ...components,
+    ...ports.rendezvous,
+    view,
+    cachedTopics: limits.topics,
+    refused: (peer) => incidents.refused(peer, 'too-many-patterns')
+  })
+  const publisher = new Publisher({ self, clock, codec, order, limits, stats, view, routes, rendezvous })
+  const outbound = new PublisherLinks(links, clock, limits.stall, {
+    writable: ports.linkWritable,
+    dropped: (peer, reason) => incidents.undelivered(peer, reason)
+  })
+  membership.set(GAP_NOTICES_KEY, true)
   return {
     ...components,
     ...{ self, limits, admission, stats, coalescer, incidents, stopped, view, routes, publisher },
     announcer: new InterestAnnouncer(membership, clock, stopped),
-    outbound: new PublisherLinks(links, clock, limits.stall, {
-      writable: ports.linkWritable,
-      dropped: (peer, reason) => incidents.undelivered(peer, reason)
-    }),
+    rendezvous,
+    outbound,
+    tell: (peer, notice) =>
+      membership.member(peer)?.entries.has(GAP_NOTICES_KEY) === true &&
+      outbound.signal(peer, FRAME.missed, encodeMissed(notice)),
     acknowledgements: new Acknowledgements(clock),
     compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission),

@@ -5,6 +5,7 @@ import type { Broadcast } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { OrderingGroups } from '../consensus/total-order/types.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
+import type { Directory } from '../directory/types.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/types.ts'
 import type { MessageBuilder, PublishedMessage } from '../messaging/message-builder.ts'
@@ -33,6 +34,7 @@ interface Components extends FeatureContext<PubSubEvent | StorageEvent> {
   broadcast: Broadcast
   links: LinkTable
   membership: MembershipDriver
+  directory: Directory
   order: CausalDriver
   router: Router
   messageBuilder: MessageBuilder
@@ -59,6 +61,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const decoder = new StandaloneDecoder()
   const pubsub = createPubSub({
     membership,
+    directory: components.directory,
     links,
     broadcast,
     host,

@@ -8,6 +8,7 @@ import type { Acknowledgements } from './common/acknowledgements.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { InterestView } from './interest/interest-view.ts'
+import type { Rendezvous } from './interest/rendezvous.ts'
 import type { LogManager } from './log/log-manager.ts'
 import type { Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
@@ -20,6 +21,7 @@ export interface DrainComponents {
   readonly clock: Clock
   readonly limits: PubSubLimits
   readonly view: InterestView
+  readonly rendezvous: Pick<Rendezvous, 'active' | 'unanswered'>
   readonly outbound: PublisherLinks
   readonly acknowledgements: Acknowledgements
   readonly publisher: Publisher
@@ -92,6 +94,8 @@ export class Drain {
 
   async #flush(): Promise<void> {
     const { view, outbound, publisher, broadcastPublisher, logs } = this.#c
+    // Subscribers outside the view must first be met.
+    if (this.#c.rendezvous.active) await this.#awaitSent()
     publisher.flush()
     await logs.reportHead()
     // Log readers are not announced. A peer's answer to a sync follows the fetches that it sent on meeting this node.
@@ -106,12 +110,12 @@ export class Drain {
 
   /** Waits until nothing is left to send, or until the remainder has not shrunk for `limits.stall` ms. */
   async #awaitSent(): Promise<void> {
-    const { clock, limits, publisher, ways, stopped } = this.#c
+    const { clock, limits, publisher, ways, rendezvous, stopped } = this.#c
     let least = Number.POSITIVE_INFINITY
     let deadline = 0
     while (!stopped.aborted && !this.#stalled) {
       publisher.flush()
-      const left = ways.reduce((sum, way) => sum + (way.drain?.() ?? 0), publisher.waiting)
+      const left = ways.reduce((sum, way) => sum + (way.drain?.() ?? 0), publisher.waiting + rendezvous.unanswered)
       if (left === 0) return
       if (left < least) [least, deadline] = [left, clock.monotonic() + limits.stall]
       this.#stalled = clock.monotonic() >= deadline

@@ -10,7 +10,8 @@ export class PendingPublish implements IntrusiveSetMember {
   readonly settled = Promise.withResolvers<PublishResult>()
   /** The error code to use on timeout. */
   late: 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' = 'ERR_TIMEOUT'
-  readonly #wanted: number
+  /** The number of subscriptions to reach. */
+  wanted: number
   readonly #clock: Clock
   readonly #grace: number
   #left = 0
@@ -18,7 +19,7 @@ export class PendingPublish implements IntrusiveSetMember {
 
   constructor(id: string, topic: string, wanted: number, clock: Clock, grace: number) {
     this.result = { id, topic, path: 'local', subscribers: 0, peers: [], acknowledged: true }
-    this.#wanted = wanted
+    this.wanted = wanted
     this.#clock = clock
     this.#grace = grace
     // The promise may reject before it is awaited.
@@ -26,7 +27,7 @@ export class PendingPublish implements IntrusiveSetMember {
   }
 
   get met(): boolean {
-    return this.result.subscribers >= this.#wanted
+    return this.result.subscribers >= this.wanted
   }
 
   /** Records that the message reached `local` subscriptions here and that `asked` answers are expected. */
@@ -56,7 +57,7 @@ export class PendingPublish implements IntrusiveSetMember {
     else if (this.#left === 0) {
       this.fail(
         'ERR_NO_RESPONDERS',
-        `The publication to "${this.result.topic}" reached ${this.result.subscribers} of ${this.#wanted} subscriptions.`
+        `The publication to "${this.result.topic}" reached ${this.result.subscribers} of ${this.wanted} subscriptions.`
       )
     } else if (this.met) this.#timer ??= this.#clock.after(this.#grace, () => this.settled.resolve(this.result))
   }

@@ -8,6 +8,7 @@ import type { Acknowledgements } from './common/acknowledgements.ts'
 import type { Publication } from './common/publication.ts'
 import type { PublishOptions } from './common/types.ts'
 import type { InterestView } from './interest/interest-view.ts'
+import type { Rendezvous } from './interest/rendezvous.ts'
 import type { LogManager } from './log/log-manager.ts'
 import { PendingPublish } from './pending-publish.ts'
 import type { Publisher } from './publisher.ts'
@@ -26,6 +27,7 @@ export interface PublishAckTrackerComponents {
   logs: Pick<LogManager, 'readers' | 'watch'>
   replicated: Pick<ReplicatedWay, 'topics'>
   grace: number
+  rendezvous: Pick<Rendezvous, 'holds'>
   queues: Pick<QueueDispatcher, 'count'>
 }
 
@@ -45,16 +47,18 @@ export class PublishAckTracker {
     for (const check of [...this.#waiting]) check()
   }
 
-  async publish(message: Message, wanted: number, options: PublishOptions): Promise<PublishResult> {
+  /** `target` is a number of subscriptions, or all that are known when the message is dispatched. */
+  async publish(message: Message, target: number | 'known', options: PublishOptions): Promise<PublishResult> {
     const { clock, publisher, grace } = this.#c
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const publication = publisher.encode(message)
     const { topic } = publication
+    const wanted = target === 'known' ? 0 : target
     const reach = new PendingPublish(message.id, topic, wanted, clock, grace)
     const expire = () =>
       reach.fail(
         reach.late,
-        `The publication to "${topic}" did not reach ${wanted} subscriptions within ${timeout} ms.`
+        `The publication to "${topic}" did not reach ${reach.wanted} subscriptions within ${timeout} ms.`
       )
     const timer = clock.after(timeout, expire)
     this.#open.add(reach)
@@ -67,7 +71,7 @@ export class PublishAckTracker {
       // The commit stands for the acknowledgements.
       if (options.durable === 'replicated') return await this.#c.replicated.topics.publisher.publish(message, options)
       if (isOrdered(message)) await this.#askOrdered(reach, message, publication, options, timeout)
-      else await this.#ask(reach, publication, options, timeout)
+      else await this.#ask(reach, publication, options, timeout, target === 'known')
       return await reach.settled.promise
     } finally {
       this.#open.delete(reach)
@@ -82,6 +86,8 @@ export class PublishAckTracker {
   }
 
   #known(topic: string): number {
+    // Subscribers outside the view become known once they are asked for.
+    this.#c.rendezvous.holds(topic)
     return this.#c.publisher.known(topic) + this.#c.logs.readers(topic)
   }
 
@@ -127,17 +133,26 @@ export class PublishAckTracker {
     }
   }
 
-  async #ask(reach: PendingPublish, publication: Publication, options: PublishOptions, ms: number): Promise<void> {
+  async #ask(
+    reach: PendingPublish,
+    publication: Publication,
+    options: PublishOptions,
+    ms: number,
+    wantsKnown: boolean
+  ): Promise<void> {
     const { topic } = publication
     const { acknowledgements, publisher, view, self, logs } = this.#c
-    const once = view.table.match(topic).map(({ peer }) => peer)
-    const reliable = view.reliableOf(topic).map(({ peer }) => peer)
-    let left = once.length + reliable.length
+    let left = 0
     const onAcknowledged = (peer: string, subscribers: number) => reach.onAcknowledged(peer, subscribers, --left)
-    const tokens = {
-      once: acknowledgements.ask(once, onAcknowledged),
-      reliable: acknowledgements.ask(reliable, onAcknowledged)
+    const assign = (): void => {
+      const once = view.table.match(topic).map(({ peer }) => peer)
+      const reliable = view.reliableOf(topic).map(({ peer }) => peer)
+      left = once.length + reliable.length
+      if (wantsKnown) reach.wanted = publisher.known(topic)
+      tokens.once = acknowledgements.ask(once, onAcknowledged)
+      tokens.reliable = acknowledgements.ask(reliable, onAcknowledged)
     }
+    const tokens = { once: 0, reliable: 0, assign }
     let unwatch: (() => void) | undefined
     try {
       const dispatched = await Promise.race([
@@ -152,6 +167,8 @@ export class PublishAckTracker {
       await reach.settled.promise
     } finally {
       unwatch?.()
+      // The publication may still be waiting, and must not ask anyone after this.
+      tokens.assign = () => {}
       acknowledgements.forget(tokens.once)
       acknowledgements.forget(tokens.reliable)
     }

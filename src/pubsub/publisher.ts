@@ -11,6 +11,7 @@ import type { PubSubStats } from './common/stats.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
 import { explainRoute, type ReaderLists, type RouteExplanation } from './core/explain.ts'
 import type { InterestView } from './interest/interest-view.ts'
+import type { Rendezvous } from './interest/rendezvous.ts'
 import { PublishBuffer } from './publish-buffer.ts'
 import type { TopicRoute, TopicRoutes } from './topic-routes.ts'
 import type { WayPublisher, WaySender } from './way.ts'
@@ -24,6 +25,7 @@ export interface PublisherComponents {
   readonly stats: PubSubStats
   readonly view: Pick<InterestView, 'partial'>
   readonly routes: TopicRoutes
+  readonly rendezvous: Pick<Rendezvous, 'holds'>
 }
 
 /** Estimated memory overhead of a buffered publication. */
@@ -127,13 +129,14 @@ export class Publisher implements WayPublisher {
 
   /** Whatever makes this false calls `pump` when it clears. */
   #canSend(route: TopicRoute, publication: Publication): boolean {
-    if (route.held || this.#c.order?.full === true) return false
+    if (route.held || this.#c.order?.full === true || this.#c.rendezvous.holds(route.topic)) return false
     for (const { sender, targets } of route.steps) if (!sender.canTake(targets, publication)) return false
     return true
   }
 
   #dispatch(route: TopicRoute, publication: Publication): Dispatched {
     this.dispatched++
+    publication.tokens?.assign?.()
     this.#c.stats.published++
     for (const { sender, targets } of route.steps) sender.add(targets, publication)
     if (route.flushNumber !== this.#flushNumber) this.#scheduleFlush(route)

@@ -3,6 +3,8 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { decodeAcknowledgement, decodeSync } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME, PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
+import { decodeMissed } from '../../protocols/publish-subscribe/missed-codec.ts'
+import { validateTopic } from '../base/core/topic.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { FrameHandler, Way, WayContext } from './way.ts'
 
@@ -16,7 +18,7 @@ export interface PubSubReceiverComponents
 
 const MAX_PENDING_SYNCS = 4_096
 
-/** It handles the two frames that all ways share itself: acknowledgements and syncs. */
+/** It handles the frames that all ways share itself: acknowledgements, syncs and notices of missed publications. */
 export class PubSubReceiver implements LinkHandler {
   readonly protocol = PUBLISH_SUBSCRIBE
   readonly lanes = ['normal'] as const
@@ -31,7 +33,10 @@ export class PubSubReceiver implements LinkHandler {
     this.#c = components
     const shared: Way = {
       frames: { [FRAME.sync]: ({ peer }, body) => this.#sync(peer, body) },
-      controlFrames: { [FRAME.acknowledgement]: ({ peer }, body) => this.#acknowledged(peer, body) }
+      controlFrames: {
+        [FRAME.acknowledgement]: ({ peer }, body) => this.#acknowledged(peer, body),
+        [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body)
+      }
     }
     for (const { frames = {}, controlFrames } of [shared, ...components.ways]) {
       for (const kind of Object.keys(frames)) this.counted.add(Number(kind))
@@ -59,6 +64,12 @@ export class PubSubReceiver implements LinkHandler {
   #acknowledged(peer: string, body: Uint8Array): void {
     const { token, subscribers } = decodeAcknowledgement(body)
     this.#c.acknowledgements.answer(peer, token, subscribers)
+  }
+
+  #missed(peer: string, body: Uint8Array): void {
+    const notice = decodeMissed(body)
+    for (const [topic] of notice.topics) validateTopic(topic)
+    for (const way of this.#c.ways) way.missed?.(peer, notice)
   }
 
   #sync(publisher: string, body: Uint8Array): void {

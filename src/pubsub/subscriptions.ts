@@ -1,6 +1,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { validatePattern } from '../base/core/topic.ts'
+import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
+import { covers } from '../base/core/topic-pattern.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
 import type { SubscribeOptions, Subscription, SubscriptionLag } from './common/types.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
@@ -9,11 +10,13 @@ import type { Way, WayContext } from './way.ts'
 
 type SubscriptionKind = 'local' | 'reliable' | 'log' | 'queue' | 'replicated'
 
-export interface SubscriptionsComponents extends Pick<WayContext, 'limits' | 'codec'> {
+export interface SubscriptionsComponents extends Pick<WayContext, 'limits' | 'codec' | 'rendezvous'> {
   /** The way that opens each kind of subscription. */
   readonly ways: Readonly<Record<SubscriptionKind, Required<Pick<Way, 'subscribe'>>>>
   /** Every subscription also reads the consensus groups, whatever its kind. */
   readonly groups: Pick<ReplicatedWay, 'join' | 'leave' | 'forget'>
+  /** Whether the queue group has a known member on another node. */
+  hasRemoteMember(queue: string): boolean
   /** Called after a subscription was opened. */
   opened(): void
 }
@@ -21,7 +24,7 @@ export interface SubscriptionsComponents extends Pick<WayContext, 'limits' | 'co
 /** Opens subscriptions through their ways, and tracks the open ones. */
 export class Subscriptions {
   readonly #c: SubscriptionsComponents
-  readonly #open = new Set<OpenSubscription>()
+  readonly #open = new Map<OpenSubscription, SubscribeOptions>()
   readonly #yielded = new WeakSet<object>()
 
   constructor(components: SubscriptionsComponents) {
@@ -54,17 +57,48 @@ export class Subscriptions {
       left: (closed) => groups.leave(closed),
       forgotten: (closed) => groups.forget(closed, options)
     })
-    this.#open.add(subscription)
-    subscription.ready = groups.join(subscription, options, announce)
+    this.#open.set(subscription, options)
+    // Broadcasts reach the other at-most-once subscriptions from outside the view.
+    const isListed = kindOf(options) !== 'local' || channelOfPattern(pattern) === undefined
+    const announceAll = isListed ? this.#listing(subscription, announce) : announce
+    subscription.ready = groups.join(subscription, options, announceAll)
     // Awaiting `ready` is optional.
     subscription.ready.catch((error) => failed?.(error))
     opened()
     return subscription
   }
 
+  /** Lists the subscription for publishers outside the view, and extends `announce` to wait for them. */
+  #listing({ pattern, signal }: OpenSubscription, announce: () => Promise<void>): () => Promise<void> {
+    const { rendezvous } = this.#c
+    rendezvous.list(pattern, signal)
+    return async () => {
+      await announce()
+      if (!rendezvous.active) return
+      await rendezvous.listed(pattern)
+      signal.throwIfAborted()
+    }
+  }
+
+  /** Reports a publisher of the listed pattern to the subscriptions that it cannot serve, because a view is full. */
+  unserved(publisher: string, listed: string, full: 'publisher' | 'subscriber'): void {
+    for (const [subscription, options] of this.#open) {
+      const isAffected = {
+        local: false,
+        replicated: false,
+        // A subscription with a channel gets the publisher's broadcasts.
+        reliable: full === 'publisher' && channelOfPattern(subscription.pattern) === undefined,
+        log: full === 'subscriber',
+        // The publisher may serve another member.
+        queue: full === 'publisher' && !this.#c.hasRemoteMember(options.queue ?? '')
+      }[kindOf(options)]
+      if (isAffected && covers(listed, subscription.pattern)) subscription.gap?.(publisher, 'view-full')
+    }
+  }
+
   /** Yields each unread message of the publisher once, with the agent that will read it. */
   *unread(publisher: string): Iterable<[owner: string, message: Message]> {
-    for (const subscription of [...this.#open]) {
+    for (const subscription of [...this.#open.keys()]) {
       for (const publication of subscription.buffered()) {
         if (publication.publisher !== publisher || this.#yielded.has(publication)) continue
         this.#yielded.add(publication)
@@ -80,7 +114,7 @@ export class Subscriptions {
   /** One element for each agent and pattern. */
   lag(): SubscriptionLag[] {
     const lags = new Map<string, SubscriptionLag>()
-    for (const subscription of this.#open) {
+    for (const subscription of this.#open.keys()) {
       const { owner, pattern } = subscription
       const key = `${pattern} ${owner}`
       const { queued, delivered, dropped } = subscription.stats()
@@ -95,7 +129,7 @@ export class Subscriptions {
 
   async close(): Promise<void> {
     // If a cursor cannot be saved, its messages are redelivered after the restart.
-    await Promise.allSettled([...this.#open].map((subscription) => subscription.close()))
+    await Promise.allSettled([...this.#open.keys()].map((subscription) => subscription.close()))
   }
 }
 

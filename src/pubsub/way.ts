@@ -6,6 +6,7 @@
 import type { DeliveryPath } from '../../protocols/causality/constants.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { HeadTable } from '../../protocols/publish-subscribe/head-slots.ts'
+import type { Missed } from '../../protocols/publish-subscribe/missed-codec.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { Link } from '../links/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
@@ -22,6 +23,7 @@ import type { ReaderLists } from './core/explain.ts'
 import type { Route } from './core/route.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
+import type { Rendezvous } from './interest/rendezvous.ts'
 import type { Backpressure } from './subscription/backpressure.ts'
 import type { LocalSubscriptions } from './subscription/local-subscriptions.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
@@ -41,6 +43,8 @@ export interface Way {
   readonly peers?: PeerListener
   /** Opens the way's kind of subscription. */
   subscribe?(request: SubscribeRequest): Subscribed
+  /** A peer reports publications that subscriptions will not get. Each way picks out its own notices. */
+  missed?(peer: string, notice: Missed): void
   /** A link has capacity again. */
   linkWritable?(): void
   /** A link has closed, so frames on it may have been lost. */
@@ -124,7 +128,10 @@ export interface WayContext extends Omit<PubSubComponents, 'limits' | 'admission
   readonly stopped: AbortSignal
   readonly view: InterestView
   readonly announcer: InterestAnnouncer
+  readonly rendezvous: Rendezvous
   readonly outbound: PublisherLinks
+  /** Sends a peer a notice of missed publications. Returns false if the peer cannot read it. */
+  tell(peer: string, notice: Missed): boolean
   readonly acknowledgements: Acknowledgements
   readonly compactFrames: CompactFrames
   readonly arrivals: PublicationDispatcher

@@ -3,7 +3,7 @@ import { decode, encode } from '../../protocols/envelope/index.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
 import type { Entry, Member, MemberRecord, MembershipEvent } from '../../src/membership/core/types.ts'
-import type { Membership } from '../../src/membership/types.ts'
+import type { Membership, Pinning } from '../../src/membership/types.ts'
 import type { PubSubLimits } from '../../src/pubsub/common/limits.ts'
 import type { MessageCodec, PubSub, PubSubEvent, Subscription } from '../../src/pubsub/common/types.ts'
 import { createPubSub } from '../../src/pubsub/pubsub.ts'
@@ -37,7 +37,7 @@ interface KnownMember extends Member {
   entries: Map<string, Entry>
 }
 
-class SpreadMembership implements Membership {
+class SpreadMembership implements Membership, Pinning {
   readonly self: MemberRecord
   partial = false
   readonly crowded = false
@@ -128,6 +128,25 @@ class SpreadMembership implements Membership {
     })
   }
 
+  // Every view is complete, so pins change nothing.
+  pin(): void {}
+
+  isPinned(): boolean {
+    return false
+  }
+
+  get version(): number {
+    return this.#version
+  }
+
+  versionAt(peer: string): number | undefined {
+    return this.#acknowledged.get(peer)
+  }
+
+  hasExchanged(peer: string): boolean {
+    return this.#members.has(peer)
+  }
+
   async joined(): Promise<void> {}
 
   members(): Iterable<Member> {
@@ -210,8 +229,9 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
       dropped: () => {},
       spilled: () => {}
     }
+    const directory = { locate: async () => undefined }
     const create = i === 0 ? createFirst : createPubSub
-    const pubsub = create({ membership, links, broadcast, host, clock, rng, codec, emit, overflow, limits })
+    const pubsub = create({ membership, directory, links, broadcast, host, clock, rng, codec, emit, overflow, limits })
     nodes.push({ name, peer: host.peer, place, membership, links, pubsub, events })
   }
   await world.time.run(connect(nodes), 60_000)

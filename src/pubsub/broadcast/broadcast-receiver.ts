@@ -12,7 +12,15 @@ import type { BroadcastChannels } from './broadcast-channels.ts'
 import { PublisherStreams } from './publisher-streams.ts'
 import type { ReplayGuard } from './replay-guard.ts'
 
+/** Serves at-least-once subscriptions from the broadcasts of a publisher that has no stream to this node. */
+export interface Fallback {
+  /** `time` is the packet's. Returns the number of subscriptions reached. */
+  offer(publisher: string, topic: string, bytes: Uint8Array, time: number): number
+  lost(publisher: string, channel: number): void
+}
+
 export interface BroadcastReceiverComponents extends WayContext {
+  fallback(): Fallback
   readonly channels: BroadcastChannels
   readonly replayGuard: ReplayGuard
 }
@@ -34,6 +42,7 @@ export class BroadcastReceiver {
         outbound.signal(publisher, FRAME.repair, encodeRepair({ epoch, channel, from, to })),
       lost: (publisher, channel, packets) => {
         stats.lost += packets
+        components.fallback().lost(publisher, channel)
         emit({ kind: 'lost', publisher, channel, packets })
       },
       synced: (publisher, token) => outbound.acknowledge(publisher, token, 0),
@@ -119,7 +128,7 @@ export class BroadcastReceiver {
     const { publisher, ask, batch } = packet
     let reached = 0
     try {
-      reached = this.#deliver(publisher, batch) + this.#deliverFromUnknown(publisher, batch)
+      reached = this.#deliver(publisher, batch) + this.#discover(packet)
     } catch {
       this.#c.incidents.refused(publisher, 'malformed')
     }
@@ -135,13 +144,14 @@ export class BroadcastReceiver {
     return reached
   }
 
-  /** A publisher outside the view opens no stream to this node, so at-least-once subscriptions get its broadcasts. */
-  #deliverFromUnknown(publisher: string, batch: Uint8Array): number {
-    const { reliableLocal, view, admission } = this.#c
+  /** In a mesh that is larger than the view, a broadcast may come from a publisher that has not heard of this node. */
+  #discover({ publisher, batch, time }: SignedPacket): number {
+    const { rendezvous, fallback } = this.#c
     let reached = 0
-    if (reliableLocal.size === 0 || view.knows(publisher)) return reached
+    if (!rendezvous.isListening) return reached
     readBatch(batch, (topic, bytes) => {
-      if (admission.mayDeliver(publisher, topic, bytes)) reached += reliableLocal.deliver(publisher, topic, bytes, true)
+      rendezvous.broadcast(publisher, topic)
+      reached += fallback().offer(publisher, topic, bytes, time)
     })
     return reached
   }

@@ -8,7 +8,7 @@ import type { Route } from '../core/route.ts'
 import type { Way, WayContext, WaySender } from '../way.ts'
 import { BroadcastChannels } from './broadcast-channels.ts'
 import { BroadcastPublisher } from './broadcast-publisher.ts'
-import { BroadcastReceiver } from './broadcast-receiver.ts'
+import { BroadcastReceiver, type Fallback } from './broadcast-receiver.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
 import { ReplayGuard } from './replay-guard.ts'
 
@@ -23,7 +23,7 @@ export interface BroadcastWay extends Way {
   fence(topic: string, before: Route, after: Route): void
 }
 
-export function createBroadcastWay(context: WayContext): BroadcastWay {
+export function createBroadcastWay(context: WayContext, fallback: () => Fallback): BroadcastWay {
   const { membership, broadcast, clock, rng, limits, view, outbound, acknowledgements, incidents } = context
   const channels = new BroadcastChannels(membership, broadcast, clock, limits, view)
   const resume = () => context.publisher.pump()
@@ -35,7 +35,7 @@ export function createBroadcastWay(context: WayContext): BroadcastWay {
     failed: (error) => incidents.undelivered('', (error as { code?: string }).code ?? 'broadcast')
   })
   const replayGuard = new ReplayGuard(clock, limits.recency)
-  const receiver = new BroadcastReceiver({ ...context, channels, replayGuard })
+  const receiver = new BroadcastReceiver({ ...context, channels, replayGuard, fallback })
   broadcast.onMessage = (name, bytes) => receiver.relayed(name, bytes)
 
   const sender: WaySender<Route> = {

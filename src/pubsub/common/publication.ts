@@ -10,6 +10,8 @@ export type WayName = 'log' | 'direct' | 'broadcast' | 'reliable' | 'local' | 'r
 export interface Tokens {
   once: number
   reliable: number
+  /** Sets the tokens when the publication is dispatched, because its receivers may change while it waits. */
+  assign?(): void
 }
 
 /** The result of dispatching a publication. Each way adds its part. */

@@ -11,8 +11,9 @@ import type { Broadcast, Clock, Disk, Host, RandomSource } from '../../base/port
 import type { CausalDriver } from '../../causality/driver.ts'
 import type { Companion, CompanionLocator } from '../../consensus/companion-types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
+import type { Directory } from '../../directory/types.ts'
 import type { Links } from '../../links/types.ts'
-import type { Membership } from '../../membership/types.ts'
+import type { Membership, Pinning } from '../../membership/types.ts'
 import type { PublishResult } from '../../messaging/types.ts'
 import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
@@ -43,10 +44,11 @@ export interface MessageCodec {
 }
 
 export interface PubSubComponents {
-  membership: Membership
+  membership: Membership & Pinning
+  directory: Pick<Directory, 'locate'>
   links: Links
   broadcast: Broadcast
-  host: Pick<Host, 'peer' | 'sign' | 'verify'>
+  host: Host
   clock: Clock
   rng: RandomSource
   codec: MessageCodec

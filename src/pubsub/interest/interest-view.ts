@@ -33,7 +33,7 @@ export interface PeerListener {
   /** A member is leaving the view, and `down` follows. `failed` is false after a graceful stop. */
   leaving?(peer: string, incarnation: number, failed: boolean): void
   /** `mayReturn` is true if the peer may only be cut off. */
-  down?(peer: string, mayReturn: boolean): void
+  down?(peer: string, mayReturn: boolean, reason: Departure): void
   /** A peer with at-least-once subscriptions was declared dead. */
   away?(peer: string): void
   /** A peer returned with the same incarnation. */
@@ -69,7 +69,13 @@ export class InterestView {
   #listeners: readonly PeerListener[] = []
   readonly #unsubscribe: () => void
 
-  constructor(membership: Membership, patternsPerPeer: number, admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>) {
+  constructor(
+    membership: Membership & Pinning,
+    clock: Pick<Clock, 'now'>,
+    patternsPerPeer: number,
+    admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>
+  ) {
+    this.#clock = clock
     this.#admission = admission
     this.table = new InterestTable(patternsPerPeer)
     this.reliable = new InterestTable(patternsPerPeer)
@@ -182,7 +188,7 @@ export class InterestView {
     this.#notify((listener) => listener.leaving?.(peer, incarnation, reason !== 'left'))
     this.table.removePeer(peer)
     this.reliable.generation++
-    this.#notify((listener) => listener.down?.(peer, mayReturn))
+    this.#notify((listener) => listener.down?.(peer, mayReturn, reason))
     if (mayReturn && this.reliable.has(peer)) this.#notify((listener) => listener.away?.(peer))
     else this.forgetReliable(peer)
   }

@@ -133,7 +133,8 @@ export class ListingExchange {
     const { host, clock, refused } = this.#c
     const { peer, expires, signed, signature } = listing
     const remaining = expires - clock.now()
-    if (link.closed || remaining <= 0 || remaining > 2 * LISTING_LIFETIME_MS || !this.table.isNews(listing)) return false
+    if (link.closed || remaining <= 0 || remaining > 2 * LISTING_LIFETIME_MS || !this.table.isNews(listing))
+      return false
     if (!(await host.verify(peer, listingSignatureInput(signed), signature).catch(() => false))) {
       link.abort(new MeshError('ERR_UNTRUSTED', `The subscriber listing of ${peer} has an invalid signature.`))
       return false

@@ -6,11 +6,12 @@ import { decodeMeet, encodeMeet, type Listing } from '../../../protocols/publish
 import { PatternTrie } from '../../base/core/pattern-trie.ts'
 import { channelOfPattern, validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource, Timer } from '../../base/ports.ts'
+import { whenNeeded } from '../../directory/activation.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
 import { TopicCache } from '../core/cache.ts'
-import type { PublishedTopics } from '../core/published-topics.ts'
+import type { InterestView } from './interest-view.ts'
 import { ListingExchange, reply } from './listing-exchange.ts'
 import { OwnListing } from './own-listing.ts'
 import { PinnedPublishers, type PinnedPublishersComponents } from './pinned-publishers.ts'
@@ -23,11 +24,13 @@ export interface RendezvousComponents extends Pick<PinnedPublishersComponents, '
   readonly directory: Pick<Directory, 'locate'>
   readonly clock: Clock
   readonly rng: RandomSource
-  readonly topics: Pick<PublishedTopics, 'mayMatch'>
-  readonly channels: { need(channel: number): void; release(channel: number): void }
+  readonly view: Pick<InterestView, 'isMeshCrowded'>
+  /** Whether this node has published on the pattern. */
+  hasPublished(pattern: string): boolean
+  channels(): { need(channel: number): void; release(channel: number): void }
   /** The size of the per-topic cache. */
   readonly cachedTopics: number
-  /** Publications may no longer have to wait. */
+  /** Publications may no longer have to wait, or may have new subscribers to wait for. */
   released(): void
   /** The peer's listing did not fit. */
   refused(peer: string): void
@@ -40,7 +43,7 @@ const EMPTY = new Uint8Array(0)
  * Subscribers list their patterns in a table that every node holds. Before a node first publishes on a listed pattern,
  * it and the subscriber pin each other in their views. Every way of delivery then works as in a small mesh.
  *
- * Nothing is sent, signed or scheduled until `activate`.
+ * Nothing is sent, signed or scheduled until some node's view has been full.
  */
 export class Rendezvous implements LinkHandler {
   readonly protocol = LISTINGS
@@ -54,13 +57,12 @@ export class Rendezvous implements LinkHandler {
   readonly #own: OwnListing
   readonly #subscribers: PinnedSubscribers
   readonly #publishers: PinnedPublishers
-  /** The number of local subscriptions with each pattern. `#index` has the same patterns. */
-  readonly #patterns = new Map<string, number>()
-  readonly #index = new PatternTrie<string>()
+  /** The number of local subscriptions with each listed pattern. */
+  readonly #patterns = new PatternTrie<{ readonly pattern: string; count: number }>()
   /** The topics whose listed subscribers have all been asked and no longer hold publications back. */
   readonly #cleared: TopicCache<true>
   /** Set until the table has been filled from a neighbour. */
-  #filling: { timer: Timer; ended: PromiseWithResolvers<void> } | undefined
+  #filling: Timer | undefined
   #round: Timer | undefined
   #unsubscribe: (() => void) | undefined
   #stopped = false
@@ -74,7 +76,7 @@ export class Rendezvous implements LinkHandler {
       listed: (listing) => this.#listed(listing),
       synced: () => this.#filled()
     }))
-    const patterns = (): string[] => [...this.#patterns.keys()].sort()
+    const patterns = (): string[] => Array.from(this.#patterns.values(), ({ pattern }) => pattern).sort()
     this.#own = new OwnListing({ host, membership, clock, patterns, flood: (listing) => exchange.flood(listing) })
     const changed = (peer: string): void =>
       membership.pin(peer, this.#subscribers.has(peer) || this.#publishers.has(peer))
@@ -87,13 +89,14 @@ export class Rendezvous implements LinkHandler {
       meet: (peer, pattern) => exchange.send(peer, LISTING_FRAME.meet, encodeMeet(pattern), false)
     })
     links.register(this)
+    whenNeeded(membership, () => this.#activate())
   }
 
-  activate(): void {
+  #activate(): void {
     if (this.active || this.#stopped) return
     const { membership, clock } = this.#c
-    this.active = true
-    this.#filling = { timer: clock.after(HOLD_MS, () => this.#filled()), ended: Promise.withResolvers() }
+    this.active = this.#c.view.isMeshCrowded = true
+    this.#filling = clock.after(HOLD_MS, () => this.#filled())
     this.#unsubscribe = membership.subscribe((event) => {
       if (event.kind !== 'member-down') return
       const { peer } = event.member.record
@@ -101,7 +104,7 @@ export class Rendezvous implements LinkHandler {
       // Unpinning changes the view, which must not happen while the view reports another change.
       if (event.reason !== 'replaced') clock.endOfTurn(() => this.#publishers.remove(peer))
     })
-    for (const pattern of this.#patterns.keys()) {
+    for (const { pattern } of this.#patterns.values()) {
       this.#listen(pattern, 'need')
       void this.#own.include(pattern)
     }
@@ -118,11 +121,9 @@ export class Rendezvous implements LinkHandler {
   }
 
   #filled(): void {
-    const filling = this.#filling
-    if (filling === undefined) return
+    if (this.#filling === undefined) return
+    this.#filling.cancel()
     this.#filling = undefined
-    filling.timer.cancel()
-    filling.ended.resolve()
     this.#c.released()
   }
 
@@ -135,47 +136,51 @@ export class Rendezvous implements LinkHandler {
 
   /** Resolves once every reachable node has the listed pattern, and those that publish on it have met this node. */
   listed(pattern: string): Promise<void> | undefined {
-    return this.active && this.#patterns.has(pattern) ? this.#own.include(pattern) : undefined
+    return this.active && this.#patterns.get(pattern) !== undefined ? this.#own.include(pattern) : undefined
   }
 
   #count(pattern: string, change: 1 | -1): void {
-    const count = (this.#patterns.get(pattern) ?? 0) + change
-    if (count === 0) {
-      this.#patterns.delete(pattern)
-      this.#index.delete(pattern)
-      this.#listen(pattern, 'release')
+    const listed = this.#patterns.get(pattern)
+    if (listed === undefined) {
+      this.#patterns.set(pattern, { pattern, count: 1 })
+      this.#listen(pattern, 'need')
       return
     }
-    if (!this.#patterns.has(pattern)) {
-      this.#index.set(pattern, pattern)
-      this.#listen(pattern, 'need')
-    }
-    this.#patterns.set(pattern, count)
+    listed.count += change
+    if (listed.count > 0) return
+    this.#patterns.delete(pattern)
+    this.#listen(pattern, 'release')
   }
 
   /** Broadcasts reveal the publishers that read no listings. */
   #listen(pattern: string, change: 'need' | 'release'): void {
     const channel = this.active ? channelOfPattern(pattern) : undefined
-    if (channel !== undefined) this.#c.channels[change](channel)
+    if (channel !== undefined) this.#c.channels()[change](channel)
+  }
+
+  /** Whether a broadcast may reveal a publisher that this node needs. */
+  get isListening(): boolean {
+    return this.active && this.#patterns.size > 0
   }
 
   /** Handles a publication that arrived by broadcast. */
   broadcast(publisher: string, topic: string): void {
-    const [pattern] = this.#index.match(topic, [])
-    if (pattern !== undefined) this.#publishers.discovered(publisher, pattern)
+    const [listed] = this.#patterns.match(topic, [])
+    if (listed !== undefined) this.#publishers.discovered(publisher, listed.pattern)
   }
 
-  /** Pins the topic's listed subscribers. Returns a promise while its publications should wait for them. */
-  introduce(topic: string): Promise<unknown> | undefined {
-    if (this.#filling !== undefined) return this.#filling.ended.promise.then(() => this.introduce(topic))
+  /** Pins the topic's listed subscribers, and returns whether its publications must wait for them. */
+  holds(topic: string): boolean {
+    if (!this.active || this.#stopped) return false
+    if (this.#filling !== undefined) return true
     const { table } = this.#exchange
-    if (!this.active || this.#stopped || this.#cleared.get(topic, table.generation)) return undefined
-    const holds = [...table.match(topic)].flatMap(([peer, pattern]) =>
-      peer === this.#c.host.peer ? [] : (this.#subscribers.add(table.get(peer)!, pattern) ?? [])
-    )
-    if (holds.length > 0) return Promise.all(holds)
-    this.#cleared.set(topic, table.generation, true)
-    return undefined
+    if (this.#cleared.get(topic, table.generation)) return false
+    let isHeld = false
+    for (const [peer, pattern] of table.match(topic)) {
+      if (peer !== this.#c.host.peer && this.#subscribers.add(table.get(peer)!, pattern) !== undefined) isHeld = true
+    }
+    if (!isHeld) this.#cleared.set(topic, table.generation, true)
+    return isHeld
   }
 
   /** The number of subscribers that a stopping node still waits to meet. */
@@ -184,19 +189,20 @@ export class Rendezvous implements LinkHandler {
   }
 
   #publishedOn({ patterns }: Listing): string | undefined {
-    return patterns.find((pattern) => this.#c.topics.mayMatch(pattern))
+    return patterns.find((pattern) => this.#c.hasPublished(pattern))
   }
 
   #listed(listing: Listing): Promise<void> | undefined {
     if (listing.peer === this.#c.host.peer) return undefined
     if (listing.patterns.length === 0) this.#subscribers.withdrawn(listing.peer)
+    this.#c.released()
     const pattern = this.#publishedOn(listing)
     return pattern === undefined ? undefined : this.#subscribers.add(listing, pattern)
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     if (this.#stopped) return
-    this.activate()
+    this.#activate()
     if (kind === LISTING_FRAME.met) this.#subscribers.met(link.peer)
     else if (kind === LISTING_FRAME.meet) {
       const pattern = decodeMeet(body)

@@ -281,7 +281,8 @@ export class LogFeed {
     if (reader.resets === 0 && log.isLive) this.#unwitnessed.delete(log)
     const isFirstMatchSinceLoss = hasMatch && this.#unwitnessed.delete(log) && reader.resets > 0
     if ((restarted && reader.stake === 'matched') || isFirstMatchSinceLoss) this.#reportReplaced(log)
-    else if (reader.stake === 'complete' ? log.isLive : hasMatch && reader.stake === 'unmatched') reader.stake = 'matched'
+    else if (reader.stake === 'complete' ? log.isLive : hasMatch && reader.stake === 'unmatched')
+      reader.stake = 'matched'
   }
 
   #reportReplaced({ publisher, reader }: FollowedLog): void {

@@ -228,7 +228,8 @@ export class LogServer {
     const { peer, fetch, log } = reader
     if (reader.startsAtOldest && entries.length > 0) {
       reader.startsAtOldest = false
-      const mayHaveMissed = entries[0]!.time >= fetch.value && log.topics?.mayMatch(fetch.pattern, 0, after, fetch.value)
+      const mayHaveMissed =
+        entries[0]!.time >= fetch.value && log.topics?.mayMatch(fetch.pattern, 0, after, fetch.value)
       if (mayHaveMissed && this.#c.reads(peer, fetch.pattern)) this.#c.missed(peer, fetch.reader, 'retention', 0)
     }
     if (after > reader.at && log.topics?.excludes(fetch.pattern, reader.at, after)) reader.at = after

@@ -13,11 +13,12 @@ export interface LogWay extends Way {
 }
 
 export function createLogWay(context: WayContext, ports: Pick<LogManagerComponents, 'streamed' | 'read'>): LogWay {
-  const logs = new LogManager({
+  const logs: LogManager = new LogManager({
     ...context,
     ...ports,
     limits: context.limits.log,
     report: context.report ?? (() => {}),
+    tell: (peer, notice) => (peer === context.self ? logs.missed(peer, notice) : context.tell(peer, notice)),
     open: () => context.publisher.pump()
   })
 
@@ -51,6 +52,7 @@ export function createLogWay(context: WayContext, ports: Pick<LogManagerComponen
       [FRAME.departed]: ({ peer }, body) => logs.departed(peer, body)
     },
     controlFrames: { [FRAME.fetch]: ({ peer }, body) => logs.fetch(peer, body) },
+    missed: (peer, notice) => logs.missed(peer, notice),
     linkWritable: () => logs.pump(),
     linkClosed: ({ peer, direction }) => logs.unlinked(peer, direction),
     open: (memory) => logs.open(memory),

@@ -223,12 +223,18 @@ export class PublicationLog implements ReadableLog {
    * Returns the entries in memory above `after` that were published at the wall-clock time `since` or later, unless
    * none can match the pattern. `evictedTopic` is set if such entries may have matched and are no longer in memory.
    */
-  recentSince(pattern: string, after: number, since: number): { entries: LogEntry[]; evictedTopic?: string | undefined } {
+  recentSince(
+    pattern: string,
+    after: number,
+    since: number
+  ): { entries: LogEntry[]; evictedTopic?: string | undefined } {
     if (!this.topics.mayMatch(pattern, after, this.#newest, since)) return { entries: [] }
     const { base } = this.#recent
     const all = this.#recent.between(Math.max(after, base), this.#newest, Number.POSITIVE_INFINITY)
     const entries = all.filter(({ time }) => time >= since)
-    return entries.length < all.length ? { entries } : { entries, evictedTopic: this.topics.find(pattern, after, base, since) }
+    return entries.length < all.length
+      ? { entries }
+      : { entries, evictedTopic: this.topics.find(pattern, after, base, since) }
   }
 
   scan(after: number): LogScan {

@@ -21,8 +21,14 @@ import {
   type QueueWaitReason
 } from '../core/queue-group.ts'
 import { type AnnouncedVacancy, fittingVacancies } from '../core/queue-vacancies.ts'
-import type { PublicationLog } from '../log/publication-log.ts'
 import { QueueLosses } from './queue-losses.ts'
+
+/** The part of this node's publication log that serves a member of which the node heard late. */
+export interface RecentPublications {
+  readonly newest: number
+  readonly began: number
+  recentSince(pattern: string, after: number, since: number): { entries: LogEntry[]; evictedTopic?: string | undefined }
+}
 
 export interface QueueDispatcherComponents {
   readonly self: string
@@ -40,7 +46,7 @@ export interface QueueDispatcherComponents {
   announce(vacancies: AnnouncedVacancy[]): void
   /** Publishers that wait for room in a backlog may try again. */
   relieved(): void
-  log(): Pick<PublicationLog, 'newest' | 'began' | 'recentSince'>
+  readonly log: RecentPublications
   /** Whether a subscription that the peer created at that wall-clock time may have been ready before it got here. */
   learnsLate(peer: string, created: number): boolean
   /** Sends a notice to a peer or to this node's members. Returns false if it was not taken. */
@@ -101,7 +107,7 @@ export class QueueDispatcher {
     this.#reroute()
     if (before !== undefined) {
       entries.delete(key)
-      this.#servedThrough.touch(before.queue, this.#c.log().newest)
+      this.#servedThrough.touch(before.queue, this.#c.log.newest)
       this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
     }
     if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
@@ -120,7 +126,7 @@ export class QueueDispatcher {
   #missedBy(group: QueueGroup, peer: string, { queue, pattern, delivery, since }: QueueInterest): LogEntry[] {
     const { self, learnsLate } = this.#c
     if (since === undefined || group.covers(pattern) || !learnsLate(peer, since)) return []
-    const log = this.#c.log()
+    const log = this.#c.log
     const { entries, evictedTopic } = log.recentSince(pattern, this.#servedThrough.get(queue) ?? log.began, since)
     if (evictedTopic !== undefined && delivery === 'at-least-once' && !group.wants(evictedTopic)) {
       this.lost({ queue, publisher: self, reason: 'retention', messages: 0, topics: [[evictedTopic, 0]] })
@@ -223,6 +229,12 @@ export class QueueDispatcher {
   /** Whether a member on another node may get publications of the topic. */
   hasRemote(topic: string): boolean {
     return this.#route(topic).some((group) => group.membersFor(topic).some(({ peer }) => peer !== this.#c.self))
+  }
+
+  /** Whether the group has a known member on another node. */
+  hasRemoteMember(queue: string): boolean {
+    const isMember = (interest: QueueInterest): boolean => interest.queue === queue
+    return this.#entries.entries().some(([peer, entries]) => peer !== this.#c.self && entries.values().some(isMember))
   }
 
   explain(topic: string): Reader[] {

@@ -7,7 +7,7 @@ import type { Membership } from '../../membership/types.ts'
 import type { AnnouncedVacancy } from '../core/queue-vacancies.ts'
 import { VACANCIES_KEY } from '../interest/interest-view.ts'
 import type { Subscribed, SubscribeRequest, Way, WayContext, WaySender } from '../way.ts'
-import { QueueDispatcher } from './queue-dispatcher.ts'
+import { QueueDispatcher, type RecentPublications } from './queue-dispatcher.ts'
 import { QueueLetters } from './queue-letters.ts'
 import { QueueMembers } from './queue-members.ts'
 
@@ -18,7 +18,7 @@ export interface QueueWay extends Way {
   subscribe(request: SubscribeRequest): Subscribed
 }
 
-export function createQueueWay(context: WayContext): QueueWay {
+export function createQueueWay(context: WayContext, log: RecentPublications): QueueWay {
   const { self, membership, outbound, incidents, batchListeners, emit } = context
   const dropped = incidents.queueDropped.bind(incidents)
   const letters: QueueLetters = new QueueLetters({ ...context, dispatcher: () => dispatcher, members: () => members })
@@ -35,6 +35,10 @@ export function createQueueWay(context: WayContext): QueueWay {
       if (peer === self) members.assigned(self, assignment)
       else outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
     },
+    log,
+    learnsLate: (peer, created) => context.view.learnsLate(peer, created),
+    tell: (peer, notice) => (peer === self ? members.missed(notice) : context.tell(peer, notice)),
+    linked: () => outbound.peers,
     relieved: () => context.publisher.pump(),
     rerouted: () => context.routes.invalidate()
   })
@@ -78,6 +82,9 @@ export function createQueueWay(context: WayContext): QueueWay {
       down: (peer, mayReturn) => members.down(peer, mayReturn),
       queueMember: (peer, key, member) => dispatcher.set(peer, key, member),
       queueVacancy: (vacancy) => dispatcher.vacate(vacancy)
+    },
+    missed(peer, notice) {
+      if (notice.queue !== '') dispatcher.lost({ ...notice, publisher: notice.publisher || peer })
     },
     linkWritable: () => dispatcher.pump(),
     linkClosed(link) {

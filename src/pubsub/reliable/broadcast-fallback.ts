@@ -1,7 +1,7 @@
 /** Gives at-least-once subscriptions the broadcasts of a publisher that cannot open a stream to this node. */
 
-import { channelOfPattern } from '../../base/core/topic.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { channelOfPattern } from '../../base/core/topic.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
@@ -59,6 +59,7 @@ export class BroadcastFallback {
   }
 
   #release(publisher: string, broadcaster: Broadcaster): void {
+    if (this.#c.hasStream(publisher)) this.end(publisher)
     for (const { topic, bytes } of this.#takeHeld(broadcaster)) this.#deliver(publisher, topic, bytes)
   }
 

@@ -4,6 +4,7 @@ import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
 import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import type { Span } from '../core/retained-stream.ts'
 import type { InterestView } from '../interest/interest-view.ts'
 import { ReliableStream, type ReliableStreamComponents } from './reliable-stream.ts'
@@ -181,7 +182,8 @@ export class ReliablePublisher {
     for (const [peer, stream] of this.#streams) {
       const { unconfirmed } = stream
       const topics = unconfirmed > 0 ? [...stream.unconfirmedTopics()] : []
-      if (topics.length > 0) this.#c.tell(peer, { reason: 'stopped', messages: 0, reader: 0, queue: '', publisher: '', topics })
+      if (topics.length > 0)
+        this.#c.tell(peer, { reason: 'stopped', messages: 0, reader: 0, queue: '', publisher: '', topics })
       for (let i = 0; i < unconfirmed; i++) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
     }
     for (const peer of [...this.#streams.keys()]) this.forget(peer)

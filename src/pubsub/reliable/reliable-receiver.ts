@@ -68,8 +68,7 @@ export class ReliableReceiver {
     this.#c = components
     const { clock, local, lost, repair, view, admission } = components
     // A stream resumes after a loss of contact, unless the publisher's view has no room.
-    const hasStream = (publisher: string): boolean =>
-      this.#inbound.has(publisher) && (view.isKnownTo(publisher) ?? true)
+    const hasStream = (publisher: string): boolean => view.isKnownTo(publisher) ?? this.#inbound.has(publisher)
     this.fallback = new BroadcastFallback({ clock, local, admission, hasStream })
     this.repair = new ReliableRepair({
       clock,
@@ -106,7 +105,9 @@ export class ReliableReceiver {
   missed(publisher: string, { topics }: Missed): void {
     const inbound = this.#inbound.get(publisher)
     if (inbound !== undefined) this.#owe(inbound, topics)
-    else for (const one of new Set(topics.flatMap(([topic]) => this.#c.local.matching(topic)))) one.gap(publisher, 'stopped')
+    else
+      for (const one of new Set(topics.flatMap(([topic]) => this.#c.local.matching(topic))))
+        one.gap(publisher, 'stopped')
   }
 
   #owe({ state: { owed } }: ReliableInbound, topics: Iterable<readonly [topic: string, sequence: number]>): void {
@@ -162,7 +163,8 @@ export class ReliableReceiver {
     if (number < inbound.next - 1) return true
     if (inbound.reached === undefined) this.#begin(inbound, numbered)
     const broadcastUntil = this.fallback.end(publisher)
-    if (interest > inbound.state.interest && !this.repair.catchUp(publisher, inbound, numbered, broadcastUntil)) return false
+    if (interest > inbound.state.interest && !this.repair.catchUp(publisher, inbound, numbered, broadcastUntil))
+      return false
     if (!inbound.complete) {
       if (!this.repair.ensureComplete(publisher, inbound, numbered, before)) return false
       this.#setReplica(inbound, this.#c.createReplica(epoch, before))

@@ -70,7 +70,8 @@ export class ReliableRepair {
     const except = all.filter((one) => one.interest > 0 && one.interest <= state.interest).map((one) => one.pattern)
     const wasStreamed = (one: ReliableSubscription): boolean =>
       state.interest > 0 && except.length === 0 && one.hasReceivedFrom(publisher)
-    const after = (one: ReliableSubscription): number => state.fetched.get(one) ?? (wasStreamed(one) ? reached.sequence : 0)
+    const after = (one: ReliableSubscription): number =>
+      state.fetched.get(one) ?? (wasStreamed(one) ? reached.sequence : 0)
     const isNew = (one: ReliableSubscription): boolean => one.interest > state.interest && one.interest <= interest
     const lacking = all.filter((one) => isNew(one) && after(one) < to && this.#c.learnsLate(publisher, one.created))
     if (lacking.length === 0) {
@@ -188,7 +189,8 @@ export class ReliableRepair {
       const sequence = owed.get(one) ?? 0
       if (sequence <= positionOf(one, inbound)) continue
       const { log } = inbound.reached!
-      const isStillMissing = (): boolean => this.#gone.has(publisher) || this.#c.inbound(publisher)?.reached?.log !== log
+      const isStillMissing = (): boolean =>
+        this.#gone.has(publisher) || this.#c.inbound(publisher)?.reached?.log !== log
       // The entry stays, so that later searches do not report the same messages again.
       owed.set(one, 0)
       one.gap(publisher, 'publisher-gone', 0, isStillMissing)

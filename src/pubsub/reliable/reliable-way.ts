@@ -14,7 +14,7 @@ import { ReliableReceiver } from './reliable-receiver.ts'
 
 export interface ReliableWay extends Way {
   readonly publisher: Pick<ReliablePublisher, 'retains' | 'unreceived'>
-  readonly receiver: Pick<ReliableReceiver, 'replica'>
+  readonly receiver: Pick<ReliableReceiver, 'replica' | 'fallback'>
   subscribe(request: SubscribeRequest): Subscribed
 }
 
@@ -62,11 +62,14 @@ export function createReliableWay(context: WayContext, logs: LogManager, channel
     controlFrames: { [FRAME.taken]: ({ peer }, body) => publisher.acknowledged(peer, decodeStreamAck(body)) },
     peers: {
       up: (peer, began) => receiver.repair.up(peer, began),
-      down: (peer) => receiver.repair.down(peer),
+      down: (peer, _mayReturn, reason) => receiver.repair.down(peer, reason),
       away: (peer) => publisher.away(peer),
       back: (peer) => publisher.back(peer),
       wanted: (peer, number, first) => publisher.wanted(peer, number, first),
       unwanted: (peer) => publisher.forget(peer)
+    },
+    missed(peer, notice) {
+      if (notice.reader === 0 && notice.queue === '') receiver.missed(peer, notice)
     },
     linkWritable: () => publisher.pump(),
     linkClosed(link) {
@@ -78,6 +81,7 @@ export function createReliableWay(context: WayContext, logs: LogManager, channel
       pressure.stop()
       publisher.stop()
       receiver.repair.stop()
+      receiver.fallback.stop()
     }
   }
 }

@@ -1,3 +1,4 @@
+import type { GapReason } from '../common/gaps.ts'
 import type { Subscription } from '../common/types.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
 import type { Publication } from './subscription-spill.ts'
@@ -9,6 +10,8 @@ export interface OpenSubscription extends Subscription, OrderedSubscription {
   readonly signal: AbortSignal
   /** The number of log entries that it has yet to fetch. */
   unfetched?(): number
+  /** Fails a loop with `ERR_GAP` if the subscription acknowledges its messages. */
+  gap?(publisher: string, reason: GapReason): void
   /** The unread messages in memory. */
   buffered(): Iterable<Publication>
 }
