@@ -13,7 +13,10 @@ describe("the repair of a departed publisher's stream", () => {
     const clock = time.clock()
     const local = new LocalSubscriptions<ReliableSubscription>(1)
     local.add({ pattern: 'a' } as ReliableSubscription)
-    const inbound = { reached: { epoch: 1, log: 1, sequence: 7, time: 0 }, state: { owed: new WeakMap(), fetched: new WeakMap() } } as ReliableInbound
+    const inbound = {
+      reached: { epoch: 1, log: 1, sequence: 7, time: 0 },
+      state: { owed: new WeakMap(), fetched: new WeakMap() }
+    } as ReliableInbound
     let searches = 0
     const repair = new ReliableRepair({
       clock,

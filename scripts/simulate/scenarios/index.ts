@@ -35,6 +35,7 @@ import { rateLimits } from './rate-limits.ts'
 import { replicatedJobs } from './replicated-jobs/replicated-jobs.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { revocations } from './revocations.ts'
+import { topicViews } from './topic-views/topic-views.ts'
 import { totalOrder } from './total-order/total-order.ts'
 import type { Scenario } from './types.ts'
 import { workerPool } from './worker-pool/worker-pool.ts'
@@ -53,6 +54,7 @@ const claims: readonly Scenario[] = [
   publishSubscribe,
   durableSubscriptions,
   queueGroups,
+  topicViews,
   groupKeys,
   protectedMessages,
   protectedTopics,

@@ -87,6 +87,7 @@ export class LogManager {
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
       missed: (peer, reader, reason, messages) =>
         components.tell(peer, { reason, messages, reader, queue: '', publisher: '', topics: [] }),
+      mayBeForgotten: (created) => Math.max(created, this.log.epoch) < clock.now() - 2 * limits.retention.age,
       readers: limits.readers,
       reads: (peer, pattern) => peer === this.#self || components.admission.reads(peer, pattern),
       read: (anyReader) => {

@@ -20,6 +20,8 @@ export interface LogServerComponents {
   unreadable(peer: string, error: unknown): void
   /** Tells a reader of matching publications that are not in the log. `messages` is 0 if their number is unknown. */
   missed(peer: string, reader: number, reason: 'unlogged' | 'retention', messages: number): void
+  /** Whether a subscription created at that wall-clock time may have read this log and let its cursor expire. */
+  mayBeForgotten(created: number): boolean
   /** Maximum readers per peer. */
   readers: number
   /** Called with true when a reader opens, and with false when the last one closes. */
@@ -128,7 +130,8 @@ export class LogServer {
       at,
       sentThrough: diverged ? at : coveredFrom(fetch, log, at),
       stated: 0,
-      startsAtOldest: fetch.beginning === 'time' && at > 0 && at === log.first - 1,
+      startsAtOldest:
+        fetch.beginning === 'time' && at > 0 && at === log.first - 1 && !this.#c.mayBeForgotten(fetch.value),
       written: at,
       scan: log.scan(at),
       granted: { messages, bytes },

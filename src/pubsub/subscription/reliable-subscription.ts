@@ -90,6 +90,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   readonly #gaps = new GapNotices()
   readonly #publishers = new BoundedSet<string>(MAX_PUBLISHERS)
   #latestPublisher = ''
+  #queuedGaps = 0
   #closed = false
   #ended: Promise<void> | undefined
   #forgotten: Promise<void> | undefined
@@ -169,7 +170,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     const reason = this.#messageFilter.takeFailure()
     const gap = reason && this.#gaps.note(publisher, reason, 1)
     if (gap === undefined) return false
-    this.#queue.push({ gap, size: bytes.length, offset, feed }, 0)
+    this.#pushGap({ gap, size: bytes.length, offset, feed })
     this.#serve()
     return offset !== undefined
   }
@@ -185,7 +186,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       const error = build()
       return confirm?.() === false ? undefined : error
     }
-    this.#queue.push({ gap, offset: undefined }, 0)
+    this.#pushGap({ gap, offset: undefined })
     this.#serve()
   }
 
@@ -257,7 +258,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   gapOrdered(gap: () => MeshError, offset?: LogOffset, feed?: Settling): void {
     if (this.#closed) return
-    this.#queue.push({ gap, offset, feed }, 0)
+    this.#pushGap({ gap, offset, feed })
     this.#serve()
   }
 
@@ -271,6 +272,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     )
   }
 
+  #pushGap(item: Item): void {
+    this.#queuedGaps++
+    this.#queue.push(item, 0)
+  }
+
   overrun(): boolean {
     return this.#shedding.overrun()
   }
@@ -280,7 +286,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     this.#stats.dropped++
     if (shed === undefined) return
     const gap = () => missing(publisher, `${shed.messages} did not fit in the queue`, { messages: shed.messages })
-    this.#queue.push({ gap, offset: undefined }, 0)
+    this.#pushGap({ gap, offset: undefined })
   }
 
   #serve(): void {
@@ -343,6 +349,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #settle(lease: Lease<Item>): void {
     this.#queue.acknowledge(lease)
     const { item } = lease
+    if ('gap' in item) this.#queuedGaps--
     if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? item.size : item.bytes.length)
     this.#shedding.settled()
     this.#relieve()
@@ -415,6 +422,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   async #close(reason: MeshError): Promise<void> {
     this.#closed = true
     this.#queue.clear()
+    this.#queuedGaps = 0
     this.#components.closed(this)
     this.#components.pressure.release(this)
     this.#aborter.abort(reason)
@@ -447,7 +455,8 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   stats(): SubscriptionStats {
-    const { length: queued, bytes: queuedBytes } = this.#queue
+    const { length, bytes: queuedBytes } = this.#queue
+    const queued = length - this.#queuedGaps
     return { ...this.#stats, ...this.#messageFilter.counts, queued, queuedBytes }
   }
 }

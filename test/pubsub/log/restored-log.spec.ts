@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { LogOffset, SubscribeOptions } from '../../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 
@@ -29,14 +30,21 @@ async function read(mesh: Mesh, node = 1, options: SubscribeOptions = { ...DURAB
   const subscription = (await (await mesh.restart(node)).agent('auditor')).subscribe('orders', options)
   const orders: string[] = []
   const positions: LogOffset[] = []
-  void (async () => {
-    for await (const { data } of subscription) {
-      orders.push(data)
-      positions.push(subscription.position!)
+  const gaps: unknown[] = []
+  const loop = async (): Promise<void> => {
+    try {
+      for await (const { data } of subscription) {
+        orders.push(data)
+        positions.push(subscription.position!)
+      }
+    } catch (error) {
+      gaps.push((error as MeshError).details?.['reason'])
+      await loop()
     }
-  })()
+  }
+  void loop()
   await mesh.advance(8_000)
-  return { orders, positions }
+  return { orders, positions, gaps }
 }
 
 describe('a publication log that is restored while its subscriber is down', () => {
@@ -59,8 +67,9 @@ describe('a publication log that is restored while its subscriber is down', () =
     mesh.restore(0, backup)
     await shop.run('e', 'f')
     await shop.run('g')
-    assert.deepEqual((await read(mesh)).orders, ['e', 'f', 'g'])
-    assert.deepEqual((await read(mesh)).orders, [])
+    const [first, second] = [await read(mesh), await read(mesh)]
+    assert.deepEqual([first.orders, first.gaps], [['e', 'f', 'g'], ['log-replaced']])
+    assert.deepEqual([second.orders, second.gaps], [[], []])
   })
 
   it('is detected by a subscriber that read the discarded entries from a peer', async () => {
@@ -90,6 +99,7 @@ describe('a publication log that is restored while its subscriber is down', () =
     for (const node of [1, 2]) mesh.crash(node)
     const orders = Array.from({ length: 34 }, (_, i) => `order ${i}`)
     for (const order of orders) await shop.run(order)
-    assert.deepEqual((await read(mesh)).orders, orders)
+    const seen = await read(mesh)
+    assert.deepEqual([seen.orders, seen.gaps], [orders, []])
   })
 })
