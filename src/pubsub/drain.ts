@@ -21,7 +21,7 @@ export interface DrainComponents {
   readonly clock: Clock
   readonly limits: PubSubLimits
   readonly view: InterestView
-  readonly rendezvous: Pick<Rendezvous, 'active' | 'unanswered'>
+  readonly rendezvous: Pick<Rendezvous, 'isHolding' | 'unanswered'>
   readonly outbound: PublisherLinks
   readonly acknowledgements: Acknowledgements
   readonly publisher: Publisher
@@ -94,8 +94,7 @@ export class Drain {
 
   async #flush(): Promise<void> {
     const { view, outbound, publisher, broadcastPublisher, logs } = this.#c
-    // Subscribers outside the view must first be met.
-    if (this.#c.rendezvous.active) await this.#awaitSent()
+    while (this.#c.rendezvous.isHolding) await this.#pause()
     publisher.flush()
     await logs.reportHead()
     // Log readers are not announced. A peer's answer to a sync follows the fetches that it sent on meeting this node.

@@ -55,6 +55,10 @@ export class PinnedSubscribers {
     return this.#subscribers.has(peer)
   }
 
+  get isHolding(): boolean {
+    return this.#subscribers.values().some(({ hold }) => hold !== undefined)
+  }
+
   /** The number of subscribers whose first answer may still come. A stopping node waits for them. */
   get unanswered(): number {
     return this.#subscribers.values().reduce((sum, one) => sum + Number(one.state === 'asked' && one.attempts === 1), 0)
@@ -133,6 +137,7 @@ export class PinnedSubscribers {
         subscriber.neededAt = now
         if (subscriber.state !== 'met' && now >= subscriber.retryAt) this.#ask(peer, subscriber)
       } else if (now - subscriber.neededAt >= LINGER_MS) {
+        this.#release(subscriber)
         this.#subscribers.delete(peer)
         changed(peer)
       }

@@ -183,6 +183,11 @@ export class Rendezvous implements LinkHandler {
     return isHeld
   }
 
+  /** Whether publications may be waiting for subscribers outside the view. Each waits for a limited time. */
+  get isHolding(): boolean {
+    return this.#filling !== undefined || this.#subscribers.isHolding
+  }
+
   /** The number of subscribers that a stopping node still waits to meet. */
   get unanswered(): number {
     return this.#subscribers.unanswered

@@ -218,6 +218,8 @@ export class LogManager {
     if (!this.log.durable) {
       for (const { peer } of this.#server.behind(this.log.newest)) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
     }
+    // A reader that is behind learns how much it misses, also if the stop did not wait for it.
+    if (this.unsent > 0) this.#server.reportHead()
     this.#client.stop()
     this.#server.stop()
     return this.log.close()
