@@ -20,8 +20,10 @@ export class DurableSubscriber {
   readonly #settled = new Map<number, number>()
   #subscription: Subscription | undefined
   #life = 0
+  readonly #disksFail: boolean
 
-  constructor(sim: SimulationRun, mesh: Mesh, node: number) {
+  constructor(sim: SimulationRun, mesh: Mesh, node: number, disksFail: boolean) {
+    this.#disksFail = disksFail
     this.#sim = sim
     this.#mesh = mesh
     this.#node = node
@@ -66,33 +68,37 @@ export class DurableSubscriber {
     const last = new Map<number, number>()
     const acknowledged = (this.#acknowledged = new Map(this.#settled))
     let held: Entry | undefined
-    try {
-      for await (const { data } of subscription) {
-        if (!lives()) return
-        const { publisher, number } = data as Entry
-        const before = last.get(publisher) ?? -1
-        const details = { auditor: this.#node, publisher, number, before }
-        this.#sim.must(number > before, 'publications arrive in order, once per incarnation', details)
-        const settled = this.#settled.get(publisher) ?? -1
-        this.#sim.must(number > settled, 'an acknowledged and recorded publication is never redelivered', {
-          ...details,
-          settled
-        })
-        last.set(publisher, number)
-        if (held !== undefined) acknowledged.set(held.publisher, held.number)
-        held = { publisher, number }
-        const heard = this.#heard.get(publisher) ?? new Set()
-        this.#heard.set(publisher, heard.add(number))
-        if (this.#sim.chance.happens(0.1)) await this.#mesh.sleep(this.#sim.chance.between(0, 100))
+    for (let isOpen = true; isOpen; ) {
+      try {
+        for await (const { data } of subscription) {
+          if (!lives()) return
+          const { publisher, number } = data as Entry
+          const before = last.get(publisher) ?? -1
+          const details = { auditor: this.#node, publisher, number, before }
+          this.#sim.must(number > before, 'publications arrive in order, once per incarnation', details)
+          const settled = this.#settled.get(publisher) ?? -1
+          this.#sim.must(number > settled, 'an acknowledged and recorded publication is never redelivered', {
+            ...details,
+            settled
+          })
+          last.set(publisher, number)
+          if (held !== undefined) acknowledged.set(held.publisher, held.number)
+          held = { publisher, number }
+          const heard = this.#heard.get(publisher) ?? new Set()
+          this.#heard.set(publisher, heard.add(number))
+          if (this.#sim.chance.happens(0.1)) await this.#mesh.sleep(this.#sim.chance.between(0, 100))
+        }
+        isOpen = false
+      } catch (error) {
+        const { code, details } = error as MeshError
+        isOpen = details?.reason === 'unlogged' && this.#disksFail
+        if (lives() && !isOpen)
+          this.#sim.must(false, 'no gap is reported while the log retains everything', {
+            auditor: this.#node,
+            code,
+            error
+          })
       }
-    } catch (error) {
-      const { code } = error as MeshError
-      if (lives())
-        this.#sim.must(false, 'no gap is reported while the log retains everything', {
-          auditor: this.#node,
-          code,
-          error
-        })
     }
   }
 

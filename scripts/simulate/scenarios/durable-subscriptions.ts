@@ -17,12 +17,12 @@ export const durableSubscriptions: Scenario = {
     // With slow disks, a crash exposes publications that were delivered before they were synced.
     const disks = { syncLatency: [0.2, chance.pick([2, 50, 500])] as const }
     const mesh = await sim.mesh({ nodes, disks, ...sim.network(HEALTHY_LOSS) })
-    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(sim, mesh, i))
     const published: { entry: Entry; durable: boolean; watched: TrackedPromise<PublishResult> }[] = []
     const counts = new Map<number, number>()
     const all = Array.from({ length: nodes }, (_, i) => i)
     /** Sync failures are enabled only after a node has started. */
     const failing = chance.pick([0, 0, 0.3])
+    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(sim, mesh, i, failing > 0))
     const fail = (i: number, share: number): void => {
       mesh.disk(i).syncFailure = share
     }
