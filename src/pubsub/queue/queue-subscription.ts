@@ -345,8 +345,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     for (const loop of this.#running.keys()) this.#settle(loop, this.#redelivers ? 'interrupted' : 'done')
     const discarded = this.#worker.close()
     this.#drop(discarded.length, 'closed')
-    // A replay keeps its dead letter.
-    const lost = this.#redelivers ? discarded.filter(({ settled }) => settled === undefined) : []
+    // A replay keeps its dead letter, and a replicated publication stays in its log.
+    const lost = this.#redelivers ? discarded.filter(({ settled, ended }) => !settled && !ended) : []
     this.#flush()
     this.#ended = this.#c.closed()
     for (const task of lost) this.#c.abandoned(task)

@@ -319,8 +319,10 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /** A publisher sends copies of replicated publications for the sake of older nodes. */
-  #read(item: Item & Publication): Message | undefined {
+  #read(item: Item & Publication): Message | MeshError | undefined {
     const message = this.#messageFilter.read(item)
+    const failure = message === undefined ? this.#messageFilter.takeFailure() : undefined
+    if (failure !== undefined) return missingFor(item.publisher, failure, 1)
     if (message?.guarantee?.replicated !== true || item.feed === this.replicated) return message
     this.#stats.received--
     return undefined
@@ -329,13 +331,6 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #acknowledge(loop: Loop): void {
     const held = this.#release(loop)
     if (held !== undefined) this.#settle(held)
-  }
-
-  #read(publication: Publication): Message | MeshError | undefined {
-    const message = this.#messageFilter.read(publication)
-    if (message !== undefined) return message
-    const reason = this.#messageFilter.takeFailure()
-    return reason && missingFor(publication.publisher, reason, 1)
   }
 
   /** Takes the loop's lease. Returns undefined after close. */
