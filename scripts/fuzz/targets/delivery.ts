@@ -18,6 +18,8 @@ import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
 import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
+import * as listings from '../../../protocols/publish-subscribe/listing-codec.ts'
+import { decodeMissed, encodeMissed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
 import * as requestResponse from '../../../protocols/request-response/codec.ts'
 import { type Target, target, Unequal } from './target.ts'
@@ -368,6 +370,37 @@ export const delivery: readonly Target[] = [
     write: (reservation) => pack(reservation),
     values: [{ jobs: 3, age: 1.5 }]
   }),
+  target({
+    name: 'publish-subscribe missed',
+    read: decodeMissed,
+    write: encodeMissed,
+    values: [{ reason: 'stopped', messages: 2, reader: 0, queue: 'pool', publisher: 'p', topics: [['jobs', 7]] }]
+  }),
+  target({
+    name: 'subscriber listing',
+    read: listings.decodeListing,
+    write: (listing) => listings.sealListing(listings.encodeListing(listing), listing.signature),
+    seen: ({ blob: _blob, signed: _signed, ...listing }) => listing,
+    inputs: [
+      listings.sealListing(
+        listings.encodeListing({ peer: 'p', incarnation: 1, version: 2, expires: 3, addresses: ['/a'], patterns: ['>'] }),
+        bytes(1, 2)
+      )
+    ]
+  }),
+  target({
+    name: 'subscriber listing confirm',
+    read: listings.decodeListingId,
+    write: listings.encodeListingId,
+    values: [{ peer: 'p', incarnation: 1, version: 2 }]
+  }),
+  target({
+    name: 'subscriber listing summary',
+    read: listings.decodeListingSummary,
+    write: listings.encodeListingSummary,
+    values: [Array.from({ length: 64 }, (_, i) => i)]
+  }),
+  target({ name: 'subscriber listing meet', read: listings.decodeMeet, write: listings.encodeMeet, values: ['a.>'] }),
   target({
     name: 'publish-subscribe assign',
     read: queue.decodeAssignment,

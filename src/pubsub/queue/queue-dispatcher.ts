@@ -49,6 +49,8 @@ export interface QueueDispatcherComponents {
   readonly log: RecentPublications
   /** Whether a subscription that the peer created at that wall-clock time may have been ready before it got here. */
   learnsLate(peer: string, created: number): boolean
+  /** Whether a logged publication is a copy of one that groups read from the replicated log. */
+  isReplicated(bytes: Uint8Array): boolean
   /** Sends a notice to a peer or to this node's members. Returns false if it was not taken. */
   tell(peer: string, notice: Missed): boolean
   /** The peers with an open link. */
@@ -124,14 +126,14 @@ export class QueueDispatcher {
 
   /** The publications that a new member was owed before this node heard of it, and that no other member was given. */
   #missedBy(group: QueueGroup, peer: string, { queue, pattern, delivery, since }: QueueInterest): LogEntry[] {
-    const { self, learnsLate } = this.#c
+    const { self, learnsLate, isReplicated } = this.#c
     if (since === undefined || group.covers(pattern) || !learnsLate(peer, since)) return []
     const log = this.#c.log
     const { entries, evictedTopic } = log.recentSince(pattern, this.#servedThrough.get(queue) ?? log.began, since)
     if (evictedTopic !== undefined && delivery === 'at-least-once' && !group.wants(evictedTopic)) {
       this.lost({ queue, publisher: self, reason: 'retention', messages: 0, topics: [[evictedTopic, 0]] })
     }
-    return entries.filter(({ topic }) => matches(pattern, topic) && !group.wants(topic))
+    return entries.filter(({ topic, bytes }) => matches(pattern, topic) && !group.wants(topic) && !isReplicated(bytes))
   }
 
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
