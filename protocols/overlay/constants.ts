@@ -55,5 +55,8 @@ export const MAX_REFUTATION = 2 ** 31
  */
 export const NEW_RECORDS_PER_MEMBER = 2
 
+/** Rate limit on a peer's own records. A peer that a full view has declined repeats its record after each digest. */
+export const OWN_RECORDS = { burst: 64, perSecond: 8 } as const
+
 /** Domain separation prefix for record signatures. */
 export const RECORD_SIGNATURE_DOMAIN = 'phoenix-member-record:1:'

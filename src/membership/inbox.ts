@@ -1,8 +1,8 @@
 /** Verifies the signed records in incoming membership messages before the state machine sees them. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { KIND, NEW_RECORDS_PER_MEMBER } from '../../protocols/overlay/constants.ts'
-import type { Delta, OverlayMessage } from '../../protocols/overlay/messages.ts'
+import { KIND, NEW_RECORDS_PER_MEMBER, OWN_RECORDS } from '../../protocols/overlay/constants.ts'
+import type { Delta, OverlayMessage, SignedRecord } from '../../protocols/overlay/messages.ts'
 import { type Verify, verifySignedRecord } from '../../protocols/overlay/record.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
@@ -30,6 +30,7 @@ export class MembershipInbox {
 
   readonly #clock: Clock
   readonly #introduced: PeerQuota
+  readonly #ownRecords: PeerQuota
 
   /** `members` is the view's capacity. */
   constructor(
@@ -43,6 +44,7 @@ export class MembershipInbox {
     this.#clock = clock
     const burst = NEW_RECORDS_PER_MEMBER * members
     this.#introduced = new PeerQuota({ burst, perSecond: burst / 60 }, clock.monotonic())
+    this.#ownRecords = new PeerQuota(OWN_RECORDS, clock.monotonic())
     this.#verify = verify
     this.#take = take
   }
@@ -86,13 +88,15 @@ export class MembershipInbox {
 
   async #verifyAll(peer: string, delta: Delta): Promise<void> {
     const unverified = this.#unverified(delta)
-    if (!this.#introduced.take(peer, unverified.length, this.#clock.monotonic())) {
+    const now = this.#clock.monotonic()
+    const own = unverified.filter(({ record }) => record.peer === peer).length
+    if (!this.#ownRecords.take(peer, own, now) || !this.#introduced.take(peer, unverified.length - own, now)) {
       throw new MeshError('ERR_LIMIT', `Peer ${peer} exceeded the rate limit for introducing new members.`)
     }
     await Promise.all(unverified.map((record) => verifySignedRecord(record.blob, this.#verify)))
   }
 
-  #unverified(delta: Delta): { blob: Uint8Array }[] {
+  #unverified(delta: Delta): SignedRecord[] {
     return delta.items.flatMap(({ record }) =>
       record === undefined || this.#machine.holds(record.record) ? [] : [record]
     )

@@ -1,7 +1,5 @@
 /** Creates the components that all ways share. */
 
-import { FRAME, GAP_NOTICES_KEY } from '../../protocols/publish-subscribe/constants.ts'
-import { encodeMissed } from '../../protocols/publish-subscribe/missed-codec.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { Acknowledgements } from './common/acknowledgements.ts'
 import { CompactFrames } from './common/compact-frames.ts'
@@ -11,6 +9,7 @@ import { PublisherLinks } from './common/publisher-links.ts'
 import { emptyStats } from './common/stats.ts'
 import { ALLOW_ALL } from './common/topic-authorizer.ts'
 import type { PubSubComponents } from './common/types.ts'
+import { GapNotifier } from './interest/gap-notifier.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
 import { InterestView } from './interest/interest-view.ts'
 import { Rendezvous, type RendezvousComponents } from './interest/rendezvous.ts'
@@ -54,16 +53,14 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     writable: ports.linkWritable,
     dropped: (peer, reason) => incidents.undelivered(peer, reason)
   })
-  membership.set(GAP_NOTICES_KEY, true)
+  const notifier = new GapNotifier(membership, outbound)
   return {
     ...components,
     ...{ self, limits, admission, stats, coalescer, incidents, stopped, view, routes, publisher },
     announcer: new InterestAnnouncer(membership, clock, stopped),
     rendezvous,
     outbound,
-    tell: (peer, notice) =>
-      membership.member(peer)?.entries.has(GAP_NOTICES_KEY) === true &&
-      outbound.signal(peer, FRAME.missed, encodeMissed(notice)),
+    tell: (peer, notice) => notifier.tell(peer, notice),
     acknowledgements: new Acknowledgements(clock),
     compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission),

@@ -81,8 +81,12 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     // An unread at-most-once subscription withholds the link's credit.
     await open(mesh, 0, { overflow: 'reject', maxQueue: { messages: 2 } }, 'bulk')
     const shop = await mesh.nodes[1]!.agent('shop')
-    for (const _ of numbers(120)) shop.publish('bulk', new Uint8Array(60_000)).catch(() => {})
-    await mesh.advance(1_000)
+    await assert.rejects(
+      async () => {
+        for (;;) await shop.publish('bulk', new Uint8Array(60_000), { timeout: 500 })
+      },
+      { code: 'ERR_TIMEOUT' }
+    )
     await shop.publish('orders', 0)
     await mesh.advance(100)
     await mesh.nodes[1]!.stop({ drain: false })

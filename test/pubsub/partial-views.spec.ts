@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { SubscribeOptions } from '../../src/index.ts'
-import { createMesh, type Mesh, type SimulatedNodeOptions } from '../../src/testing/index.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { numbers } from '../kit/numbers.ts'
 import { readAll } from './loops.ts'
 
@@ -16,15 +16,15 @@ const KINDS: SubscribeOptions[] = [
 const MEMBERS = 2
 const NODES = 8
 
-async function crowdedMesh(options: SimulatedNodeOptions = {}): Promise<Mesh> {
-  const nodes = numbers(NODES).map(() => ({ limits: { members: MEMBERS }, ...options }))
+async function crowdedMesh(): Promise<Mesh> {
+  const nodes = numbers(NODES).map(() => ({ limits: { members: MEMBERS } }))
   const mesh = await createMesh({ nodes, disks: true, ready: false, latency: [1, 20] })
   await mesh.advance(5_000)
   return mesh
 }
 
 function knows(mesh: Mesh, node: number, other: number): boolean {
-  return mesh.nodes[node]!.peers().some(({ peerId }) => peerId.equals(mesh.nodes[other]!.peerId))
+  return mesh.nodes[node]!.peers().some(({ peerId }) => String(peerId) === String(mesh.nodes[other]!.peerId))
 }
 
 /** Two nodes of which neither has the other in its view. */
@@ -109,13 +109,12 @@ describe('subscriptions in a mesh that is larger than the view', () => {
   })
 
   it("get nothing that the publisher's access rules deny them", async () => {
-    const rules = [
-      { effect: 'deny', action: 'subscribe', to: 'secret' },
-      { effect: 'allow', action: '*' }
-    ] as const
     await using mesh = await crowdedMesh()
     const [publisher, subscriber] = strangers(mesh)
-    mesh.nodes[publisher]!.authorize({ default: 'allow', rules: [rules[0]] })
+    mesh.nodes[publisher]!.authority.use([
+      { effect: 'allow', action: '*' },
+      { effect: 'deny', action: 'subscribe', to: 'secret' }
+    ])
     const seen = await subscribe(mesh, subscriber, 'secret')
     await (await mesh.nodes[publisher]!.agent('shop')).publish('secret', 0)
     await mesh.advance(15_000)

@@ -16,9 +16,9 @@ import { operationId, parseOperations } from '../../../protocols/jobs/operations
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
+import * as listings from '../../../protocols/publish-subscribe/listing-codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
 import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
-import * as listings from '../../../protocols/publish-subscribe/listing-codec.ts'
 import { decodeMissed, encodeMissed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
 import * as requestResponse from '../../../protocols/request-response/codec.ts'
@@ -383,7 +383,14 @@ export const delivery: readonly Target[] = [
     seen: ({ blob: _blob, signed: _signed, ...listing }) => listing,
     inputs: [
       listings.sealListing(
-        listings.encodeListing({ peer: 'p', incarnation: 1, version: 2, expires: 3, addresses: ['/a'], patterns: ['>'] }),
+        listings.encodeListing({
+          peer: 'p',
+          incarnation: 1,
+          version: 2,
+          expires: 3,
+          addresses: ['/a'],
+          patterns: ['>']
+        }),
         bytes(1, 2)
       )
     ]

@@ -34,8 +34,9 @@ export class AntiEntropy {
     const wait = view.options.exchangeInterval
     for (const contact of view.contacts.values()) {
       if (contact.hungUp) continue
-      const isAwaited = !contact.exchanged || (view.pinned.has(contact.peer) && !view.known.has(contact.peer))
-      if (isAwaited && view.steady - contact.askedAt >= backoff(wait, contact.askedAgain)) {
+      const isAwaited = view.pinned.has(contact.peer) && !view.known.has(contact.peer)
+      if (isAwaited && contact.exchanged && view.steady - contact.askedAt >= wait) askFor(view, contact, false)
+      if (!contact.exchanged && view.steady - contact.askedAt >= backoff(wait, contact.askedAgain)) {
         // Back off: each digest lists every member, and would add load to a peer that is already slow.
         contact.askedAgain = Math.min(contact.askedAgain + 1, MAX_DOUBLINGS)
         askFor(view, contact, true)

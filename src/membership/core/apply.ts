@@ -44,7 +44,9 @@ function memberFor(view: MembershipView, item: DeltaItem, from: string): MemberE
   }
   const { incarnation, refutation } = item
   const member = view.admit(item.record, { incarnation, refutation, state: 'alive' })
-  if (member !== undefined) view.queueUpdate(member.peer, { from, record: true })
+  // A member that was admitted for its pin is no news to the others.
+  const isNews = known !== undefined || !view.pinned.has(item.peer)
+  if (member !== undefined && isNews) view.queueUpdate(member.peer, { from, record: true })
   return member
 }
 

@@ -34,9 +34,12 @@ export function answer(view: MembershipView, digest: Digest): Delta[] {
 function* lacking(view: MembershipView, digest: Digest, theirs: ReadonlyMap<string, DigestItem>): Generator<Part> {
   const own = compare(view.own, theirs.get(view.own.peer), digest, true)
   if (own !== undefined) yield own
+  // Pinned members can enlarge the view, but the peer's rate limit allows for one view of the ordinary size.
+  let introductions = view.options.maxMembers
   for (const member of view.known.values()) {
-    const part = compare(member, theirs.get(member.peer), digest, false)
-    if (part !== undefined) yield part
+    const item = theirs.get(member.peer)
+    const part = compare(member, item, digest, false)
+    if (part !== undefined && (item !== undefined || introductions-- > 0)) yield part
   }
 }
 

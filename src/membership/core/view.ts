@@ -63,8 +63,9 @@ export class MembershipView {
     this.random = random
   }
 
+  /** Whether peers should offer no further members. */
   get closed(): boolean {
-    return this.live >= this.#capacity()
+    return this.live >= this.options.maxMembers
   }
 
   /** The limit on live members, if `joining` were one of them. */
@@ -72,6 +73,10 @@ export class MembershipView {
     let pinned = 0
     for (const peer of this.pinned) if (peer === joining || this.known.get(peer)?.isLive) pinned++
     return this.options.maxMembers + Math.min(pinned, MAX_PINNED)
+  }
+
+  #hasRoomFor(peer: string): boolean {
+    return this.pinned.has(peer) ? this.live < this.#capacity(peer) : !this.closed
   }
 
   /** Makes the peer an ordinary member, and evicts a member if the view is then over its limit. */
@@ -127,7 +132,7 @@ export class MembershipView {
   /** Adds a member. A full view admits it only by evicting a more distant one. */
   admit(signed: SignedRecord, claim: Claim): MemberEntry | undefined {
     const { peer } = signed.record
-    if (this.live >= this.#capacity(peer)) {
+    if (!this.#hasRoomFor(peer)) {
       const weakest = this.#weakest()
       if (weakest === undefined || this.#closeness(peer, signed) <= this.#closeness(weakest.peer, weakest.signed))
         return
@@ -154,7 +159,7 @@ export class MembershipView {
 
   /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
   revive(member: MemberEntry): boolean {
-    if (this.live >= this.#capacity(member.peer)) {
+    if (!this.#hasRoomFor(member.peer)) {
       this.known.delete(member.peer)
       return false
     }
@@ -196,7 +201,7 @@ export class MembershipView {
 
   #count(): void {
     this.live++
-    this.partial ||= this.live >= this.options.maxMembers
+    this.partial ||= this.closed
   }
 
   #weakest(): MemberEntry | undefined {

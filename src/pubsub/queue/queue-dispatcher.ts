@@ -139,6 +139,7 @@ export class QueueDispatcher {
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
   lost(notice: Omit<Missed, 'reader'>): void {
     this.#losses.add(notice, this.#c.clock.monotonic())
+    this.#checkedLosses = -1
     const group = this.#groups.get(notice.queue)
     if (group !== undefined) this.#touch(group)
   }
