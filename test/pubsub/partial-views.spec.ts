@@ -112,8 +112,8 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     await using mesh = await crowdedMesh()
     const [publisher, subscriber] = strangers(mesh)
     mesh.nodes[publisher]!.authority.use([
-      { effect: 'allow', action: '*' },
-      { effect: 'deny', action: 'subscribe', to: 'secret' }
+      { effect: 'allow', action: '*', from: '*', to: '>' },
+      { effect: 'deny', action: 'subscribe', from: '*', to: 'secret' }
     ])
     const seen = await subscribe(mesh, subscriber, 'secret')
     await (await mesh.nodes[publisher]!.agent('shop')).publish('secret', 0)
