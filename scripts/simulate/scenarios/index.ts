@@ -33,6 +33,7 @@ import { queueGroups } from './queue-groups.ts'
 import { raft } from './raft/raft.ts'
 import { rateLimits } from './rate-limits.ts'
 import { replicatedJobs } from './replicated-jobs/replicated-jobs.ts'
+import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { revocations } from './revocations.ts'
 import { topicViews } from './topic-views/topic-views.ts'
@@ -78,7 +79,8 @@ const claims: readonly Scenario[] = [
   controlPlane,
   lateDisks,
   voterDisks,
-  replicatedJobs
+  replicatedJobs,
+  replicatedTopics
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]

@@ -2,7 +2,7 @@
 
 import { glob, open, readFile, rm, truncate } from 'node:fs/promises'
 import { join, relative } from 'node:path'
-import type { Files } from '../../simulate/scenarios/replicated-jobs/cluster.ts'
+import type { Files } from '../../simulate/scenarios/paged-groups/hosts.ts'
 
 /** A running node may delete or replace a file at any time. */
 function ignoreMissing(error: NodeJS.ErrnoException): undefined {

@@ -9,7 +9,7 @@ import type { JobPlan } from '../../simulate/scenarios/replicated-jobs/plan.ts'
 import { startBrokenWorker, Worker } from '../../simulate/scenarios/replicated-jobs/worker.ts'
 import { SeededRandom } from '../../simulate/seeded-random.ts'
 
-export { changeVoters, statusOf } from '../../simulate/scenarios/replicated-jobs/member.ts'
+export { changeVoters, statusOf } from '../../simulate/scenarios/paged-groups/member.ts'
 
 const CALL_TIMEOUT_MS = 5_000
 

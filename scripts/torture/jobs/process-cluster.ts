@@ -4,17 +4,16 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { JOBS_GROUP } from '../../../protocols/replicated-jobs/constants.ts'
 import type { NodeOptions } from '../../../src/index.ts'
 import { repairData } from '../../../src/node/data-folder.ts'
 import { HostProcess } from '../../../test/kit/host-process.ts'
+import { type Files, MEMBERS, type MemberStatus } from '../../simulate/scenarios/paged-groups/hosts.ts'
 import {
   type Cluster,
   DISKLESS_WORKER,
-  type Files,
   HOSTS,
   hasDisk,
-  MEMBERS,
-  type MemberStatus,
   SUBMITTER,
   WORKER
 } from '../../simulate/scenarios/replicated-jobs/cluster.ts'
@@ -99,7 +98,7 @@ export class ProcessCluster implements Cluster, AsyncDisposable {
 
   async status(member: number): Promise<MemberStatus | undefined> {
     const host = this.#hosts.get(member)
-    return host === undefined || host.exited || this.#paused.has(member) ? undefined : host.call('statusOf')
+    return host === undefined || host.exited || this.#paused.has(member) ? undefined : host.call('statusOf', JOBS_GROUP)
   }
 
   async crash(...hosts: number[]): Promise<void> {

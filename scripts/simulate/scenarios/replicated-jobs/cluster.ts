@@ -1,11 +1,9 @@
 /** The hosts of a run and the actions on them. The simulation and the torture test each implement this. */
 
-import type { SeededRandom } from '../../seeded-random.ts'
+import { type Hosts, MEMBERS } from '../paged-groups/hosts.ts'
 import type { HistoryEntry } from './history.ts'
 import type { JobPlan } from './plan.ts'
 
-/** Three of these are voters at a time. The fourth runs only to replace one. */
-export const MEMBERS = [0, 1, 2, 3] as const
 export const WORKER = 4
 /** These two have no disk, so each restart is a new node. The submitter also hosts the broken worker. */
 export const DISKLESS_WORKER = 5
@@ -16,52 +14,8 @@ export function hasDisk(host: number): boolean {
   return host <= WORKER
 }
 
-/** The files of a host's store and its marks. They may be changed while the host runs. */
-export interface Files {
-  read(): Promise<ReadonlyMap<string, Uint8Array>>
-  flipBit(path: string, offset: number, bit: number): Promise<void>
-  truncate(path: string, size: number): Promise<void>
-  /** Leaves only the host's identity. */
-  erase(): Promise<void>
-}
-
-/** A member's view of the jobs group. */
-export interface MemberStatus {
-  /** The term in which it leads, if it believes so. */
-  readonly leads: number | undefined
-  readonly voters: readonly string[]
-  /** Whether it votes in both groups and has every page. */
-  readonly isHealthy: boolean
-  /** Whether a group is out of service because of damaged data. */
-  readonly isCorrupt: boolean
-}
-
-export interface Cluster {
-  readonly chance: SeededRandom
-  note(text: string): void
-  wait(ms: number): Promise<void>
-  /** Throws a `Violation` that names `invariant` if the condition does not come to hold. */
-  until(invariant: string, holds: () => Promise<boolean>): Promise<void>
+export interface Cluster extends Hosts {
   history(): readonly HistoryEntry[]
-
-  peerOf(host: number): string
-  /** Undefined if the host is down or paused. */
-  status(member: number): Promise<MemberStatus | undefined>
-  /** A power loss: unsynced writes are lost. */
-  crash(...hosts: number[]): Promise<void>
-  /** Rejects with `ERR_CORRUPT` if the node refuses its folder. */
-  start(host: number): Promise<void>
-  /** Does what `phoenix data repair` does. */
-  repair(host: number): Promise<void>
-  files(host: number): Files
-  pause(host: number): void
-  /** Drops the traffic from one host to another. */
-  block(from: number, to: number): Promise<void>
-  /** Ends all pauses and partitions. */
-  heal(): Promise<void>
-  /** Asks a member to change the control plane's voters, and does not wait for the outcome. */
-  changeVoters(member: number, voters: readonly number[]): void
-
   /** Makes the submitter start or stop its random calls. */
   setLoad(on: boolean): Promise<void>
   /** Resolves with whether the job is known to be accepted. */

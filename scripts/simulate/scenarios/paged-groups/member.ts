@@ -1,19 +1,18 @@
 /** What an operator sees and does on a member of the control plane. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
-import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import { COMPANIONS } from '../../../../src/consensus/control-plane/names.ts'
 import type { ConsensusStatus, Node } from '../../../../src/index.ts'
-import type { MemberStatus } from './cluster.ts'
+import type { MemberStatus } from './hosts.ts'
 
 const CHANGE_TIMEOUT_MS = 10_000
 
-/** Undefined until the node has opened the control plane and its companion groups. */
-export function statusOf(node: Node): MemberStatus | undefined {
+/** Undefined until the node has opened the control plane and its companion groups. `name` selects one of these. */
+export function statusOf(node: Node, name: string): MemberStatus | undefined {
   const control = node.consensusGroups()[0]?.status()
   const { groups } = node.controlPlane()
   if (control === undefined || groups.length < COMPANIONS.length) return undefined
-  const { role, term, voters } = groups.find(({ group }) => group === JOBS_GROUP)!
+  const { role, term, voters } = groups.find(({ group }) => group === name)!
   return {
     leads: role === 'leader' ? term : undefined,
     voters,

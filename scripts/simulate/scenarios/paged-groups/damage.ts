@@ -1,13 +1,13 @@
 /** Damages the files of a voter. The store's log files hold Raft logs, snapshots and pages. */
 
 import type { SeededRandom } from '../../seeded-random.ts'
-import type { Files } from './cluster.ts'
+import type { Files } from './hosts.ts'
 
 const LOG_FILE = /^(store\/)?\d+\.log$/
-/** Begins the padding of a job's data or result. */
-const PADDING = / of job-\d+>/g
+/** Part of the padding of a job's data or result, or of a publication. */
+const PADDING = / of (?:job|publication)-\d+>/g
 
-/** Flips up to three bits, and describes them. Half of them hit a job's data or result, in the log or in a page. */
+/** Flips up to three bits, and describes them. Half of them hit a payload, in the log or in a page. */
 export async function flipBits(chance: SeededRandom, files: Files): Promise<string> {
   const flipped: string[] = []
   for (let count = 1 + chance.below(3); count > 0; count--) {

@@ -1,0 +1,118 @@
+/** The guarantees of replicated topics, checked against a recorded history. */
+
+import { matches } from '../../../../src/base/core/topic-pattern.ts'
+import { Violation } from '../../violation.ts'
+import type { History, Reading, Stored } from './history.ts'
+
+/** A member of a queue group may get its own message back after each of its lapsed leases. */
+const MAX_RUNS_BY_ONE = 3
+
+function must(holds: boolean, invariant: string, details: Record<string, unknown>): void {
+  if (!holds) throw new Violation(invariant, details)
+}
+
+/** Throws a `Violation`. It holds at any time. */
+export function checkHistory(history: History): void {
+  const [problem] = history.problems
+  if (problem !== undefined) throw new Violation(...problem)
+  const byId = new Map(history.log.map((stored) => [stored.id, stored]))
+  checkLog(history, byId)
+  for (const reading of history.readings) {
+    const got = reading.deliveries.map(({ id }) => byId.get(id)!)
+    const { position, pattern } = reading
+    const isWanted = (one: Stored | undefined): boolean => one !== undefined && matches(pattern, one.topic)
+    must(got.every(isWanted), 'a subscription gets only stored publications of its topics', { position, got })
+    if (!isAcknowledged(reading))
+      must(new Set(got).size === got.length, 'an at-most-once subscription gets nothing twice', { position, got })
+    else if (reading.options.queue === undefined) checkOrder(history, reading, got)
+    checkGaps(history, reading, got)
+  }
+  for (const readings of positionsOf(history)) checkRepeats(readings)
+}
+
+function isAcknowledged({ options }: Reading): boolean {
+  return Object.keys(options).length > 0
+}
+
+function positionsOf({ readings }: History): Reading[][] {
+  return [...Map.groupBy(readings.filter(isAcknowledged), ({ position }) => position).values()]
+}
+
+function checkLog({ log, publications }: History, byId: ReadonlyMap<number, Stored>): void {
+  for (const stored of log) must(byId.get(stored.id) === stored, 'a publication is stored once', { stored })
+  const latest = new Map<string, number>()
+  for (const publication of publications) {
+    const { id, topic, publisher, attempts, accepted, isRefused } = publication
+    const stored = byId.get(id)
+    const details = { publication, stored }
+    const isThere = (sequence: number): boolean => sequence === stored?.sequence && topic === stored.topic
+    must(accepted.every(isThere), 'an accepted publication is stored under its sequence number', details)
+    if (stored === undefined || attempts > 1) continue
+    must(!isRefused, 'a publication that is reported as not stored is not stored', details)
+    must(stored.sequence > (latest.get(publisher) ?? 0), "the log keeps each publisher's order", details)
+    latest.set(publisher, stored.sequence)
+  }
+}
+
+/** One subscription follows the log, and skips only evicted publications, after a gap. */
+function checkOrder({ log }: History, { position, pattern, deliveries, gaps }: Reading, got: readonly Stored[]): void {
+  for (const [index, stored] of got.entries()) {
+    const { sequence = stored.sequence, at } = deliveries[index]!
+    const previous = got[index - 1]
+    const details = { position, stored, previous }
+    must(sequence === stored.sequence, 'all readers agree on sequence numbers', { ...details, sequence })
+    if (previous === undefined) continue
+    must(previous.sequence < sequence, 'a subscription follows the order of the log', details)
+    const skipped = log.slice(previous.sequence, sequence - 1).filter(({ topic }) => matches(pattern, topic))
+    const isReported = gaps.some((gap) => gap.index === index) && skipped.every(({ evictedAt }) => evictedAt <= at)
+    must(skipped.length === 0 || isReported, 'a subscription skips nothing silently', { ...details, skipped })
+  }
+}
+
+function checkGaps({ log }: History, { position, pattern, options, gaps }: Reading, got: readonly Stored[]): void {
+  for (const { at, index } of gaps) {
+    const after = options.queue === undefined ? (got[index - 1]?.sequence ?? 0) : 0
+    const isReal = log.slice(after).some(({ topic, evictedAt }) => evictedAt <= at && matches(pattern, topic))
+    must(isReal, 'a gap follows an eviction of one of its topics', { position, pattern, at, after })
+  }
+}
+
+/** Graceful stops and changes of leader repeat nothing. */
+function checkRepeats(readings: readonly Reading[]): void {
+  const all = readings.flatMap((reading) => reading.deliveries.map((delivery) => ({ reading, delivery })))
+  const sorted = all.toSorted((a, b) => a.delivery.at - b.delivery.at)
+  for (const [id, runs] of Map.groupBy(sorted, ({ delivery }) => delivery.id)) {
+    const details = { id, position: runs[0]!.reading.position, runs: runs.map((run) => run.reading.process.name) }
+    for (const { reading, delivery } of runs.slice(0, -1)) {
+      // A stop does not wait for the current message of a subscription on disk.
+      const isInterrupted = reading.options.durable === true && delivery === reading.deliveries.at(-1)
+      must(reading.process.isTroubled || isInterrupted, 'only the work of a troubled process is repeated', details)
+      const own = runs.filter((run) => run.reading === reading)
+      must(own.length <= MAX_RUNS_BY_ONE, 'repeats are bounded', details)
+    }
+  }
+}
+
+/** Returns a publication that an open subscription, or its position, has neither finished nor been told about. */
+export function findOwed(history: History): Record<string, unknown> | undefined {
+  for (const readings of positionsOf(history)) {
+    if (!readings.some(({ isOpen }) => isOpen)) continue
+    const { position, pattern, options } = readings[0]!
+    const readyAt = Math.min(...readings.map((reading) => reading.readyAt))
+    const deliveries = readings.flatMap((reading) => reading.deliveries)
+    const finished = new Set(deliveries.filter(({ finishedAt }) => Number.isFinite(finishedAt)).map(({ id }) => id))
+    const toldAt = Math.max(...readings.flatMap(({ gaps }) => gaps.map(({ at }) => at)))
+    const isOwed = ({ id, topic, evictedAt }: Stored): boolean =>
+      matches(pattern, topic) &&
+      (options.from === 'start' ? evictedAt > readyAt : history.publications[id]!.at > readyAt)
+    const stored = history.log.find((one) => isOwed(one) && !finished.has(one.id) && one.evictedAt > toldAt)
+    if (stored !== undefined) return { position, pattern, options, readyAt, stored }
+  }
+  return undefined
+}
+
+/** Throws a `Violation`. It holds once the faults have ended and the readers have caught up. */
+export function checkNothingOwed(history: History): void {
+  const owed = findOwed(history)
+  if (owed !== undefined) throw new Violation('a subscription gets every publication or a gap', owed)
+}
