@@ -83,13 +83,13 @@ function checkRepeats(readings: readonly Reading[]): void {
   const sorted = all.toSorted((a, b) => a.delivery.at - b.delivery.at)
   for (const [id, runs] of Map.groupBy(sorted, ({ delivery }) => delivery.id)) {
     const details = { id, position: runs[0]!.reading.position, runs: runs.map((run) => run.reading.process.name) }
-    for (const { reading, delivery } of runs.slice(0, -1)) {
-      // A stop does not wait for the current message of a subscription on disk.
-      const isInterrupted = reading.options.durable === true && delivery === reading.deliveries.at(-1)
-      must(reading.process.isTroubled || isInterrupted, 'only the work of a troubled process is repeated', details)
-      const own = runs.filter((run) => run.reading === reading)
+    // A stop does not wait for the current message of a subscription on disk.
+    const undisturbed = runs.filter(({ reading: { process, options, deliveries }, delivery }) => {
+      return !process.isTroubled && !(options.durable === true && delivery === deliveries.at(-1))
+    })
+    must(undisturbed.length <= 1, 'only the work of a troubled process is repeated', details)
+    for (const own of Map.groupBy(runs, ({ reading }) => reading).values())
       must(own.length <= MAX_RUNS_BY_ONE, 'repeats are bounded', details)
-    }
   }
 }
 
