@@ -33,6 +33,7 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
     pull: {
       ...QUEUE_MEMBER,
       after: optional(isCount),
+      run: optional(isCount),
       durable: isFlag,
       acknowledges: isFlag,
       session: isCount,
@@ -105,8 +106,8 @@ export function decodeEntries(body: Uint8Array): EntryChange[] {
   return changes
 }
 
-export function encodeMemberReport({ session, reports, held, done }: MemberReport): Uint8Array {
-  const out = new ByteWriter().number(session)
+export function encodeMemberReport({ session, seenGap, reports, held, done }: MemberReport): Uint8Array {
+  const out = new ByteWriter().number(session).number(seenGap)
   writeList(out, reports, (report) => out.bytes(report))
   for (const list of [held, done]) writeList(out, list, ({ after, run }) => out.number(after).number(run))
   return out.view()
@@ -118,6 +119,7 @@ export function decodeMemberReport(body: Uint8Array): MemberReport {
   const cursors = (): Cursor[] => readList(input, () => readCursor(input), MAX_ITEMS)
   const report = {
     session: input.number(),
+    seenGap: input.number(),
     reports: readList(input, () => input.bytes(input.left), MAX_ITEMS),
     held: cursors(),
     done: cursors()

@@ -47,6 +47,8 @@ function writeSection(out: ByteWriter, section: Section): void {
     case 'progress':
       out.number(section.read)
       for (const list of [section.opened, section.closed]) writeList(out, list, (one) => out.number(section.read - one))
+      writeList(out, section.early, (one) => out.number(one))
+      out.number(section.missed)
   }
 }
 
@@ -97,7 +99,8 @@ function readSection(input: ByteReader): Section {
     case 'progress': {
       const [consumer, read] = [text(), input.number()]
       const sequences = (): number[] => readList(input, () => read - input.number(read))
-      return { kind, consumer, read, opened: sequences(), closed: sequences() }
+      const [opened, closed, early] = [sequences(), sequences(), readList(input, () => input.number())]
+      return { kind, consumer, read, opened, closed, early, missed: input.number() }
     }
   }
 }

@@ -42,10 +42,11 @@ export type Call =
   | ({ readonly op: 'hold'; readonly generation?: number | undefined } & MemberCall)
   /** The body lists `EntryChange`s. */
   | ({ readonly op: 'save' } & MemberCall)
-  /** Joins a queue group and waits for assignments. `after` is where a new group starts, by default the end. */
+  /** Joins a queue group and waits for assignments. A new group starts at the cursor, or at the end without one. */
   | ({
       readonly op: 'pull'
       readonly after?: number | undefined
+      readonly run?: number | undefined
       readonly durable: boolean
       readonly acknowledges: boolean
       /** The `session` and `serial` of the last reply. */
@@ -108,11 +109,13 @@ export interface PulledAssignment {
   readonly publications: Uint8Array
 }
 
-/** `session` changes with each dispatcher of the queue group. `serial` numbers its replies to this member. */
-export interface PullReply {
+/**
+ * `session` changes with each dispatcher of the queue group. `serial` numbers its replies to this member. The group has
+ * finished every publication up to the cursor.
+ */
+export interface PullReply extends Cursor {
   readonly session: number
   readonly serial: number
-  readonly run: number
   readonly assignments: readonly PulledAssignment[]
   readonly gap?: Gap | undefined
 }
@@ -120,6 +123,8 @@ export interface PullReply {
 export interface MemberReport {
   /** The session that the member knows. */
   readonly session: number
+  /** The `serial` of this session's last reply whose gap the application has seen, or 0. */
+  readonly seenGap: number
   /** Encoded reports of publish-subscribe, in order. */
   readonly reports: readonly Uint8Array[]
   /** The publications of earlier sessions that the member still has. `after` is the sequence number. */
@@ -191,6 +196,10 @@ export type Section =
       readonly read: number
       readonly opened: readonly number[]
       readonly closed: readonly number[]
+      /** Finished publications above `read`. */
+      readonly early: readonly number[]
+      /** The evicted publications that no member's application has been told about. */
+      readonly missed: number
     }
 
 /** `age` is in ms. */

@@ -45,6 +45,9 @@ export class QueueFeed {
   #unsent: QueueReport[] = []
   #session = 0
   #serial = 0
+  #seenGap = 0
+  /** Where the group starts if the leader does not have it. */
+  #start: Cursor | undefined
   #isDue = false
   #reporting: Promise<void> | undefined
   #hasCalled: boolean
@@ -75,28 +78,36 @@ export class QueueFeed {
   }
 
   async #join(): Promise<void> {
-    const start = await locateFrom(this.#c.from, (call) => this.#call(call, 0))
-    await this.#pull(start?.after)
+    this.#start = await locateFrom(this.#c.from, (call) => this.#call(call, 0))
+    await this.#pull()
   }
 
   async #follow(): Promise<void> {
-    while (!this.#c.subscription.signal.aborted) await this.#pull(undefined)
+    while (!this.#c.subscription.signal.aborted) await this.#pull()
   }
 
-  async #pull(after: number | undefined): Promise<void> {
+  async #pull(): Promise<void> {
     const { subscription, caller, durable } = this.#c
-    const known = { session: this.#session, serial: this.#serial }
-    const call = { op: 'pull', ...caller, after, durable, acknowledges: subscription.throwsOnGap, ...known } as const
-    const { session, serial, run, assignments, gap } = await this.#call<PullReply>(call, POLL_MS)
+    const known = { session: this.#session, serial: this.#serial, after: this.#start?.after, run: this.#start?.run }
+    const call = { op: 'pull', ...caller, durable, acknowledges: subscription.throwsOnGap, ...known } as const
+    const { session, serial, after, run, assignments, gap } = await this.#call<PullReply>(call, POLL_MS)
     if (subscription.signal.aborted) return
     this.#hasCalled = true
     this.#serial = serial
+    this.#start = subscription.throwsOnGap ? { after, run } : undefined
     if (session !== this.#session) {
       this.#session = session
       this.#unsent = []
+      this.#seenGap = 0
       this.#schedule()
     }
-    if (gap !== undefined) subscription.gapOrdered(() => replicatedGapError(gap))
+    if (gap !== undefined) {
+      subscription.gapOrdered(() => {
+        if (session === this.#session) this.#seenGap = serial
+        this.#schedule()
+        return replicatedGapError(gap)
+      })
+    }
     for (const { round, mode, tags, publications } of assignments) {
       const messages = decodePublications(publications).map(({ sequence, publisher, topic, bytes }, i) => {
         const received = { after: sequence, run, session }
@@ -151,7 +162,7 @@ export class QueueFeed {
           .take(MAX_ITEMS)
       ]
       this.#isDue = this.#unsent.length > 0 || this.#done.size > done.length
-      const body = encodeMemberReport({ session, reports, held, done })
+      const body = encodeMemberReport({ session, seenGap: this.#seenGap, reports, held, done })
       await client.insist({ op: 'report', ...caller }, { body, signal }).catch(() => this.#reports.abort())
       for (const received of done) {
         this.#done.delete(received)

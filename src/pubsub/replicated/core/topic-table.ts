@@ -24,7 +24,12 @@ export interface Consumer {
   readonly start: number
   /** It has finished every publication up to `read`, except those in `open`. */
   read: number
+  /** In ascending order. */
   readonly open: Set<number>
+  /** Publications above `read` that members have finished for an earlier leader. */
+  readonly early: Set<number>
+  /** The evicted publications that no member's application has been told about. */
+  missed: number
 }
 
 /** The estimated memory of an entry beyond its bytes. */
@@ -37,6 +42,21 @@ export function consumerKey({ agent, name, pattern, queue }: ConsumerName): stri
 
 export function entrySize(key: string, value: Uint8Array | undefined): number {
   return value === undefined ? 0 : key.length + value.length + ENTRY_OVERHEAD
+}
+
+/** The sequence number up to which a queue group has finished every publication. */
+export function finishedOf({ read, open }: Consumer): number {
+  return (open.values().next().value ?? read + 1) - 1
+}
+
+function advance(consumer: Consumer, progress: Extract<Section, { kind: 'progress' }>): void {
+  const { open, early } = consumer
+  consumer.read = progress.read
+  consumer.missed = progress.missed
+  for (const sequence of progress.opened) open.add(sequence)
+  for (const sequence of progress.closed) open.delete(sequence)
+  for (const sequence of progress.early) early.add(sequence)
+  for (const sequence of early) if (sequence <= progress.read) early.delete(sequence)
 }
 
 /** It depends only on the commands. The leader checks limits and permissions before it proposes them. */
@@ -66,11 +86,8 @@ export class TopicTable {
     if (consumer === false) return
     if (section.kind === 'save') {
       if (consumer.members.has(section.member)) this.save(consumer, section.changes)
-    } else if (section.kind === 'progress') {
-      consumer.read = section.read
-      for (const sequence of section.opened) consumer.open.add(sequence)
-      for (const sequence of section.closed) consumer.open.delete(sequence)
-    } else this.#changeMembers(consumer, section, index)
+    } else if (section.kind === 'progress') advance(consumer, section)
+    else this.#changeMembers(consumer, section, index)
   }
 
   #create({ consumer: key, name, pattern, queue, durable, after }: Extract<Section, { kind: 'attach' }>): Consumer {
@@ -78,8 +95,9 @@ export class TopicTable {
     return this.addConsumer({ key, name, pattern, queue, durable, start, read: start, generation: 0, changedAt: 0 })
   }
 
-  addConsumer(fields: Omit<Consumer, 'members' | 'entries' | 'entryBytes' | 'open'>): Consumer {
-    const consumer: Consumer = { ...fields, members: new Set(), entries: new Map(), entryBytes: 0, open: new Set() }
+  addConsumer(fields: Omit<Consumer, 'members' | 'entries' | 'entryBytes' | 'open' | 'early' | 'missed'>): Consumer {
+    const sets = { members: new Set<string>(), open: new Set<number>(), early: new Set<number>() }
+    const consumer: Consumer = { ...fields, ...sets, entries: new Map(), entryBytes: 0, missed: 0 }
     this.consumers.set(consumer.key, consumer)
     this.revision++
     return consumer

@@ -9,7 +9,7 @@ import {
   MAX_TOTAL_ENTRY_BYTES,
   POLL_MS
 } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Call, HoldReply, MemberCall, PullReply } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Call, Gap, HoldReply, MemberCall, PullReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedSet } from '../../../base/core/bounded-map.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-group.ts'
@@ -174,16 +174,32 @@ export class Consumers {
     const caller = this.#identify(peer, call)
     const { key, member } = caller
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
+    const { after, gap } = await this.#startOf(key, call)
     if (!this.#isAttached(caller) || this.#changing.has(key)) {
       await this.#change(key, async () => {
-        if (!this.#isAttached(caller)) await this.#attach(caller, call, call.durable, call.after)
+        if (!this.#isAttached(caller)) await this.#attach(caller, call, call.durable, after)
         this.#leases.renew(member, isWanted)
       })
     }
     const consumer = this.#consumers.get(key)
     if (!consumer?.members.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     this.#leases.renew(member, isWanted)
-    return this.#queueOf(consumer).pull(peer, call)
+    const reply = await this.#queueOf(consumer).pull(peer, call)
+    return gap === undefined ? reply : { ...reply, gap }
+  }
+
+  /** Where the group starts if it is new. There is a gap if the member's cursor belongs to a log that was replaced. */
+  async #startOf(
+    key: string,
+    { after, run = 0, session }: CallOf<'pull'>
+  ): Promise<{ after?: number; gap?: Gap | undefined }> {
+    const { state, confirm } = this.#term
+    const { log } = state.table
+    if (after === undefined || (session === 0 && this.#consumers.has(key))) return {}
+    if (log.continues({ after, run })) return { after }
+    // A leader that has been replaced does not know the later runs.
+    await confirm()
+    return log.resume({ after, run }, () => false)
   }
 
   /** Resolves once the finished publications are committed. */
@@ -226,7 +242,10 @@ export class Consumers {
 
   /** A subscription's holder stays attached after its lease, so that it can continue if no other has come. */
   tick(): void {
-    for (const queue of this.#queues.values()) queue.tick()
+    for (const [key, queue] of this.#queues) {
+      if (queue.isAbandoned) this.#closeQueue(key)
+      else queue.tick()
+    }
     this.#held.wake((key) => this.#isFree(key))
     for (const consumer of this.#consumers.values()) {
       const { key, queue, members } = consumer
@@ -237,11 +256,9 @@ export class Consumers {
     }
   }
 
-  /** The dispatcher outlasts its members for a while, because it knows which publications they crashed on. */
   #expire(consumer: Consumer): void {
     const { clock, limits, emit } = this.#term
     const { key, queue, durable, changedAt } = consumer
-    if (this.#queues.get(key)?.isAbandoned) this.#closeQueue(key)
     if (durable || clock.now() - changedAt < limits.queue.retention) return
     const messages = this.#backlogOf(consumer)
     this.#change(key, async () => {
@@ -273,7 +290,7 @@ export class Consumers {
   #backlogOf(consumer: Consumer): number {
     const counter = this.#unread.get(consumer) ?? new UnreadCounter(this.#term.state.table.log, consumer)
     this.#unread.set(consumer, counter)
-    return counter.count() + consumer.open.size
+    return Math.max(0, counter.count() - consumer.early.size) + consumer.open.size
   }
 
   stop(): void {

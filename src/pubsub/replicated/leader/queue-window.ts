@@ -1,23 +1,24 @@
 /** Reads a queue group's publications from the log, and commits which of them are finished. */
 
-import type { Gap, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import type { StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
 import { type Selector, selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Term } from './types.ts'
 
 const READ = { messages: 1_024, bytes: 2 ** 20 }
 /** Bounds the reports of publications that have not been read again yet. */
-const MAX_EARLY = 65_536
+const MAX_EARLY = 8_192
 
 export interface WindowRead {
   readonly publications: readonly StoredPublication[]
-  readonly gap: Gap | undefined
+  /** By how much `missed` has grown. */
+  readonly evicted: number
 }
 
 /**
  * It begins with the publications that an earlier dispatcher left unfinished.
  *
- * Invariant: after the next `commit`, the consumer's `open` equals `#unfinished`, and its `read` equals `#read`.
+ * Invariant: after the next `commit`, the consumer's `read`, `open`, `early` and `missed` equal the fields here.
  */
 export class QueueWindow {
   readonly #term: Term
@@ -27,22 +28,36 @@ export class QueueWindow {
   /** The unfinished publications that must be read again, the oldest last. */
   readonly #reread: number[]
   /** Publications above `#read` that members have finished for an earlier dispatcher. */
-  readonly #early = new Set<number>()
+  readonly #early: Set<number>
   readonly #opened = new Set<number>()
   #closed: number[] = []
+  #newlyEarly: number[] = []
+  #missed: number
   #read: number
   #committedRead: number
   #committed: Promise<unknown> = Promise.resolve()
-  /** Whether a publication has been finished since the last commit. */
+  /** Whether a publication has been finished, or a gap found or reported, since the last commit. */
   hasProgress = false
 
-  constructor(term: Term, { key, pattern, queue, read, open }: Consumer) {
+  constructor(term: Term, { key, pattern, queue, read, open, early, missed }: Consumer) {
     this.#term = term
     this.#key = key
     this.#wants = selectorOf(pattern, queue)
     this.#unfinished = new Set(open)
     this.#reread = [...open].sort((a, b) => b - a)
+    this.#early = new Set(early)
+    this.#missed = missed
     this.#read = this.#committedRead = read
+  }
+
+  /** The evicted publications that no member's application has been told about. */
+  get missed(): number {
+    return this.#missed
+  }
+
+  set missed(messages: number) {
+    this.hasProgress ||= messages !== this.#missed
+    this.#missed = messages
   }
 
   get hasMore(): boolean {
@@ -61,8 +76,11 @@ export class QueueWindow {
       this.#opened.add(sequence)
     }
     this.#read = read.to
-    this.hasProgress ||= gap !== undefined || publications.length < read.publications.length
-    return { publications, gap }
+    for (const sequence of this.#early) if (sequence <= read.to) this.#early.delete(sequence)
+    this.hasProgress ||= publications.length < read.publications.length
+    const evicted = gap?.messages ?? 0
+    this.missed += evicted
+    return { publications, evicted }
   }
 
   async #readAgain(): Promise<WindowRead> {
@@ -75,13 +93,18 @@ export class QueueWindow {
     const publications = read.publications.filter(
       ({ sequence }) => due.delete(sequence) && this.#unfinished.has(sequence)
     )
-    const evicted = [...due].filter((sequence) => this.finish(sequence))
-    return { publications, gap: evicted.length === 0 ? undefined : { reason: 'evicted', messages: evicted.length } }
+    const evicted = [...due].filter((sequence) => this.finish(sequence)).length
+    this.missed += evicted
+    return { publications, evicted }
   }
 
   /** Returns whether the publication was unfinished. */
   finish(sequence: number): boolean {
-    if (sequence > this.#read && this.#early.size < MAX_EARLY) this.#early.add(sequence)
+    if (sequence > this.#read && this.#early.size < MAX_EARLY && !this.#early.has(sequence)) {
+      this.#early.add(sequence)
+      this.#newlyEarly.push(sequence)
+      this.hasProgress = true
+    }
     if (!this.#unfinished.delete(sequence)) return false
     if (!this.#opened.delete(sequence)) this.#closed.push(sequence)
     return (this.hasProgress = true)
@@ -90,9 +113,11 @@ export class QueueWindow {
   /** Resolves once everything that was finished so far is committed. */
   commit(): Promise<unknown> {
     if (!this.hasProgress && this.#read === this.#committedRead) return this.#committed
-    const progress = { consumer: this.#key, read: this.#read, opened: [...this.#opened], closed: this.#closed }
+    const changes = { opened: [...this.#opened], closed: this.#closed, early: this.#newlyEarly }
+    const progress = { consumer: this.#key, read: this.#read, missed: this.#missed, ...changes }
     this.#opened.clear()
     this.#closed = []
+    this.#newlyEarly = []
     this.#committedRead = this.#read
     this.hasProgress = false
     return (this.#committed = this.#term.commit({ kind: 'progress', ...progress }))

@@ -7,7 +7,6 @@ import { encodePublications } from '../../../../protocols/replicated-topics/call
 import { POLL_MS } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
   Call,
-  Gap,
   MemberReport,
   PulledAssignment,
   PullReply,
@@ -19,7 +18,7 @@ import type { Job } from '../../core/queue-backlog.ts'
 import type { QueueGroupStatus } from '../../core/queue-group.ts'
 import { memberKey, type QueueDropReason, type QueueFailure, QueueGroup } from '../../core/queue-group.ts'
 import { poisonedEvent } from '../../queue/queue-letters.ts'
-import type { Consumer } from '../core/topic-table.ts'
+import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { HeldCalls } from './held-calls.ts'
 import { QueueWindow } from './queue-window.ts'
 import type { Term } from './types.ts'
@@ -33,6 +32,8 @@ interface Outbox {
   serial: number
   /** Counts the member's calls. Only the latest takes the assignments. */
   calls: number
+  /** The gap that a reply has carried, until the member's application has seen it. */
+  gap: { readonly serial: number; readonly messages: number } | undefined
 }
 
 /** More is read from the log while fewer publications and bytes than this wait. */
@@ -62,7 +63,8 @@ export class SharedQueue {
   readonly #held = new Map<string, ReadonlySet<number>>()
   readonly #withheld = new Map<number, StoredPublication>()
   readonly #drops = new Map<QueueDropReason, number>()
-  #gap: Gap | undefined
+  /** The part of the window's `missed` that is in the outboxes. */
+  #told = 0
   #bytes = 0
   #serial = 0
   /** Monotonic ms. */
@@ -98,7 +100,10 @@ export class SharedQueue {
     })
   }
 
-  /** It must be stopped by then, or `QueueGroup` would drop the backlog of a group without members. */
+  /**
+   * It outlasts its members for a while, because it knows which publications they crashed on. Then it must be stopped
+   * before its next `tick`, or `QueueGroup` would drop the backlog.
+   */
   get isAbandoned(): boolean {
     const { clock, limits } = this.#term
     return this.#outboxes.size === 0 && clock.monotonic() - this.#activeAt >= limits.queue.retention / 2
@@ -122,21 +127,33 @@ export class SharedQueue {
     if (isCurrent && outbox.assignments.length === 0 && !this.#hasGapFor(outbox))
       await this.#pulls.hold(POLL_MS, member)
     this.#term.checkLeading()
-    const reply = { session: this.session, run: this.#term.state.table.log.run }
+    const reply = { session: this.session, after: finishedOf(this.#consumer), run: this.#term.state.table.log.run }
     if (turn !== outbox.calls || this.#outboxes.get(member) !== outbox)
       return { ...reply, serial: call.serial, assignments: [] }
-    const gap = this.#hasGapFor(outbox) ? this.#gap : undefined
-    if (gap !== undefined) this.#gap = undefined
-    return (outbox.last = { ...reply, serial: ++outbox.serial, assignments: outbox.assignments.splice(0), gap })
+    const serial = ++outbox.serial
+    const messages = this.#hasGapFor(outbox) ? this.#window.missed - this.#told : 0
+    if (messages > 0) outbox.gap = { serial, messages }
+    this.#told += messages
+    const gap = messages > 0 ? ({ reason: 'evicted', messages } as const) : undefined
+    return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap })
   }
 
-  #hasGapFor({ acknowledges }: Outbox): boolean {
-    return acknowledges && this.#gap !== undefined
+  #hasGapFor({ acknowledges, gap }: Outbox): boolean {
+    return acknowledges && gap === undefined && this.#window.missed > this.#told
+  }
+
+  /** A gap that was not seen goes to another member. */
+  #endGap(outbox: Outbox | undefined, isSeen: boolean): void {
+    if (outbox?.gap === undefined) return
+    this.#told -= outbox.gap.messages
+    if (isSeen) this.#window.missed -= outbox.gap.messages
+    outbox.gap = undefined
+    if (this.#window.missed > this.#told) this.#pulls.wake()
   }
 
   #join(peer: string, { member, acknowledges, serial }: Extract<Call, { op: 'pull' }>): Outbox {
     const { pattern, queue } = this.#consumer
-    const outbox: Outbox = { acknowledges, assignments: [], last: undefined, serial, calls: 0 }
+    const outbox: Outbox = { acknowledges, assignments: [], last: undefined, serial, calls: 0, gap: undefined }
     const delivery = acknowledges ? 'at-least-once' : 'at-most-once'
     this.#outboxes.set(memberKey(peer, member), outbox)
     this.#group.join({ peer, member, pattern, queue, delivery }, this.#term.clock.monotonic())
@@ -150,13 +167,14 @@ export class SharedQueue {
     this.#activeAt = now
     this.#group.leave(member, hasCrashed, now)
     if (!hasCrashed) this.#group.recall(member, now)
+    this.#endGap(this.#outboxes.get(member), false)
     this.#outboxes.delete(member)
     this.#pulls.wake((waiting) => waiting === member)
     this.#setHeld(member, [])
     this.#schedule()
   }
 
-  async report(peer: string, id: number, { session, reports, held, done }: MemberReport): Promise<void> {
+  async report(peer: string, id: number, { session, seenGap, reports, held, done }: MemberReport): Promise<void> {
     const { state, clock } = this.#term
     const { log } = state.table
     const decoded = session === this.session ? reports.map(decodeReport) : []
@@ -169,7 +187,10 @@ export class SharedQueue {
     const sequences = held.filter((one) => log.continues(one)).map(({ after }) => after)
     if (session === this.session && this.#consumer.members.has(member)) this.#setHeld(member, sequences)
     this.#schedule()
-    if (done.length > 0) await this.#window.commit()
+    const outbox = this.#outboxes.get(member)
+    const hasSeenGap = session === this.session && seenGap === outbox?.gap?.serial
+    if (hasSeenGap) this.#endGap(outbox, true)
+    if (done.length > 0 || hasSeenGap) await this.#window.commit()
   }
 
   #setHeld(member: string, sequences: readonly number[]): void {
@@ -198,9 +219,9 @@ export class SharedQueue {
     const { clock, emit } = this.#term
     this.#filling = true
     try {
-      const { publications, gap } = await this.#window.next()
+      const { publications, evicted } = await this.#window.next()
       if (this.#stopped) return
-      if (gap !== undefined) this.#missed(gap)
+      if (evicted > 0) this.#missed(evicted)
       for (const publication of publications) {
         // A view would keep its whole page in memory.
         const own = { ...publication, bytes: new Uint8Array(publication.bytes) }
@@ -218,8 +239,7 @@ export class SharedQueue {
     }
   }
 
-  #missed({ reason, messages }: Gap): void {
-    this.#gap = { reason, messages: messages + (this.#gap?.messages ?? 0) }
+  #missed(messages: number): void {
     this.#term.emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason: 'evicted', messages })
     this.#pulls.wake()
   }

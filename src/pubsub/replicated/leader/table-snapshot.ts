@@ -40,7 +40,8 @@ export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
     out.number(Number(consumer.durable)).number(consumer.start).number(consumer.read)
     out.number(consumer.generation).number(consumer.changedAt)
     writeList(out, consumer.members, (member) => out.text(member))
-    writeList(out, consumer.open, (sequence) => out.number(sequence))
+    for (const set of [consumer.open, consumer.early]) writeList(out, set, (sequence) => out.number(sequence))
+    out.number(consumer.missed)
     writeChanges(
       out,
       consumer.entries.entries().map(([key, value]) => ({ key, value }))
@@ -109,7 +110,8 @@ function readTable(input: ByteReader): TableSnapshot {
       changedAt: number()
     })
     readList(input, () => consumer.members.add(text()))
-    readList(input, () => consumer.open.add(number()))
+    for (const set of [consumer.open, consumer.early]) readList(input, () => set.add(number()))
+    consumer.missed = number()
     table.save(consumer, readChanges(input))
   })
   input.end()

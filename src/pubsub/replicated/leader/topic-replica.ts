@@ -58,7 +58,8 @@ class TopicProposer extends Proposer<Section> {
 function sizeOf(section: Section): number {
   if (section.kind === 'batch')
     return section.batch.length + 64 * section.spans.length + 20 * section.fingerprints.length
-  if (section.kind === 'progress') return 256 + 2 * (section.opened.length + section.closed.length)
+  if (section.kind === 'progress')
+    return 256 + 2 * (section.opened.length + section.closed.length + section.early.length)
   const changes = section.kind === 'save' ? section.changes : []
   return changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 256)
 }
