@@ -57,7 +57,7 @@ const inPubsub = (folders) => `^src/pubsub/(${folders.join('|')})/`
 const pubsubRules = [
   ...PUBSUB_SHARED.map((folder, index) => ({
     name: `no-upward-import-from-pubsub-${folder}`,
-    from: { path: inPubsub([folder]), pathNot: '^src/pubsub/common/types\\.ts$' },
+    from: { path: inPubsub([folder]) },
     to: { path: '^src/pubsub/', pathNot: inPubsub(PUBSUB_SHARED.slice(0, index + 1)) }
   })),
   ...Object.entries(PUBSUB_WAYS).map(([way, others]) => ({

@@ -298,7 +298,7 @@ export type {
   SubscriptionStats
 } from './pubsub/common/types.ts'
 export type { Reader as SubscriberExplanation } from './pubsub/core/explain.ts'
-export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-group.ts'
+export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-types.ts'
 export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
 export type { EjectionEvent } from './routing/core/outlier-detector.ts'

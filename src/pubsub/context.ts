@@ -60,7 +60,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     announcer: new InterestAnnouncer(membership, clock, stopped),
     rendezvous,
     outbound,
-    tell: (peer, notice) => notifier.tell(peer, notice),
+    sendMissed: (peer, notice) => notifier.sendMissed(peer, notice),
     acknowledgements: new Acknowledgements(clock),
     compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission),

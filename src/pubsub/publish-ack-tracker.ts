@@ -5,6 +5,7 @@ import { IntrusiveSet } from '../base/core/intrusive-set.ts'
 import type { Clock } from '../base/ports.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import type { Acknowledgements } from './common/acknowledgements.ts'
+import { isOrdered } from './common/options.ts'
 import type { Publication } from './common/publication.ts'
 import type { PublishOptions } from './common/types.ts'
 import type { InterestView } from './interest/interest-view.ts'
@@ -14,7 +15,7 @@ import { PendingPublish } from './pending-publish.ts'
 import type { Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
-import { isOrdered, type OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
+import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
 
 export interface PublishAckTrackerComponents {
   self: string

@@ -4,7 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { PubSubAssembly } from './assembly.ts'
-import { checkPublish } from './common/options.ts'
+import { checkPublish, isOrdered } from './common/options.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type {
   Memory,
@@ -16,8 +16,7 @@ import type {
   SubscriptionLag
 } from './common/types.ts'
 import type { RouteExplanation } from './core/explain.ts'
-import type { QueueGroupStatus } from './core/queue-group.ts'
-import { isOrdered } from './replicated/total-order/ordered-publisher.ts'
+import type { QueueGroupStatus } from './core/queue-types.ts'
 
 /**
  * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately

@@ -131,7 +131,7 @@ export interface WayContext extends Omit<PubSubComponents, 'limits' | 'admission
   readonly rendezvous: Rendezvous
   readonly outbound: PublisherLinks
   /** Sends a peer a notice of missed publications. Returns false if the peer cannot read it. */
-  tell(peer: string, notice: Missed): boolean
+  sendMissed(peer: string, notice: Missed): boolean
   readonly acknowledgements: Acknowledgements
   readonly compactFrames: CompactFrames
   readonly arrivals: PublicationDispatcher

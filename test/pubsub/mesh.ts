@@ -63,10 +63,10 @@ class SpreadMembership implements Membership, Pinning {
     const entries = new Map(other.#own)
     const member: KnownMember = { record: other.self, state: 'alive', version: other.#version, entries }
     this.#members.set(other.self.peer, member)
-    this.#tell({ kind: 'member-up', member })
+    this.#sendMissed({ kind: 'member-up', member })
   }
 
-  #tell(event: MembershipEvent): void {
+  #sendMissed(event: MembershipEvent): void {
     for (const listener of this.#listeners) listener(event)
   }
 
@@ -76,7 +76,7 @@ class SpreadMembership implements Membership, Pinning {
     for (const view of this.#rumours.views.values()) {
       const member = view.#members.get(this.self.peer)
       view.#members.delete(this.self.peer)
-      if (member !== undefined) view.#tell({ kind: 'member-down', member, reason: 'left' })
+      if (member !== undefined) view.#sendMissed({ kind: 'member-down', member, reason: 'left' })
       view.#settle()
     }
   }
@@ -103,7 +103,7 @@ class SpreadMembership implements Membership, Pinning {
       const before = known.entries.get(entry.key)
       known.entries.set(entry.key, entry)
       known.version = entry.version
-      other.#tell({ kind: 'entry', member: known, entry, before })
+      other.#sendMissed({ kind: 'entry', member: known, entry, before })
     }
     const { version } = known
     this.#rumours.after(() => {

@@ -5,7 +5,7 @@ import type { NodeEvent } from '../../src/node/events.ts'
 import { DEFAULT_LIMITS } from '../../src/pubsub/common/limits.ts'
 import type { Subscription } from '../../src/pubsub/common/types.ts'
 import { readVacancies } from '../../src/pubsub/core/queue-vacancies.ts'
-import { QueueWorker } from '../../src/pubsub/core/queue-worker.ts'
+import { QueueWorker } from '../../src/pubsub/queue/core/queue-worker.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { record } from '../kit/record.ts'
 

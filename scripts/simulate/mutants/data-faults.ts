@@ -65,7 +65,7 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'a restored publication log is taken for the original',
-    file: 'src/pubsub/core/log-history.ts',
+    file: 'src/pubsub/log/core/log-history.ts',
     find: 'return Math.min(sequence, shared.sequence)',
     replace: 'return headOf(theirs)'
   }

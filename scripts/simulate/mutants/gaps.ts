@@ -11,7 +11,7 @@ export const gaps: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
-    file: 'src/pubsub/core/log-cursor.ts',
+    file: 'src/pubsub/log/core/log-cursor.ts',
     find: 'return lowest === undefined ? this.#scanned : lowest.sequence - 1',
     replace: 'return lowest === undefined ? this.#scanned : this.#scanned'
   },
@@ -21,14 +21,14 @@ export const gaps: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/pubsub/log/cursor-store.ts',
-    find: '.number(epoch).number(sequence).number(lived)',
-    replace: '.number(epoch).number(sequence + 1).number(lived)'
+    find: '.number(epoch).number(sequence).number(aliveAt)',
+    replace: '.number(epoch).number(sequence + 1).number(aliveAt)'
   },
   {
     name: 'the first entry of a fetched batch is skipped',
     guarantee,
     scenario,
-    file: 'src/pubsub/core/log-reader.ts',
+    file: 'src/pubsub/log/core/log-reader.ts',
     find: 'return { after, entries, missing, restarted }',
     replace: 'return { after, entries: entries.length > 1 ? entries.slice(1) : entries, missing, restarted }'
   },
@@ -36,7 +36,7 @@ export const gaps: readonly Mutant[] = [
     name: 'a reopened reader restarts from its initial position',
     guarantee,
     scenario,
-    file: 'src/pubsub/core/log-reader.ts',
+    file: 'src/pubsub/log/core/log-reader.ts',
     find: "this.#fetch(this.#received === undefined ? this.#begin.beginning : 'position')",
     replace: 'this.#fetch(this.#begin.beginning)'
   },
@@ -52,7 +52,7 @@ export const gaps: readonly Mutant[] = [
     name: 'a response to an outdated fetch is accepted',
     guarantee,
     scenario,
-    file: 'src/pubsub/core/log-reader.ts',
+    file: 'src/pubsub/log/core/log-reader.ts',
     find: 'if (turn !== this.#turn) return undefined',
     replace: ''
   }

@@ -36,7 +36,7 @@ export const protection: readonly Mutant[] = [
     guarantee,
     scenario: 'protected-topics',
     soon: true,
-    file: 'src/pubsub/core/replay-window.ts',
+    file: 'src/pubsub/broadcast/core/replay-window.ts',
     find: 'return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead',
     replace: 'return time <= now + this.#lead'
   },
@@ -44,7 +44,7 @@ export const protection: readonly Mutant[] = [
     name: "the replay window ignores publishers' clock lead after a restart",
     guarantee,
     scenario: 'protected-topics',
-    file: 'src/pubsub/core/replay-window.ts',
+    file: 'src/pubsub/broadcast/core/replay-window.ts',
     find: 'this.#floor = Math.max(this.#floor, now + lead)',
     replace: 'this.#floor = Math.max(this.#floor, now)'
   },

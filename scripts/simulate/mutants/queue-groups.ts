@@ -4,7 +4,7 @@ import type { Mutant } from './types.ts'
 
 const guarantee = 'a queue group shares its publications'
 const scenario = 'queue-groups'
-const file = 'src/pubsub/core/queue-group.ts'
+const file = 'src/pubsub/queue/core/queue-group.ts'
 const reclaim = "if (member.delivery !== 'at-least-once')"
 
 export const queueGroups: readonly Mutant[] = [
@@ -28,7 +28,7 @@ export const queueGroups: readonly Mutant[] = [
     name: 'a busy queue member keeps unstarted jobs',
     guarantee,
     scenario,
-    file: 'src/pubsub/core/queue-worker.ts',
+    file: 'src/pubsub/queue/core/queue-worker.ts',
     find: "if (this.#canReturn(task)) this.settle(task, 'returned')",
     replace: "if (this.state === 'closed') this.settle(task, 'returned')"
   },
@@ -70,14 +70,14 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'collects, witnessed: true',
-    replace: 'collects: collects && failed, witnessed: true'
+    find: 'collects, isFirstHand: true',
+    replace: 'collects: collects && failed, isFirstHand: true'
   },
   {
     name: 'a broken queue member is never ejected',
     guarantee,
     scenario,
-    file: 'src/pubsub/core/queue-health.ts',
+    file: 'src/pubsub/queue/core/queue-health.ts',
     find: 'return this.#outliers.isEjected(worker, now)',
     replace: 'return false'
   },
@@ -93,7 +93,7 @@ export const queueGroups: readonly Mutant[] = [
     name: 'a queue member does not repeat lost outcomes',
     guarantee,
     scenario,
-    file: 'src/pubsub/core/queue-worker.ts',
+    file: 'src/pubsub/queue/core/queue-worker.ts',
     find: 'slice(probed ? 0 : source.reported)',
     replace: 'slice(source.reported)'
   }

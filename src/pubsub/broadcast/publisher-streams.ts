@@ -3,7 +3,8 @@
 import type { SignedPacket } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'
-import { ChannelStream, type StreamEffect, type StreamInput, type StreamLimits } from '../core/stream.ts'
+import type { StreamLimits } from '../core/stream-limits.ts'
+import { ChannelStream, type StreamEffect, type StreamInput } from './core/channel-stream.ts'
 
 interface Slot {
   stream: ChannelStream<SignedPacket>
@@ -74,7 +75,7 @@ export class PublisherStreams {
   /** Requests a validly signed but possibly replayed packet from its publisher. */
   requestPacket({ publisher, epoch, time, channel, number }: SignedPacket): void {
     const slot = this.#slot(publisher, epoch, channel, time)
-    if (slot !== undefined) this.#handle(publisher, epoch, channel, slot, { kind: 'told', number })
+    if (slot !== undefined) this.#handle(publisher, epoch, channel, slot, { kind: 'observed', number })
   }
 
   skip(publisher: string, epoch: number, channel: number, from: number, to: number, lost: number): void {

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import type { PubSubLimits } from '../common/limits.ts'
-import { ReplayWindow } from '../core/replay-window.ts'
+import { ReplayWindow } from './core/replay-window.ts'
 
 /** Store key of the largest known lead of a publisher's clock, in ms. */
 const LEAD_KEY = 'publish-subscribe/lead'

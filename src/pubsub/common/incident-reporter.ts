@@ -1,6 +1,6 @@
 import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
-import type { QueueDropReason, QueueWaitReason } from '../core/queue-group.ts'
+import type { QueueDropReason, QueueWaitReason } from '../core/queue-types.ts'
 import type { PubSubStats } from './stats.ts'
 import type { PubSubComponents, PubSubEvent } from './types.ts'
 

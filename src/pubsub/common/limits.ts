@@ -1,7 +1,7 @@
 /** Limits and timeouts of publish-subscribe, with their defaults. */
 
-import type { QueueGroupLimits } from '../core/queue-group.ts'
-import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../core/stream.ts'
+import type { QueueGroupLimits } from '../core/queue-types.ts'
+import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../core/stream-limits.ts'
 
 export interface PubSubLimits {
   /** The most peers that a topic is sent to over links before it is broadcast. Default 32. */

@@ -1,6 +1,7 @@
 /** Validates the options of `publish()` and `subscribe()`. */
 
 import { isDate } from 'node:util/types'
+import type { Message } from '../../../protocols/envelope/message.ts'
 import { MAX_PEER_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { OVERFLOW_STRATEGIES } from '../../base/core/overflow.ts'
@@ -150,4 +151,9 @@ export function checkPublish(
     throw optionError('waitFor.subscribers', 'must be a positive integer')
   }
   if (timeout !== undefined && !(timeout >= 0)) throw optionError('timeout', 'must be a non-negative number')
+}
+
+/** Whether the publication is totally ordered. */
+export function isOrdered({ guarantee }: Message): boolean {
+  return guarantee?.ordering === 'total'
 }

@@ -20,10 +20,10 @@ import type { Spill } from '../../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../../storage/spill-queue.ts'
 import type { StorageReport, Store } from '../../storage/types.ts'
 import type { RouteExplanation } from '../core/explain.ts'
-import type { QueueDropReason, QueueGroupStatus, QueueWaitReason } from '../core/queue-group.ts'
-import type { Publication } from '../subscription/subscription-spill.ts'
+import type { QueueDropReason, QueueGroupStatus, QueueWaitReason } from '../core/queue-types.ts'
 import type { PubSubLimits } from './limits.ts'
 import type { OrderedEvent, PublicationOrdering } from './ordered-types.ts'
+import type { QueuedPublication } from './queued-publication.ts'
 import type { PubSubStats } from './stats.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 
@@ -168,8 +168,8 @@ export type RedirectTarget = string | { name: string; peer?: { toString(): strin
 /** The node services that overflow strategies use. */
 export interface SubscriptionOverflow {
   /** Throws `ERR_NO_DATA_DIR`. */
-  openSpill(owner: string, pattern: string, host: SpillHost<Publication>): Spill<Publication>
-  closeSpill(queue: Spill<Publication>, discard: boolean): void
+  openSpill(owner: string, pattern: string, host: SpillHost<QueuedPublication>): Spill<QueuedPublication>
+  closeSpill(queue: Spill<QueuedPublication>, discard: boolean): void
   /** Returns false if the target agent is unknown. */
   redirect(owner: string, topic: string, message: Message, to: RedirectTarget): boolean
   dropped(messages: number): void

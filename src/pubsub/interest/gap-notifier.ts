@@ -26,12 +26,12 @@ export class GapNotifier {
       const isSupported = event.kind === 'entry' && event.entry.key === GAP_NOTICES_KEY
       // Reader ids are valid for one incarnation.
       if (isSupported || event.kind === 'member-down') this.#waiting.delete(peer)
-      if (isSupported) for (const notice of notices) this.tell(peer, notice)
+      if (isSupported) for (const notice of notices) this.sendMissed(peer, notice)
     })
   }
 
   /** Returns whether the notice was passed to the link. */
-  tell(peer: string, notice: Missed): boolean {
+  sendMissed(peer: string, notice: Missed): boolean {
     if (this.#membership.member(peer)?.entries.has(GAP_NOTICES_KEY))
       return this.#outbound.signal(peer, FRAME.missed, encodeMissed(notice))
     if (notice.reader === 0) return false

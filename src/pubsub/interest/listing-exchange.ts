@@ -16,7 +16,7 @@ import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource } from '../../base/ports.ts'
 import type { Link, Links } from '../../links/types.ts'
-import { ListingTable } from '../core/listing-table.ts'
+import { ListingTable } from './core/listing-table.ts'
 
 export interface ListingExchangeComponents {
   readonly host: Pick<Host, 'verify' | 'connected'>

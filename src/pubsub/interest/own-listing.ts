@@ -10,7 +10,7 @@ import {
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { Clock, Host } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
-import { listable } from '../core/listing-table.ts'
+import { listable } from './core/listing-table.ts'
 import { LISTING_LIFETIME_MS } from './listing-exchange.ts'
 
 export interface OwnListingComponents {

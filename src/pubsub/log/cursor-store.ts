@@ -5,7 +5,7 @@ import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subs
 import { readHistory, writeHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
-import type { LogCheckpoint } from '../core/log-reader.ts'
+import type { LogCheckpoint } from './core/log-reader.ts'
 import type { LogStart } from './log-start.ts'
 
 /** The node's store, or the position that the control plane keeps for a subscription. */
@@ -23,7 +23,7 @@ export interface StoredCursor {
 
 export interface StoredPosition extends LogCheckpoint {
   /** When the publisher was last known to be alive, in wall-clock ms. Absent in older records. */
-  lived: number | undefined
+  aliveAt: number | undefined
 }
 
 const KINDS = ['now', 'start', 'time', 'sequence'] as const
@@ -56,12 +56,12 @@ export class CursorStore {
       const position = new ByteReader(bytes)
       const at = { epoch: position.number(), sequence: position.number() }
       // Earlier versions wrote fewer fields.
-      const lived = position.left > 0 ? position.number() : undefined
+      const aliveAt = position.left > 0 ? position.number() : undefined
       const history = position.left > 0 ? readHistory(position) : undefined
       const range = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
       const hole = range !== undefined && range.after < range.to ? range : undefined
       const stake = position.left > 0 ? STAKES[position.number(STAKES.length - 1)] : undefined
-      positions.set(key.slice(below.length), { ...at, lived, history, hole, stake })
+      positions.set(key.slice(below.length), { ...at, aliveAt, history, hole, stake })
     }
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
   }
@@ -73,8 +73,8 @@ export class CursorStore {
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }
   }
 
-  at(publisher: string, { epoch, sequence, history, hole, stake }: LogCheckpoint, lived: number): Change {
-    const writer = new ByteWriter(64).number(epoch).number(sequence).number(lived)
+  at(publisher: string, { epoch, sequence, history, hole, stake }: LogCheckpoint, aliveAt: number): Change {
+    const writer = new ByteWriter(64).number(epoch).number(sequence).number(aliveAt)
     writeHistory(writer, history ?? [])
     // An empty hole at the position has no effect, also on a release that reads no further.
     writer.number(hole?.after ?? sequence).number(hole?.to ?? sequence)

@@ -4,9 +4,10 @@ import type { Entries, Fetch } from '../../../protocols/publish-subscribe/messag
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { GapReason } from '../common/gaps.ts'
-import type { FetchCapacity, FetchResult, LogPosition, LogReader } from '../core/log-reader.ts'
-import type { LogTailLimits } from '../core/log-tail.ts'
-import { mayHaveReceived } from '../core/witness.ts'
+import type { FetchCapacity } from '../core/fetch-capacity.ts'
+import { mayHaveReceived } from '../core/may-have-received.ts'
+import type { FetchResult, LogPosition, LogReader } from './core/log-reader.ts'
+import type { LogTailLimits } from './core/log-tail.ts'
 import { LogReplica } from './log-replica.ts'
 
 export interface FollowedLogComponents {
@@ -64,7 +65,7 @@ export class FollowedLog {
   #searches = 0
   #pollsUntilSearch = 0
   /** When the publisher was last known to be alive, in wall-clock ms. */
-  #livedAt: number
+  #aliveAt: number
   #timer: Timer | undefined
   /** Defined while digests are being collected. */
   #digests: { peer: string; first: number; last: number }[] | undefined
@@ -78,7 +79,7 @@ export class FollowedLog {
   constructor(reader: LogReader, components: FollowedLogComponents) {
     this.reader = reader
     this.#c = components
-    this.#livedAt = components.clock.now()
+    this.#aliveAt = components.clock.now()
     this.#absentSince = components.clock.monotonic()
     this.replica = components.replica && new LogReplica(components.replica)
   }
@@ -131,7 +132,7 @@ export class FollowedLog {
   /** Looks for another source if the current one has left. */
   down(peer: string): void {
     if (peer === this.publisher) {
-      this.#livedAt = this.#c.clock.now()
+      this.#aliveAt = this.#c.clock.now()
       this.#absentSince = this.#c.clock.monotonic()
       this.#answer()
     }
@@ -140,7 +141,7 @@ export class FollowedLog {
 
   /** Searches for replicas. With `began`, does so only if a peer started at that wall-clock time could have one. */
   seek(began = 0): void {
-    if (this.#source === undefined && mayHaveReceived(began, this.#livedAt)) this.#restartSearch()
+    if (this.#source === undefined && mayHaveReceived(began, this.#aliveAt)) this.#restartSearch()
   }
 
   #restartSearch(): void {

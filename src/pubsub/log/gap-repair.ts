@@ -5,8 +5,9 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Departure } from '../../membership/core/types.ts'
 import type { LogOffset } from '../common/types.ts'
-import { type FetchCapacity, type FetchResult, LogReader } from '../core/log-reader.ts'
+import type { FetchCapacity } from '../core/fetch-capacity.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import { type FetchResult, LogReader } from './core/log-reader.ts'
 import { FollowedLog } from './followed-log.ts'
 
 /** A range of a publisher's log that its stream did not deliver. */

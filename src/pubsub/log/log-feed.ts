@@ -9,11 +9,12 @@ import type { Departure } from '../../membership/core/types.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogOffset, PubSubEvent } from '../common/types.ts'
-import { CursorExpiry } from '../core/cursor-expiry.ts'
-import { runOf } from '../core/log-history.ts'
-import { type FetchCapacity, type FetchResult, type LogCheckpoint, LogReader } from '../core/log-reader.ts'
-import { mayHaveReceived } from '../core/witness.ts'
+import type { FetchCapacity } from '../core/fetch-capacity.ts'
+import { mayHaveReceived } from '../core/may-have-received.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import { CursorExpiry } from './core/cursor-expiry.ts'
+import { runOf } from './core/log-history.ts'
+import { type FetchResult, type LogCheckpoint, LogReader } from './core/log-reader.ts'
 import type { CursorStore } from './cursor-store.ts'
 import { FollowedLog, type FollowedLogComponents } from './followed-log.ts'
 import { beginningWith, type LogStart } from './log-start.ts'
@@ -152,12 +153,12 @@ export class LogFeed {
     this.#resumedAt = now
     this.#from = remembered.from
     this.#established = true
-    const positions = [...remembered.positions].sort(([, a], [, b]) => (a.lived ?? now) - (b.lived ?? now))
+    const positions = [...remembered.positions].sort(([, a], [, b]) => (a.aliveAt ?? now) - (b.aliveAt ?? now))
     for (const [publisher, at] of positions) {
       const log = this.#log(publisher, at)
       if (at.stake === 'unreported') this.#reportReplaced(log)
       else if (log.reader.stake === 'unmatched') this.#unwitnessed.add(log)
-      this.#departed.left(publisher, at.lived ?? now)
+      this.#departed.left(publisher, at.aliveAt ?? now)
     }
   }
 
@@ -321,8 +322,8 @@ export class LogFeed {
       const log = this.#logs.get(publisher)
       if (log === undefined) return [cursors.without(publisher)]
       const position = log.reader.checkpoint
-      const lived = Math.floor(this.#departed.since(publisher) ?? now)
-      return position === undefined ? [] : [cursors.at(publisher, position, lived)]
+      const aliveAt = Math.floor(this.#departed.since(publisher) ?? now)
+      return position === undefined ? [] : [cursors.at(publisher, position, aliveAt)]
     })
     if (changes.length > 0) await cursors.write(changes)
   }

@@ -45,7 +45,7 @@ export interface LogManagerComponents {
   /** Returns a stream replica of that epoch that is complete for the pattern. */
   streamed(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
   /** Sends a notice to a peer or to this node. */
-  tell(peer: string, notice: Missed): void
+  sendMissed(peer: string, notice: Missed): void
   /** Resumes publishers that were waiting for the disk. */
   open(): void
   /** Called when a reader opens. */
@@ -86,7 +86,7 @@ export class LogManager {
       unreadable: (peer, error) =>
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
       missed: (peer, reader, reason, messages) =>
-        components.tell(peer, { reason, messages, reader, queue: '', publisher: '', topics: [] }),
+        components.sendMissed(peer, { reason, messages, reader, queue: '', publisher: '', topics: [] }),
       mayBeForgotten: (created) => Math.max(created, this.log.epoch) < clock.now() - 2 * limits.retention.age,
       readers: limits.readers,
       reads: (peer, pattern) => peer === this.#self || components.admission.reads(peer, pattern),

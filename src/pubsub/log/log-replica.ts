@@ -1,5 +1,5 @@
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
-import { LogTail, type LogTailLimits } from '../core/log-tail.ts'
+import { LogTail, type LogTailLimits } from './core/log-tail.ts'
 import { TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 

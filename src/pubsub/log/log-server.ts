@@ -4,7 +4,7 @@ import { FRAME, MAX_HISTORY_RUNS } from '../../../protocols/publish-subscribe/co
 import { EntriesWriter, markEntries, parseHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch, LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
-import { commonPrefix, headOf } from '../core/log-history.ts'
+import { commonPrefix, headOf } from './core/log-history.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { UnloggedEntries } from './unlogged-entries.ts'
 import { Watches } from './watches.ts'

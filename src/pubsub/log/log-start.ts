@@ -15,13 +15,13 @@ export function logStartOf(from: SubscribeOptions['from']): LogStart {
   if (from === undefined || from === 'now' || from === 'start') {
     return { kind: from ?? 'now', value: 0, publisher: undefined }
   }
-  if ('after' in from) return { kind: 'time', value: wholeMs(from.time), publisher: undefined, after: from.after }
+  if ('after' in from) return { kind: 'time', value: toMs(from.time), publisher: undefined, after: from.after }
   const publisher = from.publisher?.toString()
   if (from.sequence !== undefined) return { kind: 'sequence', value: from.sequence, publisher }
-  return { kind: 'time', value: wholeMs(from.time), publisher }
+  return { kind: 'time', value: toMs(from.time), publisher }
 }
 
-function wholeMs(time: Date | number): number {
+function toMs(time: Date | number): number {
   return Math.max(0, Math.floor(Number(time)))
 }
 

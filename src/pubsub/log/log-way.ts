@@ -18,7 +18,8 @@ export function createLogWay(context: WayContext, ports: Pick<LogManagerComponen
     ...ports,
     limits: context.limits.log,
     report: context.report ?? (() => {}),
-    tell: (peer, notice) => (peer === context.self ? logs.missed(peer, notice) : context.tell(peer, notice)),
+    sendMissed: (peer, notice) =>
+      peer === context.self ? logs.missed(peer, notice) : context.sendMissed(peer, notice),
     open: () => context.publisher.pump()
   })
 

@@ -2,7 +2,7 @@
 
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
-import type { LogTail } from '../core/log-tail.ts'
+import type { LogTail } from './core/log-tail.ts'
 import { readEntries } from './record-reader.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 

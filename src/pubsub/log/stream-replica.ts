@@ -3,7 +3,7 @@
 import { ByteReader } from '../../../protocols/envelope/bytes.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import type { LogEntry, NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
-import type { LogTailLimits } from '../core/log-tail.ts'
+import type { LogTailLimits } from './core/log-tail.ts'
 import type { LogReplicas } from './log-replicas.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 

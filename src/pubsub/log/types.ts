@@ -1,7 +1,7 @@
 /** Interfaces shared by publication logs, their replicas and their readers. */
 
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
-import type { PublishedTopics } from '../core/published-topics.ts'
+import type { PublishedTopics } from './core/published-topics.ts'
 
 /** All entries in `(after, to]`. */
 export interface Chunk {

@@ -10,17 +10,10 @@ import { randomId } from '../common/random-id.ts'
 import { TopicCache } from '../core/cache.ts'
 import type { Reader } from '../core/explain.ts'
 import type { QueueInterest } from '../core/interest.ts'
-import type { Job, Settled } from '../core/queue-backlog.ts'
-import {
-  memberKey,
-  type QueueDropReason,
-  type QueueFailure,
-  QueueGroup,
-  type QueueGroupStatus,
-  type QueueMember,
-  type QueueWaitReason
-} from '../core/queue-group.ts'
+import type { QueueDropReason, QueueGroupStatus, QueueWaitReason } from '../core/queue-types.ts'
 import { type AnnouncedVacancy, fittingVacancies } from '../core/queue-vacancies.ts'
+import type { Job, Settled } from './core/queue-backlog.ts'
+import { memberKey, type QueueFailure, QueueGroup, type QueueMember } from './core/queue-group.ts'
 import { QueueLosses } from './queue-losses.ts'
 
 /** The part of this node's publication log that serves a member of which the node heard late. */
@@ -52,7 +45,7 @@ export interface QueueDispatcherComponents {
   /** Whether a logged publication is a copy of one that groups read from the replicated log. */
   isReplicated(bytes: Uint8Array): boolean
   /** Sends a notice to a peer or to this node's members. Returns false if it was not taken. */
-  tell(peer: string, notice: Missed): boolean
+  sendMissed(peer: string, notice: Missed): boolean
   /** The peers with an open link. */
   linked(): readonly string[]
   /** The groups that want a topic may have changed. */

@@ -3,13 +3,13 @@
 import { MAX_MISSED_TOPICS } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
-import type { QueueMember } from '../core/queue-group.ts'
+import type { QueueMember } from './core/queue-group.ts'
 
 export interface QueueLossesComponents {
   readonly self: string
   members(queue: string, topic: string): QueueMember[]
   /** Returns false if the peer cannot read the notice, or if no member on this node takes it. */
-  tell(peer: string, notice: Missed): boolean
+  sendMissed(peer: string, notice: Missed): boolean
 }
 
 interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
@@ -43,7 +43,7 @@ export class QueueLosses {
 
   /** Reports the losses that have a member. The others go to the first of the `heirs` that takes them. */
   flush(now: number, heirs: readonly string[] = []): void {
-    const { self, members, tell } = this.#c
+    const { self, members, sendMissed } = this.#c
     for (const [key, loss] of this.#losses) {
       const matching = [...loss.topics].flatMap((topic) => members(loss.queue, topic))
       const peers = matching.filter(({ delivery }) => delivery === 'at-least-once').map(({ peer }) => peer)
@@ -52,7 +52,8 @@ export class QueueLosses {
       const { queue, publisher, reason, messages } = loss
       const topics = Array.from(loss.topics, (topic) => [topic, 0] as const)
       const notice = { queue, publisher, reason, messages, reader: 0, topics }
-      if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => tell(peer, notice))) this.#losses.delete(key)
+      if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => sendMissed(peer, notice)))
+        this.#losses.delete(key)
     }
   }
 }

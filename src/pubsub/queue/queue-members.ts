@@ -16,11 +16,11 @@ import { randomId } from '../common/random-id.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { PubSubComponents, SubscribeOptions } from '../common/types.ts'
 import type { QueueInterest } from '../core/interest.ts'
-import type { Settled } from '../core/queue-backlog.ts'
-import type { QueueDropReason } from '../core/queue-group.ts'
-import type { Task } from '../core/queue-worker.ts'
+import type { QueueDropReason } from '../core/queue-types.ts'
 import { QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { MessageFilterComponents } from '../subscription/message-filter.ts'
+import type { Settled } from './core/queue-backlog.ts'
+import type { Task } from './core/queue-worker.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import { QueueSubscription } from './queue-subscription.ts'
 
@@ -123,7 +123,7 @@ export class QueueMembers {
     // Handovers ignore credit, so they need a bound of their own.
     const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
     if (subscription !== undefined && hasCapacity) {
-      subscription.assigned(peer, assignment, this.#judges(peer))
+      subscription.assigned(peer, assignment, this.#countsFailures(peer))
       return
     }
     const state = subscription === undefined ? 'closed' : 'draining'
@@ -131,7 +131,7 @@ export class QueueMembers {
     this.#report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
   }
 
-  #judges(peer: string): boolean {
+  #countsFailures(peer: string): boolean {
     const version = this.#c.membership.member(peer)?.entries.get(QUEUES_KEY)?.value
     return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_VERSION)
   }

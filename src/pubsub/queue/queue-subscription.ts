@@ -9,16 +9,16 @@ import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { GapReason } from '../common/gaps.ts'
+import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
 import type { QueueInterest } from '../core/interest.ts'
-import type { Settled } from '../core/queue-backlog.ts'
-import type { QueueDropReason, QueueGroupLimits } from '../core/queue-group.ts'
-import { QueueWorker, type QueueWorkerPorts, type Task } from '../core/queue-worker.ts'
+import type { QueueDropReason, QueueGroupLimits } from '../core/queue-types.ts'
 import { GapNotices } from '../subscription/gap-notices.ts'
 import { MessageFilter, type MessageFilterComponents } from '../subscription/message-filter.ts'
 import type { OrderedSubscription, Settling } from '../subscription/ordered-subscription.ts'
-import type { Publication } from '../subscription/subscription-spill.ts'
+import type { Settled } from './core/queue-backlog.ts'
+import { QueueWorker, type QueueWorkerPorts, type Task } from './core/queue-worker.ts'
 
 export interface QueueSubscriptionComponents extends MessageFilterComponents, QueueWorkerPorts {
   readonly limits: { readonly queue: QueueGroupLimits }
@@ -30,7 +30,7 @@ export interface QueueSubscriptionComponents extends MessageFilterComponents, Qu
   isChosen(topic: string, bytes: Uint8Array): boolean
   dropped(messages: number, reason: QueueDropReason): void
   /** An at-least-once member closes with a message that cannot go back to its publisher. */
-  abandoned(publication: Publication): void
+  abandoned(publication: QueuedPublication): void
   /** Resolves once a replicated position has the member's last outcomes. */
   closed(): Promise<void>
   forgotten(): Promise<void>
@@ -127,13 +127,13 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     return this.#worker.bytes
   }
 
-  buffered(): Iterable<Publication> {
+  buffered(): Iterable<QueuedPublication> {
     return this.#worker.unstarted
   }
 
-  assigned(peer: string, assignment: QueueAssignment, judges: boolean): void {
+  assigned(peer: string, assignment: QueueAssignment, countsFailures: boolean): void {
     this.#stats.received += assignment.messages.length
-    this.#worker.assigned(peer, assignment, judges, this.#c.clock.monotonic())
+    this.#worker.assigned(peer, assignment, countsFailures, this.#c.clock.monotonic())
     this.#serve()
   }
 

@@ -38,7 +38,7 @@ export function createQueueWay(context: WayContext, log: RecentPublications): Qu
     log,
     learnsLate: (peer, created) => context.view.learnsLate(peer, created),
     isReplicated: (bytes) => context.codec.header(bytes, self).guarantee?.replicated === true,
-    tell: (peer, notice) => (peer === self ? members.missed(notice) : context.tell(peer, notice)),
+    sendMissed: (peer, notice) => (peer === self ? members.missed(notice) : context.sendMissed(peer, notice)),
     linked: () => outbound.peers,
     relieved: () => context.publisher.pump(),
     rerouted: () => context.routes.invalidate()

@@ -1,6 +1,6 @@
 import { ByteReader } from '../../../protocols/envelope/bytes.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
-import type { Numbered } from '../core/retained-stream.ts'
+import type { Numbered } from './core/retained-stream.ts'
 
 /** Returns the log number of each topic's last publication in the batches. Throws `ERR_MALFORMED`. */
 export function lastSequences(batches: Iterable<Pick<Numbered, 'before' | 'numbers' | 'batch'>>): Map<string, number> {

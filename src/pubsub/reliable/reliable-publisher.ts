@@ -5,13 +5,13 @@ import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
 import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import type { Span } from '../core/retained-stream.ts'
 import type { InterestView } from '../interest/interest-view.ts'
+import type { Span } from './core/retained-stream.ts'
 import { ReliableStream, type ReliableStreamComponents } from './reliable-stream.ts'
 
 export interface ReliablePublisherComponents extends ReliableStreamComponents {
   view: InterestView
-  tell(peer: string, notice: Missed): void
+  sendMissed(peer: string, notice: Missed): void
   /** Called when a receiver's window reopens. */
   resume(): void
 }
@@ -92,8 +92,8 @@ export class ReliablePublisher {
   }
 
   /**
-   * `causalNumber` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the message
-   * gets its own batch, which receivers acknowledge.
+   * `causalNumber` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the
+   * message gets its own batch, which receivers acknowledge.
    */
   add(
     route: ReliableRoute,
@@ -183,7 +183,7 @@ export class ReliablePublisher {
       const { unconfirmed } = stream
       const topics = unconfirmed > 0 ? [...stream.unconfirmedTopics()] : []
       if (topics.length > 0)
-        this.#c.tell(peer, { reason: 'stopped', messages: 0, reader: 0, queue: '', publisher: '', topics })
+        this.#c.sendMissed(peer, { reason: 'stopped', messages: 0, reader: 0, queue: '', publisher: '', topics })
       for (let i = 0; i < unconfirmed; i++) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
     }
     for (const peer of [...this.#streams.keys()]) this.forget(peer)

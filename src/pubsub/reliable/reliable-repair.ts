@@ -4,7 +4,7 @@ import type { NumberedBatch } from '../../../protocols/publish-subscribe/message
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Departure } from '../../membership/core/types.ts'
-import { mayHaveReceived } from '../core/witness.ts'
+import { mayHaveReceived } from '../core/may-have-received.ts'
 import type { LogGap } from '../log/gap-repair.ts'
 import { epochOfIncarnation } from '../log/stream-replica.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
@@ -33,7 +33,7 @@ const SEARCHES_BEFORE_GAP = 2
 
 interface Gone {
   /** When the publisher was last known to be alive, in wall-clock ms. */
-  readonly lived: number
+  readonly aliveAt: number
   tries: number
   timer: Timer | undefined
 }
@@ -211,7 +211,7 @@ export class ReliableRepair {
     if (inbound?.reached === undefined || reason === 'evicted') return
     if (reason === 'left') inbound.state.stoppedEpoch = inbound.epoch
     for (const publisher of this.#gone.keys()) if (this.#c.inbound(publisher) === undefined) this.#forget(publisher)
-    this.#gone.set(peer, { lived: this.#c.clock.now(), tries: 0, timer: undefined })
+    this.#gone.set(peer, { aliveAt: this.#c.clock.now(), tries: 0, timer: undefined })
     this.#seek(peer)
   }
 
@@ -219,7 +219,7 @@ export class ReliableRepair {
   up(peer: string, began: number): void {
     this.#forget(peer)
     for (const [publisher, gone] of this.#gone) {
-      if (!mayHaveReceived(began, gone.lived)) continue
+      if (!mayHaveReceived(began, gone.aliveAt)) continue
       gone.tries = 0
       this.#seek(publisher)
     }

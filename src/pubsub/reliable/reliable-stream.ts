@@ -8,8 +8,8 @@ import type { Clock, Timer } from '../../base/ports.ts'
 import type { PubSubLimits } from '../common/limits.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
 import type { PubSubStats } from '../common/stats.ts'
-import { type Numbered, RetainedStream, type Span } from '../core/retained-stream.ts'
 import type { PublicationLog } from '../log/publication-log.ts'
+import { type Numbered, RetainedStream, type Span } from './core/retained-stream.ts'
 import { lastSequences } from './last-sequences.ts'
 
 export interface ReliableStreamComponents {
@@ -129,9 +129,9 @@ export class ReliableStream {
   /** Returns false if the acknowledgement is for another stream. */
   acknowledged({ epoch, stream, received, taken }: StreamAck): boolean {
     if (epoch !== this.#components.epoch || stream !== this.#serial) return false
-    const unheard = this.#probePending
+    const wasProbing = this.#probePending
     this.#probePending = this.#statedInterest < this.#interestToState
-    if (this.#stream.acknowledge(received, taken) || unheard) this.#resetBackoff()
+    if (this.#stream.acknowledge(received, taken) || wasProbing) this.#resetBackoff()
     this.send()
     return true
   }

@@ -7,7 +7,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Memory, SubscribeOptions } from '../common/types.ts'
-import type { QueueGroupStatus } from '../core/queue-group.ts'
+import type { QueueGroupStatus } from '../core/queue-types.ts'
 import type { CursorStorage } from '../log/cursor-store.ts'
 import type { LogManager } from '../log/log-manager.ts'
 import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'

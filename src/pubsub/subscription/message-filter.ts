@@ -2,8 +2,8 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
+import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { MessageCodec, PubSubEvent, SubscribeOptions } from '../common/types.ts'
-import type { Publication } from './subscription-spill.ts'
 
 export interface MessageFilterComponents {
   codec: MessageCodec
@@ -37,7 +37,7 @@ export class MessageFilter {
    * Reports a publication whose data is too large to decode. It is called on arrival, so that the limit never applies
    * to what was spilled, and not for what a consensus group has committed.
    */
-  refuses({ publisher: peer, topic, bytes, head }: Publication): boolean {
+  refuses({ publisher: peer, topic, bytes, head }: QueuedPublication): boolean {
     const { codec, coalescer, emit } = this.#components
     const error = codec.refusal(bytes, peer, head)
     if (error === undefined) return false
@@ -54,7 +54,7 @@ export class MessageFilter {
    * Returns false if the filter rejects the message, the decoded message if it accepts it, and undefined without a
    * filter.
    */
-  admit(publication: Publication): Message | undefined | false {
+  admit(publication: QueuedPublication): Message | undefined | false {
     if (this.#filter === undefined) return undefined
     const message = this.decode(publication)
     return message !== undefined && this.#wanted(message, this.#filter) && message
@@ -73,7 +73,7 @@ export class MessageFilter {
   }
 
   /** Returns the message to deliver, or undefined if it is malformed or expired. */
-  read(publication: Publication, known?: Message): Message | undefined {
+  read(publication: QueuedPublication, known?: Message): Message | undefined {
     const message = known ?? this.decode(publication)
     const deadline = message?.qos?.deadline
     const { clock, coalescer, emit } = this.#components
@@ -90,7 +90,7 @@ export class MessageFilter {
     return failure
   }
 
-  decode({ publisher, topic, bytes, head, owned }: Publication): Message | undefined {
+  decode({ publisher, topic, bytes, head, owned }: QueuedPublication): Message | undefined {
     let isForged = false
     try {
       const message = this.#components.codec.decode(bytes, publisher, head, owned)

@@ -1,7 +1,7 @@
 import type { GapReason } from '../common/gaps.ts'
+import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { Subscription } from '../common/types.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
-import type { Publication } from './subscription-spill.ts'
 
 /** A subscription of any way, as the node tracks it. */
 export interface OpenSubscription extends Subscription, OrderedSubscription {
@@ -13,5 +13,5 @@ export interface OpenSubscription extends Subscription, OrderedSubscription {
   /** Fails a loop with `ERR_GAP` if the subscription acknowledges its messages. */
   gap?(publisher: string, reason: GapReason): void
   /** The unread messages in memory. */
-  buffered(): Iterable<Publication>
+  buffered(): Iterable<QueuedPublication>
 }

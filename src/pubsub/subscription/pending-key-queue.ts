@@ -3,11 +3,11 @@
  */
 
 import type { PubSubEvent } from '../common/types.ts'
-import type { Lease, LeaseQueue } from '../core/lease-queue.ts'
-import type { FetchCapacity } from '../core/log-reader.ts'
-import { PostponedQueue } from '../core/postponed-queue.ts'
-import type { Shed } from '../core/shedding.ts'
+import type { FetchCapacity } from '../core/fetch-capacity.ts'
 import type { BacklogIterator } from './backlog.ts'
+import type { Lease, LeaseQueue } from './core/lease-queue.ts'
+import { PostponedQueue } from './core/postponed-queue.ts'
+import type { Shed } from './core/shedding.ts'
 
 /** Holds back a publisher's messages until `end` is called. */
 export interface Postponement {

@@ -6,18 +6,18 @@ import { BoundedSet } from '../../base/core/bounded-map.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
 import { type GapReason, missing, missingFor } from '../common/gaps.ts'
+import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
-import { type Lease, LeaseQueue } from '../core/lease-queue.ts'
-import { type Shed, SheddingPolicy } from '../core/shedding.ts'
 import { STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
+import { type Lease, LeaseQueue } from './core/lease-queue.ts'
+import { type Shed, SheddingPolicy } from './core/shedding.ts'
 import type { Feed } from './feed.ts'
 import { GapNotices } from './gap-notices.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription, Settling } from './ordered-subscription.ts'
 import { PendingKeyQueue, type Postponement, type ReliableIterator } from './pending-key-queue.ts'
-import type { Publication } from './subscription-spill.ts'
 
 export interface ReliableSubscriptionComponents extends MessageFilterComponents {
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
@@ -48,7 +48,7 @@ interface Gap {
 const MAX_PUBLISHERS = 4_096
 
 /** An encoded message, decoded afresh for each attempt, or a gap notice. `offset` is set if it came from a log. */
-type Item = (Publication | Gap) & {
+type Item = (QueuedPublication | Gap) & {
   offset: LogOffset | undefined
   /** See `BacklogIterator`. */
   backlogSince?: number
@@ -142,7 +142,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /**
-   * Queues a message, or returns false. `bytes` are shared and immutable. A message with a `offset` was fetched on
+   * Queues a message, or returns false. `bytes` are shared and immutable. A message with an `offset` was fetched on
    * credit, so it causes no backpressure.
    */
   offer(
@@ -166,7 +166,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /** Queues a gap notice in place of an unreadable message. Returns whether the notice will settle its offset. */
-  #unreadable({ publisher, bytes }: Publication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
+  #unreadable(
+    { publisher, bytes }: QueuedPublication,
+    offset: LogOffset | undefined,
+    feed: Settling | undefined
+  ): boolean {
     const reason = this.#messageFilter.takeFailure()
     const gap = reason && this.#gaps.note(publisher, reason, 1)
     if (gap === undefined) return false
@@ -190,7 +194,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     this.#serve()
   }
 
-  #receive(publication: Publication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
+  #receive(publication: QueuedPublication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
     const { publisher, topic, bytes } = publication
     if (this.#messageFilter.admit(publication) === false) return this.#unreadable(publication, offset, feed)
     if (offset === undefined && this.#shedding.active) {
@@ -241,7 +245,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /** The unread messages in memory. */
-  *buffered(): Iterable<Publication> {
+  *buffered(): Iterable<QueuedPublication> {
     for (const item of this.#queue.unleased()) if (!('gap' in item)) yield item
   }
 
@@ -319,7 +323,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   /** A publisher sends copies of replicated publications for the sake of older nodes. */
-  #read(item: Item & Publication): Message | MeshError | undefined {
+  #read(item: Item & QueuedPublication): Message | MeshError | undefined {
     const message = this.#messageFilter.read(item)
     const failure = message === undefined ? this.#messageFilter.takeFailure() : undefined
     if (failure !== undefined) return missingFor(item.publisher, failure, 1)

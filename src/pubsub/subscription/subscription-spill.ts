@@ -1,31 +1,20 @@
 /** The disk queue of a subscription with `overflow: 'spill-to-disk'`. */
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
-import { type Head, join, joinedLength } from '../../../protocols/envelope/head.ts'
+import { join, joinedLength } from '../../../protocols/envelope/head.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../../storage/spill-queue.ts'
-
-/** An encoded publication in a subscription's queue. */
-export interface Publication {
-  /** The publisher's peer ID. */
-  publisher: string
-  topic: string
-  /** The whole message, or what follows `head`. */
-  bytes: Uint8Array
-  head?: Head | undefined
-  /** True if no other subscription has `bytes`, and false if one does. */
-  owned?: boolean | undefined
-}
+import type { QueuedPublication } from '../common/queued-publication.ts'
 
 export interface SubscriptionSpillHost {
   /** Throws `ERR_NO_DATA_DIR`. */
-  open(host: SpillHost<Publication>): Spill<Publication>
+  open(host: SpillHost<QueuedPublication>): Spill<QueuedPublication>
   /** `discard` deletes the unread messages. */
-  close(queue: Spill<Publication>, discard: boolean): void
+  close(queue: Spill<QueuedPublication>, discard: boolean): void
   /** Receives publications read back from disk, in order. */
-  restored(publications: Publication[]): void
+  restored(publications: QueuedPublication[]): void
   lost(bytes: number): void
 }
 
@@ -36,7 +25,7 @@ const REFILL_MESSAGES = 1_024
 /** Holds the messages that follow those in memory. Publishers do not resend them. */
 export class SubscriptionSpill {
   readonly #host: SubscriptionSpillHost
-  readonly #queue: Spill<Publication>
+  readonly #queue: Spill<QueuedPublication>
   #refilling = false
   #closed = false
 
@@ -69,7 +58,7 @@ export class SubscriptionSpill {
   }
 
   /** Returns false if the disk queue is full. */
-  push(publication: Publication): boolean {
+  push(publication: QueuedPublication): boolean {
     const { publisher, topic } = publication
     const bytes = join(publication.head, publication.bytes)
     const record = new ByteWriter(bytes.length + 256).text(publisher).text(topic).raw(bytes).finish()
@@ -82,7 +71,7 @@ export class SubscriptionSpill {
     this.#refilling = true
     void this.#queue
       .take(REFILL_MESSAGES, REFILL_BYTES)
-      .then((taken) => this.#came(taken.map(({ bytes }) => read(bytes))))
+      .then((taken) => this.#restore(taken.map(({ bytes }) => read(bytes))))
   }
 
   close(discard: boolean): void {
@@ -90,13 +79,13 @@ export class SubscriptionSpill {
     this.#host.close(this.#queue, discard)
   }
 
-  #came(publications: Publication[]): void {
+  #restore(publications: QueuedPublication[]): void {
     this.#refilling = false
     if (!this.#closed) this.#host.restored(publications)
   }
 }
 
-function read(record: Uint8Array): Publication {
+function read(record: Uint8Array): QueuedPublication {
   const reader = new ByteReader(record)
   const [publisher, topic] = [reader.text(MAX_PEER_BYTES), reader.text(MAX_TOPIC_BYTES)]
   // Copy, because the record is a view into a large read buffer.

@@ -7,6 +7,7 @@ import { BoundedQueue } from '../../base/core/bounded-queue.ts'
 import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/overflow.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
+import type { QueuedPublication } from '../common/queued-publication.ts'
 import type {
   RedirectTarget,
   SubscribeOptions,
@@ -18,7 +19,7 @@ import { type BacklogIterator, STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
-import { type Publication, SubscriptionSpill } from './subscription-spill.ts'
+import { SubscriptionSpill } from './subscription-spill.ts'
 
 export interface SubscriptionComponents extends MessageFilterComponents {
   pressure: Backpressure
@@ -29,7 +30,7 @@ export interface SubscriptionComponents extends MessageFilterComponents {
 }
 
 /** `message` is set if the filter has already decoded the bytes. */
-interface Queued extends Publication {
+interface Queued extends QueuedPublication {
   message: Message | undefined
 }
 
@@ -137,7 +138,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   /** The unread messages in memory. */
-  buffered(): Iterable<Publication> {
+  buffered(): Iterable<QueuedPublication> {
     return [...this.#queue, ...this.#parked, ...this.#restored]
   }
 
@@ -148,7 +149,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     this.#offer(queued(publisher, topic, bytes), isRemote)
   }
 
-  /** Like `offer`. See `Publication` for the parameters. */
+  /** Like `offer`. See `QueuedPublication` for the parameters. */
   offerSplit(publisher: string, topic: string, bytes: Uint8Array, head: Head | undefined, owned: boolean): void {
     this.#offer(queued(publisher, topic, bytes, head, owned), true)
   }

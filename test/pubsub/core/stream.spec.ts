@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import {
   ChannelStream,
-  DEFAULT_STREAM_LIMITS,
   type StreamEffect,
   type StreamInput
-} from '../../../src/pubsub/core/stream.ts'
+} from '../../../src/pubsub/broadcast/core/channel-stream.ts'
+import { DEFAULT_STREAM_LIMITS } from '../../../src/pubsub/core/stream-limits.ts'
 
 type Packet = `packet ${number}`
 

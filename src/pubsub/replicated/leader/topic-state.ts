@@ -7,7 +7,7 @@ import { decodeCommand } from '../../../../protocols/replicated-topics/command-c
 import type { BatchSection, Command, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
 import type { PageFormat } from '../../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
-import type { FetchCapacity } from '../../core/log-reader.ts'
+import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'

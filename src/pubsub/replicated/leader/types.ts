@@ -5,7 +5,7 @@ import type { Section, TopicRetention } from '../../../../protocols/replicated-t
 import type { Clock, RandomSource } from '../../../base/ports.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
-import type { QueueGroupLimits } from '../../core/queue-group.ts'
+import type { QueueGroupLimits } from '../../core/queue-types.ts'
 import type { TopicState } from './topic-state.ts'
 
 /** The parts of the node that a leader uses. */

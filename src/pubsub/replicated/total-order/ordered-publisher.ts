@@ -73,7 +73,3 @@ export class OrderedPublisher {
     }
   }
 }
-
-export function isOrdered({ guarantee }: Message): boolean {
-  return guarantee?.ordering === 'total'
-}

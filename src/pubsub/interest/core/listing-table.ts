@@ -1,9 +1,9 @@
 /** The subscriber listings that a node holds, indexed by topic and summarised for anti-entropy. */
 
-import { LISTING_BUCKETS, MAX_LISTED_PATTERNS } from '../../../protocols/publish-subscribe/constants.ts'
-import type { ListingId, SignedListing } from '../../../protocols/publish-subscribe/listing-codec.ts'
-import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
-import { PatternTrie } from '../../base/core/pattern-trie.ts'
+import { LISTING_BUCKETS, MAX_LISTED_PATTERNS } from '../../../../protocols/publish-subscribe/constants.ts'
+import type { ListingId, SignedListing } from '../../../../protocols/publish-subscribe/listing-codec.ts'
+import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
+import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 
 /** About 30,000 nodes with a few patterns each. */
 const MAX_BYTES = 16 * 2 ** 20

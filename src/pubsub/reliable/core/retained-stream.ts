@@ -41,8 +41,8 @@ const EMPTY_SPAN: Span = { before: 0, last: 0, numbers: NO_BYTES }
  * Retains batches until the receiver has consumed them. The receiver reports two cumulative numbers: `received`, and
  * `taken`, which it holds back while a subscription is slow.
  *
- * Invariants: `#kept` is contiguous from `#lowest`; `#lowest` ≤ `#next` ≤ `#lowest + #kept.length`; `#flight` is the
- * size of the batches in `[#lowest, #next)`.
+ * Invariants: `#batches` is contiguous from `#lowest`; `#lowest` ≤ `#next` ≤ `#lowest + #batches.length`; `#flight`
+ * is the size of the batches in `[#lowest, #next)`.
  */
 export class RetainedStream {
   readonly #limits: RetentionLimits

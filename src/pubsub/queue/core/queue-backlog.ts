@@ -1,7 +1,7 @@
 /** The backlog of one queue group at a publisher. */
 
-import { RemovableQueue } from '../../base/core/removable-queue.ts'
-import type { Charges } from '../../delivery/core/failure-policy.ts'
+import { RemovableQueue } from '../../../base/core/removable-queue.ts'
+import type { Charges } from '../../../delivery/core/failure-policy.ts'
 
 /** Tells a replay how its publication ended. `failure` is undefined if a member has processed it. */
 export type Settled = (failure?: 'dead-lettered' | 'closed' | 'dropped') => void

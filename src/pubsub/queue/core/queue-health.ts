@@ -1,8 +1,8 @@
 /** Tracks which workers of a queue group fail, and chooses the workers for a retry. */
 
-import { backoff, RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
-import { STALL_LIMIT_MS } from '../../delivery/core/failure-policy.ts'
-import { OutlierDetector } from '../../routing/core/outlier-detector.ts'
+import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import { STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
+import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
 
 /** A member's identity for the purpose of failures. It outlasts a subscription that is closed and opened again. */
 export interface Worker {
@@ -30,10 +30,10 @@ export class QueueHealth {
   /** When each departed worker left. */
   readonly #departed = new Map<string, number>()
   /** How long the first retry waits for a busy worker, in ms. */
-  readonly #patience: number
+  readonly #retryWait: number
 
-  constructor(patience: number) {
-    this.#patience = patience
+  constructor(retryWait: number) {
+    this.#retryWait = retryWait
   }
 
   /** Returns the peer's lowest free identity, so that a loop which subscribes again after an error keeps its history. */
@@ -93,7 +93,7 @@ export class QueueHealth {
     const usable = preferring(members, (one) => !this.isEjected(one, now) || !this.isDistrusted(one))
     const untried = usable.filter(({ worker }) => !failedOn.includes(worker))
     if (untried.length > 0) {
-      const until = after(this.#patience)
+      const until = after(this.#retryWait)
       if (now >= until) return { members: usable, until: NEVER }
       const admitted = preferring(untried, (one) => !this.isEjected(one, now))
       const isOnOtherHost = ({ peer }: Worker): boolean => !failedOn.some((worker) => worker.startsWith(`${peer} `))

@@ -1,5 +1,6 @@
-import type { Machine, Sink } from '../../base/core/machine.ts'
-import { backoff } from '../../base/core/retry.ts'
+import type { Machine, Sink } from '../../../base/core/machine.ts'
+import { backoff } from '../../../base/core/retry.ts'
+import type { StreamLimits } from '../../core/stream-limits.ts'
 
 /**
  * Reorders and deduplicates one publisher's packets on one broadcast channel. Missing packets are requested from the
@@ -11,7 +12,7 @@ export type StreamInput<P> =
   /** The publisher has finished a repair and will send nothing more in this range. */
   | { kind: 'skip'; from: number; to: number; lost: number }
   /** A relay showed that the packet exists, but it may be a replay. It is requested from the publisher. */
-  | { kind: 'told'; number: number }
+  | { kind: 'observed'; number: number }
   /** Requests a `synced` effect once all packets up to `number` are delivered or skipped. */
   | { kind: 'sync'; number: number; token: number }
   | { kind: 'timer' }
@@ -24,27 +25,6 @@ export type StreamEffect<P> =
   | { kind: 'synced'; token: number }
   /** Replaces the stream's only timer. */
   | { kind: 'set-timer'; ms: number }
-
-export interface StreamLimits {
-  /** How long a new stream waits for earlier packets before requesting them, in ms. Default 20. */
-  opening: number
-  /** How long a gap may last before a repair, in ms. Most gaps are only reordering. Default 50. */
-  patience: number
-  /** Repair attempts per gap, with exponential backoff from `patience`. */
-  repairs: number
-  /** Limits of the reorder buffer. */
-  held: { packets: number; bytes: number }
-  /** Maximum packets per repair. */
-  repair: number
-}
-
-export const DEFAULT_STREAM_LIMITS: StreamLimits = {
-  opening: 20,
-  patience: 50,
-  repairs: 5,
-  held: { packets: 512, bytes: 4 * 2 ** 20 },
-  repair: 64
-}
 
 const MAX_SYNCS = 64
 
@@ -77,7 +57,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     if (input.kind === 'packet') this.#packet(input, sink)
     else if (input.kind === 'skip') this.#skip(input, sink)
     else if (input.kind === 'sync') this.#sync(input, sink)
-    else if (input.kind === 'told') this.#observe(input.number, sink)
+    else if (input.kind === 'observed') this.#observe(input.number, sink)
     else this.#timer(sink)
   }
 
@@ -118,7 +98,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   #await(sink: Sink<StreamEffect<P>>): void {
     if (this.#timing) return
     this.#timing = true
-    sink.push({ kind: 'set-timer', ms: this.#opening ? this.#limits.opening : this.#limits.patience })
+    sink.push({ kind: 'set-timer', ms: this.#opening ? this.#limits.opening : this.#limits.repairDelay })
   }
 
   #hold(number: number, packet: P, bytes: number, sink: Sink<StreamEffect<P>>): void {
@@ -185,7 +165,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     this.#syncs.push({ number, token })
     if (this.#timing) return
     this.#timing = true
-    sink.push({ kind: 'set-timer', ms: this.#limits.patience })
+    sink.push({ kind: 'set-timer', ms: this.#limits.repairDelay })
   }
 
   get #awaits(): boolean {
@@ -203,7 +183,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   #timer(sink: Sink<StreamEffect<P>>): void {
     this.#timing = false
     if (!this.#awaits) return
-    const { patience, repairs, repair } = this.#limits
+    const { repairDelay, repairs, repair } = this.#limits
     const end = Math.min(this.#held.size > 0 ? this.#lowest() : this.#horizon(), this.#horizon())
     if (this.#repairAttempts >= repairs) {
       this.#skipTo(end, end - this.#next, sink)
@@ -214,6 +194,6 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     }
     if (!this.#awaits) return
     this.#timing = true
-    sink.push({ kind: 'set-timer', ms: backoff(patience, this.#repairAttempts) })
+    sink.push({ kind: 'set-timer', ms: backoff(repairDelay, this.#repairAttempts) })
   }
 }

@@ -4,9 +4,9 @@
 const CLOCK_SKEW_MS = 60_000
 
 /**
- * Whether a member started at `began` can have overlapped with a publisher last seen at `lived` (both wall-clock ms).
+ * Whether a member started at `began` can have overlapped with a publisher last seen at `aliveAt` (both wall-clock ms).
  * In a long-running mesh most members start later and need not be asked.
  */
-export function mayHaveReceived(began: number, lived: number): boolean {
-  return began <= lived + CLOCK_SKEW_MS
+export function mayHaveReceived(began: number, aliveAt: number): boolean {
+  return began <= aliveAt + CLOCK_SKEW_MS
 }

@@ -1,5 +1,5 @@
+import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import type { Lease, LeaseQueue } from './lease-queue.ts'
-import type { FetchCapacity } from './log-reader.ts'
 import { ShedCounts } from './shedding.ts'
 
 /**

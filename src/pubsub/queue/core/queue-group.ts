@@ -1,22 +1,13 @@
 /** Publisher-side state machine that assigns publications to the members of a queue group. */
 
-import { MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
-import { covers, matches } from '../../base/core/topic-pattern.ts'
-import { Charges, type Outcome, STALL_LIMIT_MS } from '../../delivery/core/failure-policy.ts'
-import type { QueueInterest } from './interest.ts'
+import { MAX_BATCH_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
+import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
+import { covers, matches } from '../../../base/core/topic-pattern.ts'
+import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
+import type { QueueInterest } from '../../core/interest.ts'
+import type { QueueDropReason, QueueGroupLimits, QueueGroupStatus, QueueWaitReason } from '../../core/queue-types.ts'
 import { type Job, QueueBacklog } from './queue-backlog.ts'
 import { preferring, QueueHealth } from './queue-health.ts'
-
-export interface QueueGroupLimits {
-  /** Bounds of one group's backlog at one publisher. */
-  readonly messages: number
-  readonly bytes: number
-  /** ms for which a group outlasts its last matching member, and for which a full backlog blocks a publication. */
-  readonly retention: number
-  readonly maxRetries: number
-  readonly maxCrashes: number
-}
 
 export interface QueueGroupPorts {
   /** Returns a number above all that it returned before, for any group. */
@@ -34,20 +25,10 @@ export interface QueueGroupPorts {
   vacanciesChanged(): void
 }
 
-export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted'
-export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress'
 export type QueueFailure = 'ERR_MAX_RETRIES' | 'ERR_POISON' | 'ERR_NO_RESPONDERS'
 
 export interface QueueMember extends QueueInterest {
   readonly peer: string
-}
-
-export interface QueueGroupStatus {
-  /** Members that take work, and members that are ejected. */
-  readonly active: number
-  readonly ejected: number
-  /** ms for which publications have waited without any being finished. */
-  readonly stalledFor: number
 }
 
 interface MemberState extends QueueMember {
@@ -78,7 +59,7 @@ interface Vacancy {
   /** The member was at least once, so new publications wait for its successor. */
   readonly collects: boolean
   /** This node knew the member. Otherwise another node has reported the vacancy. */
-  readonly witnessed: boolean
+  readonly isFirstHand: boolean
 }
 
 const PROBE_INTERVAL_MS = 5_000
@@ -179,7 +160,7 @@ export class QueueGroup {
   /** Whether the group counts as a subscription. A publisher that has never seen a member does not rely on one. */
   counts(topic: string): boolean {
     if (this.serves(topic)) return true
-    return this.#collecting().some(([pattern, { witnessed }]) => witnessed && matches(pattern, topic))
+    return this.#collecting().some(([pattern, { isFirstHand }]) => isFirstHand && matches(pattern, topic))
   }
 
   /** The patterns that collect publications without a member. */
@@ -266,7 +247,7 @@ export class QueueGroup {
     member.lostAt = failed && collects ? now : undefined
     this.#health.leave(worker, now)
     if (!this.#present().some((other) => other.pattern === pattern)) {
-      this.#vacant.set(pattern, { until: now + this.#limits.retention, collects, witnessed: true })
+      this.#vacant.set(pattern, { until: now + this.#limits.retention, collects, isFirstHand: true })
       this.#ports.vacanciesChanged()
     }
     this.#reindex(now)
@@ -285,7 +266,7 @@ export class QueueGroup {
     if (this.#vacant.has(pattern) || this.#patterns.includes(pattern)) return
     this.acknowledges = true
     const bounded = Math.min(until, now + this.#limits.retention)
-    this.#vacant.set(pattern, { until: bounded, collects: true, witnessed: false })
+    this.#vacant.set(pattern, { until: bounded, collects: true, isFirstHand: false })
     this.#ports.vacanciesChanged()
   }
 

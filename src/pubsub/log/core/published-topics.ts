@@ -1,6 +1,6 @@
 /** Records where each topic occurs in this node's log, also after the entries themselves are gone. */
 
-import { matches } from '../../base/core/topic-pattern.ts'
+import { matches } from '../../../base/core/topic-pattern.ts'
 
 /** The first and last sequence number of a topic, and the wall-clock time of the last. */
 interface Occurrence {

@@ -1,7 +1,7 @@
 /** The in-memory tail of a publication log. */
 
-import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
-import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
+import { type Head, joinedLength } from '../../../../protocols/envelope/head.ts'
+import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
 
 export interface LogTailLimits {
   messages: number

@@ -3,8 +3,8 @@
  * plays the part of a Raft term: two logs that have an entry with the same number and run agree up to that entry.
  */
 
-import { MAX_HISTORY_RUNS } from '../../../protocols/publish-subscribe/constants.ts'
-import type { LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
+import { MAX_HISTORY_RUNS } from '../../../../protocols/publish-subscribe/constants.ts'
+import type { LogHistory } from '../../../../protocols/publish-subscribe/messages.ts'
 
 /** The newest sequence number that a history covers. */
 export function headOf(history: LogHistory): number {

@@ -5,12 +5,12 @@ import type {
   QueueAssignment,
   QueueOutcome,
   QueueReport
-} from '../../../protocols/publish-subscribe/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
-import { backoff, RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
-import { Charges, STALL_LIMIT_MS } from '../../delivery/core/failure-policy.ts'
+} from '../../../../protocols/publish-subscribe/messages.ts'
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import { Charges, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
+import type { QueueGroupLimits } from '../../core/queue-types.ts'
 import type { Settled } from './queue-backlog.ts'
-import type { QueueGroupLimits } from './queue-group.ts'
 
 /** ms after which a prefetched message that no loop has started goes back to its publisher. */
 const HOLD_MS = 50
@@ -20,7 +20,7 @@ const MAX_PREFETCH = 256
 /** ms without a loop after which a member tells publishers not to keep retries for it. */
 const UNREAD_MS = 5_000
 /** Bounds the failure counts of messages whose publisher does not keep them. */
-const MAX_LEDGERS = 4_096
+const MAX_CHARGED = 4_096
 /**
  * Further retries by a member that has never succeeded. Few, because a poison message holds up the backlog meanwhile.
  */
@@ -40,8 +40,8 @@ interface Source {
   /** Tasks that ended unfinished while the publisher was out of contact. They run here again if it never returns. */
   unreturned: Task[]
   /** The publisher counts the failures of its messages, which older releases do not. */
-  judges: boolean
-  /** Set after a failure if the publisher does not judge: until when this member asks it for nothing. */
+  countsFailures: boolean
+  /** Set after a failure if the publisher does not count failures: until when this member asks it for nothing. */
   pausedUntil: number | undefined
   /** Set when the publisher is declared dead: until when it may return and adopt the runs. */
   keepUntil: number
@@ -87,7 +87,7 @@ export class QueueWorker {
   readonly #limits: QueueGroupLimits
   readonly #ports: QueueWorkerPorts
   /** By publisher and message id. */
-  readonly #ledgers = new BoundedMap<string, Charges>(MAX_LEDGERS)
+  readonly #charges = new BoundedMap<string, Charges>(MAX_CHARGED)
   /** Failed tasks that cannot go back to a publisher, during their retry delay. */
   #delayed: { task: Task; until: number }[] = []
   #hasSucceeded = false
@@ -127,12 +127,17 @@ export class QueueWorker {
     return due
   }
 
-  assigned(peer: string, { session, round, mode, messages }: QueueAssignment, judges: boolean, now: number): void {
+  assigned(
+    peer: string,
+    { session, round, mode, messages }: QueueAssignment,
+    countsFailures: boolean,
+    now: number
+  ): void {
     const source = this.#source(peer, session)
     if (round < source.round) return
     source.round = round
     source.connected = true
-    source.judges ||= judges
+    source.countsFailures ||= countsFailures
     source.keepUntil = Number.POSITIVE_INFINITY
     source.unreturned = []
     if (mode === 'work' || mode === 'empty') {
@@ -197,13 +202,13 @@ export class QueueWorker {
   /** A loop threw on the task, or could not open it (`returned`). `id` is the message's. */
   failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number): void {
     const hasPublisher = this.#hasPublisher(task)
-    if (task.ended !== undefined || (hasPublisher && (task.source!.judges || outcome === 'returned'))) {
+    if (task.ended !== undefined || (hasPublisher && (task.source!.countsFailures || outcome === 'returned'))) {
       this.settle(task, outcome)
       return
     }
     const key = `${task.publisher} ${id}`
-    const charges = this.#ledgers.get(key) ?? new Charges()
-    this.#ledgers.touch(key, charges)
+    const charges = this.#charges.get(key) ?? new Charges()
+    this.#charges.touch(key, charges)
     const hasRivals = hasPublisher && this.#ports.hasPeers(task.topic)
     // An older publisher assigns the task to the first member that asks, which should be another one.
     if (hasRivals) task.source!.pausedUntil = now + backoff(RETRY_BASE, this.#pauses++, RETRY_MAX)
@@ -212,7 +217,7 @@ export class QueueWorker {
     const maxRetries = this.#limits.maxRetries + (isUnproven ? UNPROVEN_RETRIES : 0)
     const limits = { ...this.#limits, maxRetries, durable: false, repeatable: true }
     if (charges.judge('failed', undefined, now, limits) === 'exhausted') {
-      this.#ledgers.delete(key)
+      this.#charges.delete(key)
       this.#ports.gaveUp(task, charges)
       if (task.source !== undefined) this.settle(task, 'done')
     } else if (hasPublisher) this.settle(task, 'failed')
@@ -304,14 +309,14 @@ export class QueueWorker {
   }
 
   #report(source: Source, now: number): QueueReport {
-    const { session, round, want, probed, judges } = source
+    const { session, round, want, probed, countsFailures } = source
     const outcomes = source.outcomes.slice(probed ? 0 : source.reported)
     if (probed) for (const tag of source.held) outcomes.push([tag, 'held'])
     source.reported = source.outcomes.length
     if (want > 0) source.requested = source.reported
     source.want = 0
     source.probed = false
-    const isUnread = judges && this.state === 'active' && now - (this.#unreadSince ?? now) >= UNREAD_MS
+    const isUnread = countsFailures && this.state === 'active' && now - (this.#unreadSince ?? now) >= UNREAD_MS
     const state = isUnread ? 'unread' : this.#stateFor(source)
     return { session, member: this.#id, round, state, want, complete: probed, outcomes }
   }
@@ -344,7 +349,7 @@ export class QueueWorker {
       reported: 0,
       requested: 0,
       unreturned: [],
-      judges: false,
+      countsFailures: false,
       pausedUntil: undefined,
       keepUntil: Number.POSITIVE_INFINITY,
       want: 0,

@@ -6,8 +6,9 @@ import type {
   LogEntry,
   LogHistory,
   StartPosition
-} from '../../../protocols/publish-subscribe/messages.ts'
-import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
+} from '../../../../protocols/publish-subscribe/messages.ts'
+import { formatHistory } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { LogCursor } from './log-cursor.ts'
 import { extendHistory, runOf } from './log-history.ts'
 
@@ -40,12 +41,6 @@ export interface LogCheckpoint extends LogPosition {
   /** Entries that were skipped while the publisher was gone. */
   readonly hole?: LogRange | undefined
   readonly stake?: LogStake | undefined
-}
-
-/** How much a subscription may buffer from one publisher. */
-export interface FetchCapacity {
-  messages: number
-  bytes: number
 }
 
 /** The result of processing an `entries` frame. */

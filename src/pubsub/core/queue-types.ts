@@ -1,0 +1,23 @@
+/** The types of queue groups that appear in limits, events and statistics. */
+
+export interface QueueGroupLimits {
+  /** Bounds of one group's backlog at one publisher. */
+  readonly messages: number
+  readonly bytes: number
+  /** ms for which a group outlasts its last matching member, and for which a full backlog blocks a publication. */
+  readonly retention: number
+  readonly maxRetries: number
+  readonly maxCrashes: number
+}
+
+export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted'
+
+export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress'
+
+export interface QueueGroupStatus {
+  /** Members that take work, and members that are ejected. */
+  readonly active: number
+  readonly ejected: number
+  /** ms for which publications have waited without any being finished. */
+  readonly stalledFor: number
+}
