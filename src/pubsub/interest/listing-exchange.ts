@@ -8,10 +8,9 @@ import {
   decodeListingSummary,
   encodeListingId,
   encodeListingSummary,
-  type ListingId,
-  listingSignatureInput,
-  type SignedListing
+  listingSignatureInput
 } from '../../../protocols/publish-subscribe/listing-codec.ts'
+import type { ListingId, SignedListing } from '../../../protocols/publish-subscribe/messages.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource } from '../../base/ports.ts'

@@ -4,9 +4,9 @@ import {
   decodeListing,
   encodeListing,
   listingSignatureInput,
-  type SignedListing,
   sealListing
 } from '../../../protocols/publish-subscribe/listing-codec.ts'
+import type { SignedListing } from '../../../protocols/publish-subscribe/messages.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { Clock, Host } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'

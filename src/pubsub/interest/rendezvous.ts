@@ -2,7 +2,8 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { LISTING_FRAME, LISTINGS } from '../../../protocols/publish-subscribe/constants.ts'
-import { decodeMeet, encodeMeet, type Listing } from '../../../protocols/publish-subscribe/listing-codec.ts'
+import { decodeMeet, encodeMeet } from '../../../protocols/publish-subscribe/listing-codec.ts'
+import type { Listing } from '../../../protocols/publish-subscribe/messages.ts'
 import { PatternTrie } from '../../base/core/pattern-trie.ts'
 import { channelOfPattern, validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource, Timer } from '../../base/ports.ts'

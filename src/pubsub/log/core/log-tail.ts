@@ -1,7 +1,11 @@
 /** The in-memory tail of a publication log. */
 
-import { type Head, joinedLength } from '../../../../protocols/envelope/head.ts'
 import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+
+/** The bytes that consecutive messages begin with. Heads are compared by identity. */
+interface Head {
+  readonly bytes: Uint8Array
+}
 
 export interface LogTailLimits {
   messages: number
@@ -103,7 +107,7 @@ class Block {
   at(i: number): LogEntry {
     const head = this.#heads[i]
     const rest = this.#bytes.subarray(this.#used(i), this.#ends[i])
-    const bytes = new Uint8Array(joinedLength(head, rest))
+    const bytes = new Uint8Array((head?.bytes.length ?? 0) + rest.length)
     if (head !== undefined) bytes.set(head.bytes)
     bytes.set(rest, bytes.length - rest.length)
     return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
@@ -161,7 +165,8 @@ export class LogTail {
   /** Copies `bytes`. With a `head`, they are the rest of the message. */
   push(sequence: number, time: number, topic: string, bytes: Uint8Array, head?: Head): void {
     let block = this.#blocks.at(-1)
-    if (!block?.fits(bytes.length, head)) this.#blocks.push((block = this.#fresh(joinedLength(head, bytes))))
+    if (!block?.fits(bytes.length, head))
+      this.#blocks.push((block = this.#fresh((head?.bytes.length ?? 0) + bytes.length)))
     block.add(sequence, time, topic, bytes, head)
     this.#messages++
     while (this.#blocks.length > 1 && (this.#messages > this.#limits.messages || this.#bytes > this.#limits.bytes)) {
