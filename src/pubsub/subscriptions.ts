@@ -4,6 +4,7 @@ import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
 import type { SubscribeOptions, Subscription, SubscriptionLag } from './common/types.ts'
+import type { Obstacle } from './interest/pinned-publishers.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
 import type { Way, WayContext } from './way.ts'
@@ -80,19 +81,20 @@ export class Subscriptions {
     }
   }
 
-  /** Reports a publisher of the listed pattern to the subscriptions that it cannot serve, because a view is full. */
-  unserved(publisher: string, listed: string, full: 'publisher' | 'subscriber'): void {
+  /** Reports a publisher of the listed pattern to the subscriptions that it cannot serve. */
+  unserved(publisher: string, listed: string, obstacle: Obstacle): void {
+    const reason = obstacle === 'unreachable' ? obstacle : 'view-full'
     for (const [subscription, options] of this.#open) {
       const isAffected = {
         local: false,
-        replicated: false,
+        replicated: obstacle !== 'publisher-full',
         // A subscription with a channel gets the publisher's broadcasts.
-        reliable: full === 'publisher' && channelOfPattern(subscription.pattern) === undefined,
-        log: full === 'subscriber',
+        reliable: obstacle !== 'subscriber-full' && channelOfPattern(subscription.pattern) === undefined,
+        log: obstacle !== 'publisher-full',
         // The publisher may serve another member.
-        queue: full === 'publisher' && !this.#c.hasRemoteMember(options.queue ?? '')
+        queue: obstacle !== 'subscriber-full' && !this.#c.hasRemoteMember(options.queue ?? '')
       }[kindOf(options)]
-      if (isAffected && covers(listed, subscription.pattern)) subscription.gap?.(publisher, 'view-full')
+      if (isAffected && covers(listed, subscription.pattern)) subscription.gap?.(publisher, reason)
     }
   }
 

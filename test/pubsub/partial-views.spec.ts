@@ -122,6 +122,25 @@ describe('subscriptions in a mesh that is larger than the view', () => {
   })
 })
 
+describe('a node without a voter in its view', () => {
+  it('publishes and reads replicated publications, and sends replicated jobs', async () => {
+    const nodes = numbers(NODES + 2).map(() => ({ limits: { members: MEMBERS } }))
+    await using mesh = await createMesh({ nodes, disks: true, ready: false, controlPlane: { voters: [0] } })
+    await mesh.advance(5_000)
+    const [sender, receiver] = numbers(NODES + 2).filter((i) => i > 0 && !knows(mesh, i, 0))
+    const jobs: unknown[] = []
+    const worker = await mesh.nodes[receiver!]!.agent('worker', { receive: ({ data }) => void jobs.push(data) })
+    const subscription = worker.subscribe('orders', { name: 'audit', durable: 'replicated' })
+    await subscription.ready
+    const seen = readAll(subscription)
+    const shop = await mesh.nodes[sender!]!.agent('shop')
+    await shop.publish('orders', 0, { durable: 'replicated' })
+    await shop.send('worker', 1, { durable: 'replicated' })
+    await mesh.advance(15_000)
+    assert.deepEqual([seen, jobs], [{ data: [0], gaps: [] }, [1]])
+  })
+})
+
 describe('subscriptions in a mesh that fits the view', () => {
   it('are not listed', async () => {
     await using mesh = await createMesh({ nodes: 3, disks: true })

@@ -18,6 +18,7 @@ import { queueGroups } from './queue-groups.ts'
 import { raft } from './raft.ts'
 import { recovery } from './recovery.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
+import { topicViews } from './topic-views.ts'
 import { totalOrder } from './total-order.ts'
 import type { Mutant } from './types.ts'
 import { workerPool } from './worker-pool.ts'
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...workerPool,
   ...jobEngine,
   ...gaps,
+  ...topicViews,
   ...queueGroups,
   ...raft,
   ...totalOrder,

@@ -23,6 +23,7 @@ const EXPLANATIONS = {
   malformed: 'they could not be decoded',
   'broadcast-lost': 'it has no stream to this node, and broadcast packets were lost',
   'view-full': 'its membership view or that of this node has no room for the other (limits.members)',
+  unreachable: 'it is outside the membership view and could not be dialled',
   stopped: 'it stopped before it had sent them',
   'backlog-full': 'the backlog of the queue group was full',
   'no-members': 'the queue group had no member for too long',

@@ -6,6 +6,9 @@ import type { Clock, Host, Timer } from '../../base/ports.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
 
+/** Why a publisher cannot serve this node: its view has no room, this node's has none, or it could not be dialled. */
+export type Obstacle = 'publisher-full' | 'subscriber-full' | 'unreachable'
+
 export interface PinnedPublishersComponents {
   readonly host: Pick<Host, 'learn' | 'dial' | 'isConnected'>
   readonly membership: Pick<Membership, 'member'> & Pinning
@@ -13,8 +16,8 @@ export interface PinnedPublishersComponents {
   readonly clock: Clock
   /** The peer was added or removed. */
   changed(peer: string): void
-  /** A connected publisher of the pattern has no room for this node in its view, or this node has none for it. */
-  unserved(publisher: string, pattern: string, full: 'publisher' | 'subscriber'): void
+  /** A publisher of the pattern cannot serve this node. */
+  unserved(publisher: string, pattern: string, obstacle: Obstacle): void
 }
 
 interface Meeting {
@@ -23,6 +26,7 @@ interface Meeting {
   readonly version: number
   /** Monotonic ms. */
   readonly deadline: number
+  /** Undefined if a broadcast has revealed the publisher. */
   answer: (() => void) | undefined
 }
 
@@ -66,7 +70,7 @@ export class PinnedPublishers {
    * admits a connected peer in place of an unconnected one.
    */
   discovered(peer: string, pattern: string): void {
-    const isPinned = this.#publishers.has(peer) && (this.#c.host.isConnected(peer) || this.#meetings.has(peer))
+    const isPinned = this.#publishers.has(peer) && this.#c.host.isConnected(peer)
     if (isPinned || this.#meetings.has(peer) || this.#meetings.size >= MAX_PUBLISHERS) return
     this.meet(peer, pattern)
     if (!this.#c.host.isConnected(peer)) void this.#dial(peer)
@@ -103,9 +107,9 @@ export class PinnedPublishers {
     this.#meetings.delete(peer)
     if (!holds) this.remove(peer)
     if (membership.hasExchanged(peer) && host.isConnected(peer)) {
-      if (member === undefined) unserved(peer, pattern, 'subscriber')
-      if (holds && held === undefined) unserved(peer, pattern, 'publisher')
-    }
+      if (member === undefined) unserved(peer, pattern, 'subscriber-full')
+      if (holds && held === undefined) unserved(peer, pattern, 'publisher-full')
+    } else if (member === undefined && answer === undefined) unserved(peer, pattern, 'unreachable')
     answer?.()
   }
 
