@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MAX_MISSED_TOPICS, MAX_PEER_BYTES, MAX_QUEUE_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 
 /** Each is written as its index. */
-const REASONS = ['unlogged', 'retention', 'stopped', 'backlog-full', 'no-members', 'closed'] as const
+const REASONS = ['unlogged', 'retention', 'stopped', 'backlog-full', 'no-members', 'closed', 'publisher-gone'] as const
 
 /** A notice is for a log reader, for a queue group, or else for the at-least-once stream. */
 export interface Missed {

@@ -164,6 +164,20 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     )
   })
 
+  it('on one member, when a publisher crashes with a backlog', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const members = [await open(mesh, 0, QUEUE), await open(mesh, 1, QUEUE)]
+    await publish(mesh, 2, numbers(10))
+    await mesh.advance(2_000)
+    mesh.crash(2)
+    const seen = members.map(readAll)
+    await mesh.advance(70_000)
+    assert.deepEqual(
+      seen.flatMap(({ gaps }) => gaps),
+      ['publisher-gone']
+    )
+  })
+
   it('on one member, when another closes with publications that were handed over to it', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     const idle = await open(mesh, 0, QUEUE)

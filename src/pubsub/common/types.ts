@@ -237,9 +237,8 @@ export interface SubscriptionStats {
  * `break` from an exception, so in both cases the next loop starts with the same message. To take messages one at a
  * time, call `next()` on a single iterator.
  *
- * `next()` rejects with `ERR_GAP` if messages of a live publisher are no longer available; some may not have matched.
- * `details` has the `publisher` and, if known, a count of `batches` or `messages`. The next loop continues after the
- * gap.
+ * `next()` rejects with `ERR_GAP` if an acknowledged subscription has missed messages, or may have. `details` has the
+ * `publisher` and, if known, a `reason` and a count of `messages`. The next loop continues after the gap.
  *
  * Without `durable`, queued and unacknowledged messages are lost on close or exit. So are messages that a publisher had
  * not sent when it died; the `lost` event reports this when it returns.

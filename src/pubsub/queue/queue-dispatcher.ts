@@ -46,6 +46,8 @@ export interface QueueDispatcherComponents {
   isReplicated(bytes: Uint8Array): boolean
   /** Sends a notice to a peer or to this node's members. Returns false if it was not taken. */
   sendMissed(peer: string, notice: Missed): boolean
+  /** Called at each tick with one topic of each at-least-once group's backlog, by queue. */
+  backlogged(topics: Map<string, string>): void
   /** The peers with an open link. */
   linked(): readonly string[]
   /** The groups that want a topic may have changed. */
@@ -376,5 +378,7 @@ export class QueueDispatcher {
       if (group.obsolete) this.#groups.delete(queue)
     }
     for (const [key, group] of this.#groupOf) if (!group.has(key)) this.#groupOf.delete(key)
+    const backlogged = this.#groups.entries().filter(([, group]) => group.acknowledges && group.waiting > 0)
+    this.#c.backlogged(new Map(backlogged.map(([queue, group]) => [queue, group.latestTopic])))
   }
 }

@@ -7,6 +7,7 @@ import type { Membership } from '../../membership/types.ts'
 import type { AnnouncedVacancy } from '../core/queue-vacancies.ts'
 import { VACANCIES_KEY } from '../interest/interest-view.ts'
 import type { Subscribed, SubscribeRequest, Way, WayContext, WaySender } from '../way.ts'
+import { BacklogWitness } from './backlog-witness.ts'
 import { QueueDispatcher, type RecentPublications } from './queue-dispatcher.ts'
 import { QueueLetters } from './queue-letters.ts'
 import { QueueMembers } from './queue-members.ts'
@@ -39,6 +40,7 @@ export function createQueueWay(context: WayContext, log: RecentPublications): Qu
     learnsLate: (peer, created) => context.view.learnsLate(peer, created),
     isReplicated: (bytes) => context.codec.header(bytes, self).guarantee?.replicated === true,
     sendMissed: (peer, notice) => (peer === self ? members.missed(notice) : context.sendMissed(peer, notice)),
+    backlogged: (topics) => witness.check(topics),
     linked: () => outbound.peers,
     relieved: () => context.publisher.pump(),
     rerouted: () => context.routes.invalidate()
@@ -48,6 +50,12 @@ export function createQueueWay(context: WayContext, log: RecentPublications): Qu
     dropped,
     dispatcher,
     gaveUp: (queue, task, charges) => letters.add(queue, task, charges, 'ERR_MAX_RETRIES')
+  })
+  const witness: BacklogWitness = new BacklogWitness({
+    ...context,
+    patience: context.limits.retention,
+    members: (queue, topic) => dispatcher.members(queue, topic),
+    lost: (notice) => dispatcher.lost(notice)
   })
 
   const offerPlain = members.offerPlain.bind(members)
@@ -93,7 +101,10 @@ export function createQueueWay(context: WayContext, log: RecentPublications): Qu
       if (link.direction === 'outbound') dispatcher.unlinked(link.peer)
     },
     drain: () => dispatcher.drain(),
-    stop: () => dispatcher.stop()
+    stop() {
+      dispatcher.stop()
+      witness.stop()
+    }
   }
 }
 

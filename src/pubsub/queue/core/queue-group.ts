@@ -105,6 +105,7 @@ export class QueueGroup {
   readonly #reportedAt = new Map<QueueWaitReason, number>()
   /** Whether the group has had an at-least-once member. */
   acknowledges = false
+  latestTopic = ''
 
   constructor(limits: QueueGroupLimits, ports: QueueGroupPorts) {
     this.#limits = limits
@@ -189,6 +190,7 @@ export class QueueGroup {
 
   push(topic: string, bytes: Uint8Array, now: number, settled?: Job['settled']): void {
     if (this.waiting === 0) this.#progressAt = now
+    this.latestTopic = topic
     // A replay must not displace other jobs. The number of dead letters bounds the excess.
     while (this.#full && settled === undefined) {
       const oldest = this.#backlog.take(VACANT_LANE) ?? (this.#congested ? undefined : this.#backlog.take())
