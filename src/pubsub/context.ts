@@ -63,7 +63,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     sendMissed: (peer, notice) => notifier.sendMissed(peer, notice),
     acknowledgements: new Acknowledgements(clock),
     compactFrames: new CompactFrames(),
-    arrivals: new PublicationDispatcher(order, stats, admission),
+    arrivals: new PublicationDispatcher(order, stats, admission, (peer) => incidents.overtaken(peer)),
     local: new LocalSubscriptions(limits.topics),
     reliableLocal: new LocalSubscriptions(limits.topics),
     pressure: new Backpressure(clock, limits.stall, emit, () => publisher.pump()),

@@ -48,6 +48,14 @@ export class IncidentReporter {
     )
   }
 
+  /** A publication arrived after a later one of its topic, and was dropped. */
+  overtaken(publisher: string): void {
+    this.#stats.lost++
+    this.#coalescer.note(`overtaken ${publisher}`, 0, (packets) =>
+      this.#components.emit({ kind: 'lost', publisher, channel: undefined, packets })
+    )
+  }
+
   /** `peer` is empty for a broadcast. */
   undelivered(peer: string, reason: string): void {
     this.#stats.undelivered++

@@ -12,11 +12,20 @@ import type { CausalDriver } from '../../causality/driver.ts'
 import type { OrderedMessage } from '../../causality/ordered-message.ts'
 import type { PubSubStats } from '../common/stats.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
+import { Overtaking, type PublisherPosition } from './core/overtaking.ts'
 
 /** The local subscriptions with one delivery guarantee. */
 export interface Audience {
   matching(topic: string): readonly unknown[]
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean, head?: Head): number
+}
+
+/** What a run needs of its dispatcher. */
+interface RunHost {
+  readonly stats: PubSubStats
+  /** Whether the run is still in its publisher's order. Reports one that is not. */
+  isInOrder(source: PublicationSource, position: PublisherPosition): boolean
+  relieved(): void
 }
 
 /** Consecutive publications under one causal stamp. They are held and delivered together. */
@@ -27,24 +36,18 @@ class OrderedRun implements OrderedMessage {
   /** The total size of the messages. */
   bytes = 0
   readonly #audience: Audience
-  readonly #stats: PubSubStats
+  readonly #host: RunHost
+  readonly #position: PublisherPosition
   #messages: Uint8Array[] = []
   readonly #heads: (Head | undefined)[] = []
   #view = true
-  readonly #relieved: () => void
 
-  constructor(
-    source: PublicationSource,
-    stamp: IncomingStamp,
-    audience: Audience,
-    stats: PubSubStats,
-    relieved: () => void
-  ) {
+  constructor(source: PublicationSource, stamp: IncomingStamp, audience: Audience, host: RunHost) {
     this.source = source
     this.stamp = stamp
     this.#audience = audience
-    this.#stats = stats
-    this.#relieved = relieved
+    this.#host = host
+    this.#position = { epoch: stamp.epoch, number: stamp.number }
   }
 
   get length(): number {
@@ -59,9 +62,16 @@ class OrderedRun implements OrderedMessage {
 
   deliver(): void {
     const { producer, topic } = this.source
-    for (let i = 0; i < this.#messages.length; i++)
-      this.#stats.delivered += this.#audience.deliver(producer, topic, this.#messages[i]!, this.#view, this.#heads[i])
-    if (!this.#view) this.#relieved()
+    const count = this.#host.isInOrder(this.source, this.#position) ? this.#messages.length : 0
+    for (let i = 0; i < count; i++)
+      this.#host.stats.delivered += this.#audience.deliver(
+        producer,
+        topic,
+        this.#messages[i]!,
+        this.#view,
+        this.#heads[i]
+      )
+    if (!this.#view) this.#host.relieved()
   }
 
   /** Still delivered: the subscription may be newer than the publication, in which case nothing waited for it. */
@@ -80,16 +90,31 @@ export class PublicationDispatcher {
   readonly #order: CausalDriver | undefined
   readonly #stats: PubSubStats
   readonly #admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  readonly #host: RunHost
   /** Called when a held-back message is delivered. */
   onRelieved: () => void = () => {}
 
-  constructor(order: CausalDriver | undefined, stats: PubSubStats, admission: Pick<TopicAuthorizer, 'mayDeliver'>) {
+  constructor(
+    order: CausalDriver | undefined,
+    stats: PubSubStats,
+    admission: Pick<TopicAuthorizer, 'mayDeliver'>,
+    overtaken: (publisher: string) => void = () => {}
+  ) {
+    const overtaking = new Overtaking()
     this.#order = order
     this.#stats = stats
     this.#admission = admission
+    this.#host = {
+      stats,
+      relieved: () => this.onRelieved(),
+      isInOrder: ({ way, producer, topic }, position) => {
+        if (way === DeliveryPath.reliable) return true
+        if (overtaking.admit(producer, topic, way === DeliveryPath.broadcast, position)) return true
+        overtaken(producer)
+        return false
+      }
+    }
   }
-
-  readonly #relieved = (): void => this.onRelieved()
 
   /** Whether an at-least-once message from the publisher awaits its causal dependencies. */
   holds(publisher: string): boolean {
@@ -145,6 +170,6 @@ export class PublicationDispatcher {
         `A publication with destination kind ${kind} arrived on delivery path ${way}.`
       )
     }
-    return new OrderedRun({ kind, way, topic, producer }, stamp, audience, this.#stats, this.#relieved)
+    return new OrderedRun({ kind, way, topic, producer }, stamp, audience, this.#host)
   }
 }
