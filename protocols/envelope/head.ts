@@ -41,6 +41,8 @@ export class Head {
 export interface SplitMessage {
   readonly head: Head | undefined
   readonly rest: Uint8Array
+  /** Whether `rest` is a view of a scratch buffer. */
+  readonly borrowed?: boolean
 }
 
 /** The length of the head that `message` starts with, or 0 if it has none that can be shared. */

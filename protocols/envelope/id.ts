@@ -34,18 +34,20 @@ function remember(ms: number): void {
   cachedMs = ms
 }
 
+/** The text before and after the counter's lowest byte, which 256 consecutive ids share. */
+const around = { ms: -1, high: -1, lineage: '', before: '', after: '' }
+
 export function formatId(ms: number, counter: number, lineage: Lineage): string {
-  remember(ms)
-  return (
-    cachedTime +
-    HEX3[counter >>> 20] +
-    '-' +
-    lineage[0] +
-    HEX3[(counter >>> 8) & 0xfff] +
-    '-' +
-    HEX2[counter & 0xff] +
-    lineage.slice(1)
-  )
+  const high = counter >>> 8
+  if (ms !== around.ms || high !== around.high || lineage !== around.lineage) {
+    remember(ms)
+    around.ms = ms
+    around.high = high
+    around.lineage = lineage
+    around.before = cachedTime + HEX3[counter >>> 20] + '-' + lineage[0] + HEX3[high & 0xfff] + '-'
+    around.after = lineage.slice(1)
+  }
+  return around.before + HEX2[counter & 0xff] + around.after
 }
 
 /** Formats an id as an unsampled W3C traceparent. The whole id is the trace id, and its second half the span id. */

@@ -8,6 +8,7 @@ import { HeaderDecoder } from './header-decoder.ts'
 import { HeaderEncoder } from './header-encoder.ts'
 import { Flag, FORMAT_MASK, FORMAT_SHIFT, LAST_FLAGGED } from './header-layout.ts'
 import type { Outgoing } from './outgoing.ts'
+import type { Scratch } from './scratch.ts'
 import { Slab } from './slab.ts'
 import { MAX_VARINT, writeSigned } from './varint.ts'
 import type { WireMessage } from './wire-message.ts'
@@ -34,26 +35,37 @@ export function encodeBehind(head: Uint8Array, length: number, message: Outgoing
   return slab.commit(encoder.write(buffer, from + length, message))
 }
 
-/** Like `encodeStandalone`, but messages with the same attribute set and flags share their head. */
-export function encodeSplit(message: Outgoing): SplitMessage {
+/**
+ * Like `encodeStandalone`, but messages with the same attribute set and flags share their head. The rest of a small
+ * message is written to `scratch` if one is given.
+ */
+export function encodeSplit(message: Outgoing, scratch?: Scratch): SplitMessage {
   const { attributes, code, data } = message
   let known = heads.get(attributes)
   const head = isBare(message) ? known?.[Flag.define | (code << FORMAT_SHIFT)] : undefined
-  if (head !== undefined && data.length <= LARGEST) {
-    const from = slab.reserve(2 * MAX_VARINT + data.length)
-    const { buffer } = slab
-    const at = writeSigned(buffer, writeSigned(buffer, from, message.ms), message.counter)
-    buffer.set(data, at)
-    return { head, rest: slab.commit(at + data.length) }
+  const bound = 2 * MAX_VARINT + data.length
+  if (head !== undefined && scratch !== undefined && bound <= scratch.buffer.length) {
+    return { head, rest: scratch.view(writeBare(scratch.buffer, 0, message)), borrowed: true }
+  }
+  if (head !== undefined && bound <= LARGEST) {
+    const from = slab.reserve(bound)
+    return { head, rest: slab.commit(writeBare(slab.buffer, from, message)), borrowed: false }
   }
   const whole = encodeStandalone(message)
   const length = headLength(whole)
-  if (length === 0) return { head: undefined, rest: whole }
+  if (length === 0) return { head: undefined, rest: whole, borrowed: false }
   if (known === undefined) heads.set(attributes, (known = []))
   return {
     head: (known[whole[0]!] ??= new Head(whole.subarray(0, length))),
-    rest: new Uint8Array(whole.buffer, whole.byteOffset + length, whole.length - length)
+    rest: new Uint8Array(whole.buffer, whole.byteOffset + length, whole.length - length),
+    borrowed: false
   }
+}
+
+function writeBare(out: Uint8Array, from: number, { ms, counter, data }: Outgoing): number {
+  const at = writeSigned(out, writeSigned(out, from, ms), counter)
+  out.set(data, at)
+  return at + data.length
 }
 
 /** Whether the header ends with a compact id. */

@@ -17,6 +17,7 @@ import type {
 import { validationError } from '../contracts/validate.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import { checkMessage, checkProtection, checkRequestOptions, checkWait, checkWaitKeys } from '../messaging/options.ts'
+import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
 import { currentAgent, isThenable } from '../messaging/trace-context.ts'
 import type {
@@ -288,8 +289,10 @@ export class Agent {
   ): Promise<PublishResult> {
     try {
       this.#assertOpen()
-      checkProtection(options)
-      checkMessage(options)
+      if (options !== NO_OPTIONS) {
+        checkProtection(options)
+        checkMessage(options)
+      }
       return typeof topic === 'string' || !isTopicContract(topic)
         ? this.#node.publish(this.#sends.source, topic, data, options)
         : this.#publishValidated(topic, data, options)
@@ -464,5 +467,3 @@ export class Agent {
 function emptyType(): MeshError {
   return new MeshError('ERR_CONFIG', 'type must be a non-empty string', { details: { key: 'type' } })
 }
-
-const NO_OPTIONS: Record<string, never> = Object.freeze({})

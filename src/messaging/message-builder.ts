@@ -74,18 +74,6 @@ export class Draft implements Outgoing {
   }
 }
 
-/** A publication, encoded once so that later changes by the caller do not affect it. */
-export class PublishedMessage extends WireMessage {
-  readonly draft: Draft
-
-  constructor(draft: Draft) {
-    const time = draft.time === undefined ? draft.ms : msOf(draft.time)
-    const extra = localExtra(draft)
-    super(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, draft.data, -1, 0, draft.code)
-    this.draft = draft
-  }
-}
-
 export class MessageBuilder {
   readonly #ids: IdSource
   readonly #time: WallTime
@@ -241,7 +229,7 @@ export class MessageBuilder {
    */
   local(draft: Draft, data: unknown): WireMessage {
     if (data instanceof Uint8Array) this.#bound(data.length)
-    const message = this.#envelope(draft)
+    const message = localEnvelope(draft)
     message.carry(cloneData(data))
     return message
   }
@@ -253,7 +241,7 @@ export class MessageBuilder {
   posted(draft: Draft, data: unknown): WireMessage {
     const isForeign = draft.attributes.routing?.hops !== undefined
     if (!isForeign || typeof data !== 'object' || data === null || isBytes(data)) return this.local(draft, data)
-    return this.#envelope(draft, new Uint8Array(encodeData(data, 'messagepack')), DataCode.messagepack)
+    return localEnvelope(draft, new Uint8Array(encodeData(data, 'messagepack')), DataCode.messagepack)
   }
 
   /** Copies a value for a local receiver. */
@@ -265,17 +253,18 @@ export class MessageBuilder {
   copied(draft: Draft): WireMessage {
     const body = new Uint8Array(draft.data)
     // A large payload stays encoded until it is read, because a mailbox does not measure local messages.
-    if (body.length > MAX_EAGER_BYTES && draft.code > DataCode.bytes) return this.#envelope(draft, body, draft.code)
-    const message = this.#envelope(draft)
+    if (body.length > MAX_EAGER_BYTES && draft.code > DataCode.bytes) return localEnvelope(draft, body, draft.code)
+    const message = localEnvelope(draft)
     message.carry(readData(body, draft.code))
     return message
   }
+}
 
-  #envelope(draft: Draft, body: Uint8Array = EMPTY, code = 0): WireMessage {
-    const time = draft.time === undefined ? draft.ms : msOf(draft.time)
-    const extra = localExtra(draft)
-    return new WireMessage(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, body, -1, 0, code)
-  }
+/** The message that a draft describes, without encoding its header. */
+export function localEnvelope(draft: Draft, body: Uint8Array = EMPTY, code = 0): WireMessage {
+  const time = draft.time === undefined ? draft.ms : msOf(draft.time)
+  const extra = localExtra(draft)
+  return new WireMessage(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, body, -1, 0, code)
 }
 
 /** A local message has no header, so its trace and its time as written go in `extra`. */

@@ -7,6 +7,9 @@ import type { GuaranteeOptions, SendOptions } from './types.ts'
 const MAX_ENTRIES_PER_KEY = 32
 const MAX_KEYS = 16_384
 
+/** The options of a call that was given none. Hot paths recognise it and skip their checks. */
+export const NO_OPTIONS: Record<string, never> = Object.freeze({})
+
 interface Entry<Value> {
   readonly options: SendOptions
   readonly value: Value

@@ -1,6 +1,7 @@
 /** The publish path: applies backpressure and passes each message to the ways that its topic's route names. */
 
 import type { Message } from '../../protocols/envelope/message.ts'
+import { Scratch } from '../../protocols/envelope/scratch.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
@@ -43,6 +44,8 @@ export class Publisher implements WayPublisher {
   /** The number of the next flush. */
   #flushNumber = 1
   #scheduled = false
+  /** Undefined while it is lent, because a filter or an event listener may publish during a dispatch. */
+  #scratch: Scratch | undefined = new Scratch()
 
   constructor(components: PublisherComponents) {
     this.#c = components
@@ -54,13 +57,13 @@ export class Publisher implements WayPublisher {
   }
 
   /** Throws `ERR_INVALID_TOPIC` or `ERR_MESSAGE_TOO_LARGE`. */
-  encode(message: Message): Publication {
+  encode(message: Message, scratch?: Scratch): Publication {
     const { routes, codec, limits, order } = this.#c
     const topic = message.routing?.topic
     if (topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'The publication has no routing.topic.')
     routes.of(topic)
     const ordered = order !== undefined && message.guarantee?.ordering === 'causal'
-    const publication = new Publication(topic, codec.encode(message), ordered)
+    const publication = new Publication(topic, codec.encode(message, scratch), ordered)
     if (publication.size > limits.messageBytes) {
       throw new MeshError(
         'ERR_MESSAGE_TOO_LARGE',
@@ -87,9 +90,21 @@ export class Publisher implements WayPublisher {
 
   /** Dispatches the message. Returns a promise only if backpressure delays it. */
   publish(message: Message, options: PublishOptions): PublishResult | Promise<PublishResult> {
-    const publication = this.encode(message)
-    const dispatched = this.submit(publication, undefined, options)
-    if (dispatched instanceof Promise) return dispatched.then(() => this.#result(message, publication))
+    const scratch = this.#scratch
+    this.#scratch = undefined
+    try {
+      const publication = this.encode(message, scratch)
+      const dispatched = this.submit(publication, undefined, options)
+      if (dispatched === publication) return this.#result(message, publication)
+      return this.#resultOnceDispatched(message, publication, dispatched)
+    } finally {
+      this.#scratch = scratch
+    }
+  }
+
+  /** A closure in `publish` would allocate a context for every message. */
+  async #resultOnceDispatched(message: Message, publication: Publication, dispatched: unknown): Promise<PublishResult> {
+    await dispatched
     return this.#result(message, publication)
   }
 
@@ -146,6 +161,7 @@ export class Publisher implements WayPublisher {
   #wait(publication: Publication, timeout: number | undefined, signal: AbortSignal | undefined): Promise<Dispatched> {
     const { clock, limits } = this.#c
     const { topic, size } = publication
+    publication.keep()
     const { promise, resolve, reject } = Promise.withResolvers<Dispatched>()
     const waiting = {
       topic,

@@ -1,6 +1,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { PubSubAssembly } from './assembly.ts'
@@ -44,19 +45,33 @@ class MeshPubSub implements PubSub {
     return this.#assembly.open(memory)
   }
 
-  async publish(message: Message, options: PublishOptions = {}): Promise<PublishResult> {
-    this.#check()
-    checkPublish(options)
-    if (options.signal?.aborted) {
-      throw new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: options.signal.reason })
+  /** Not an async function, because most publications are done at once and its state would be a fifth of the garbage. */
+  publish(message: Message, options: PublishOptions = NO_OPTIONS): Promise<PublishResult> {
+    try {
+      this.#check()
+      if (options !== NO_OPTIONS) checkPublish(options)
+      if (options.signal?.aborted) {
+        throw new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: options.signal.reason })
+      }
+      // A totally ordered publication is already durable in its group's log.
+      const isLogged = options.durable === true && !isOrdered(message)
+      if (isLogged) this.#assembly.log.logs.checkDurable()
+      const result = this.#publish(message, options)
+      if (isLogged || result instanceof Promise) return this.#complete(message, result, isLogged)
+      this.#components.published?.(message, result)
+      return Promise.resolve(result)
+    } catch (error) {
+      return Promise.reject(error)
     }
-    const { logs } = this.#assembly.log
-    // A totally ordered publication is already durable in its group's log.
-    const isLogged = options.durable === true && !isOrdered(message)
-    if (isLogged) logs.checkDurable()
-    const result = this.#publish(message, options)
+  }
+
+  async #complete(
+    message: Message,
+    result: PublishResult | Promise<PublishResult>,
+    isLogged: boolean
+  ): Promise<PublishResult> {
     const outcome = result instanceof Promise ? await result : result
-    if (isLogged) await logs.log.synced()
+    if (isLogged) await this.#assembly.log.logs.log.synced()
     this.#components.published?.(message, outcome)
     return outcome
   }

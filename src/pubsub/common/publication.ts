@@ -1,5 +1,6 @@
 /** A publication on its way through the publisher. */
 
+import { copyFrom } from '../../../protocols/envelope/copy.ts'
 import { type Head, join, joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
 import type { PublishResult } from '../../messaging/types.ts'
 
@@ -28,10 +29,11 @@ export interface Dispatched {
 }
 
 /** An encoded publication. One object carries it through all ways and collects the result, so submit it only once. */
-export class Publication implements Dispatched, SplitMessage {
+export class Publication implements Dispatched {
   readonly topic: string
   readonly head: Head | undefined
-  readonly rest: Uint8Array
+  /** What follows `head`. It may be borrowed, so a way that reads it must copy it before `add` returns. */
+  rest: Uint8Array
   /** Whether it is causally ordered. */
   readonly ordered: boolean
   /**
@@ -52,13 +54,22 @@ export class Publication implements Dispatched, SplitMessage {
   remote = 0
   groups = 0
   sequence = 0
+  #borrowed: boolean
   #bytes: Uint8Array | undefined
 
-  constructor(topic: string, { head, rest }: SplitMessage, ordered: boolean) {
+  constructor(topic: string, { head, rest, borrowed = false }: SplitMessage, ordered: boolean) {
     this.topic = topic
     this.head = head
     this.rest = rest
     this.ordered = ordered
+    this.#borrowed = borrowed
+  }
+
+  /** Makes `rest` outlive the current call of `publish`, and returns it. */
+  keep(): Uint8Array {
+    if (this.#borrowed) this.rest = copyFrom(this.rest, 0)
+    this.#borrowed = false
+    return this.rest
   }
 
   /** The length of `bytes`. */
@@ -66,7 +77,7 @@ export class Publication implements Dispatched, SplitMessage {
     return joinedLength(this.head, this.rest)
   }
 
-  /** The whole message. The first read copies it, so a hot path uses `head` and `rest`. */
+  /** The whole message. The first read copies it, and must happen before `add` returns. */
   get bytes(): Uint8Array {
     return (this.#bytes ??= join(this.head, this.rest))
   }

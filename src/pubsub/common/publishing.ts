@@ -12,9 +12,10 @@ import { validateTopic } from '../../base/core/topic.ts'
 import { WorkingSetCache } from '../../base/core/working-set-cache.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
-import { Draft, type MessageBuilder, PublishedMessage } from '../../messaging/message-builder.ts'
-import { copyOptions, sameOptions } from '../../messaging/options-cache.ts'
+import { Draft, type MessageBuilder, type MessageOverrides } from '../../messaging/message-builder.ts'
+import { copyOptions, NO_OPTIONS, sameOptions } from '../../messaging/options-cache.ts'
 import { type GroupFor, orderingOf } from '../../messaging/ordering.ts'
+import { PublishedMessage } from '../../messaging/published-message.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import { checkAttributes, qosOf } from '../../messaging/templates.ts'
 import type { MessageOptions, SendOptions } from '../../messaging/types.ts'
@@ -45,7 +46,7 @@ export function publicationCodec(limits: Pick<Limits, 'messageBytes' | 'decodedB
     )
   }
   return {
-    encode: (message) => encodeSplit((message as PublishedMessage).draft),
+    encode: (message, scratch) => encodeSplit((message as PublishedMessage).draft, scratch),
     header,
     refusal: (bytes, publisher, head) => {
       const refusal = publisher === self ? undefined : decoder.refusal(bytes, limits, head)
@@ -81,6 +82,7 @@ export function numberPublication(bytes: Uint8Array, sequence: number): Uint8Arr
 const ORDERED = new StandaloneDecoder()
 
 interface CachedAttributes {
+  readonly topic: string
   readonly source: string
   readonly options: MessageOptions
   readonly set: AttributeSet
@@ -93,6 +95,8 @@ export class PublicationFactory {
   readonly #sets = new WorkingSetCache<AttributeSet>(MAX_CACHED_SETS)
   /** The last options used for each topic. Comparing them is cheaper than building a cache key. */
   readonly #last = new WorkingSetCache<CachedAttributes>(MAX_CACHED_SETS)
+  /** The entry of `#last` for the latest topic. */
+  #latest: CachedAttributes | undefined
 
   constructor(messageBuilder: MessageBuilder, groupFor: GroupFor) {
     this.#messageBuilder = messageBuilder
@@ -107,17 +111,11 @@ export class PublicationFactory {
     parent: TraceContext | undefined,
     clock: Pick<Clock, 'now'>
   ): PublishedMessage {
-    const last = this.#last.get(topic)
-    const isSame = last !== undefined && last.source === source && sameOptions(last.options, options)
+    const last = this.#latest?.topic === topic ? this.#latest : (this.#latest = this.#last.get(topic))
+    const isSame = last?.source === source && (last.options === options || sameOptions(last.options, options))
     const draft = new Draft(isSame ? last.set : this.#attributes(source, topic, options))
-    const { id, ttl, key, time, extensions } = options
-    if (key !== undefined && draft.attributes.guarantee?.ordering !== 'total') {
-      throw invalidOption('key', "omitted unless ordering is 'total'")
-    }
-    const deadline = ttl === undefined ? undefined : clock.now() + ttl
-    const plain = deadline === undefined && key === undefined && extensions === undefined
-    const extra = plain ? undefined : { deadline, key, extensions }
-    this.#messageBuilder.stamp(draft, draft.attributes, { id, time, parent, extra })
+    const isBare = options === NO_OPTIONS && parent === undefined
+    this.#messageBuilder.stamp(draft, draft.attributes, isBare ? undefined : overridesOf(draft, options, parent, clock))
     this.#messageBuilder.encodeForAll(draft, data)
     return new PublishedMessage(draft)
   }
@@ -153,7 +151,22 @@ export class PublicationFactory {
       checkAttributes(set)
       this.#sets.set(key, set)
     }
-    this.#last.set(topic, { source, options: copyOptions(options), set })
+    this.#latest = { topic, source, options: options === NO_OPTIONS ? options : copyOptions(options), set }
+    this.#last.set(topic, this.#latest)
     return set
   }
+}
+
+function overridesOf(
+  { attributes }: Draft,
+  { id, ttl, key, time, extensions }: MessageOptions & Pick<SendOptions, 'key'>,
+  parent: TraceContext | undefined,
+  clock: Pick<Clock, 'now'>
+): MessageOverrides {
+  if (key !== undefined && attributes.guarantee?.ordering !== 'total') {
+    throw invalidOption('key', "omitted unless ordering is 'total'")
+  }
+  const deadline = ttl === undefined ? undefined : clock.now() + ttl
+  const plain = deadline === undefined && key === undefined && extensions === undefined
+  return { id, time, parent, extra: plain ? undefined : { deadline, key, extensions } }
 }

@@ -2,6 +2,7 @@
 
 import type { Head, SplitMessage } from '../../../protocols/envelope/head.ts'
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
+import type { Scratch } from '../../../protocols/envelope/scratch.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { OverflowStrategy } from '../../base/core/overflow.ts'
@@ -31,7 +32,7 @@ import type { TopicAuthorizer } from './topic-authorizer.ts'
  * Encodes messages for batches. `decode` returns a new object each time, which isolates subscribers from each other.
  */
 export interface MessageCodec {
-  encode(message: Message): SplitMessage
+  encode(message: Message, scratch?: Scratch): SplitMessage
   /**
    * `publisher` is the authenticated peer ID. With a `head`, `bytes` are the rest of the message. `owned` lets the data
    * use the memory of `bytes`. Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` if the message claims another source.

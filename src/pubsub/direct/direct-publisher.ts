@@ -34,10 +34,18 @@ export class DirectPublisher {
   /** The receivers of the batch in `#writer`. Undefined while it is empty. */
   #targets: Targets | undefined
   #run: Run | undefined
+  /** Whether the links of the open batch were writable after the previous batch had left. */
+  #admitted = false
 
   constructor(outbound: PublisherLinks, stats: PubSubStats) {
     this.#outbound = outbound
     this.#stats = stats
+  }
+
+  /** Whether the targets' links have capacity. They are asked once per batch, because only a flush uses it up. */
+  canTake(targets: Targets): boolean {
+    if (targets !== this.#targets) return this.#outbound.ready(targets.peers)
+    return (this.#admitted ||= this.#outbound.ready(targets.peers))
   }
 
   /** With a `token`, the message gets its own batch, which receivers acknowledge. */
@@ -87,6 +95,7 @@ export class DirectPublisher {
     const targets = this.#targets
     if (targets === undefined) return
     this.#targets = this.#run = undefined
+    this.#admitted = false
     const kind = token === undefined ? FRAME.messages : FRAME.asked
     const framed = (batch: Uint8Array): Uint8Array => (token === undefined ? batch : encodeAsked(token, batch))
     if (this.#writer === this.#compact) {

@@ -15,7 +15,7 @@ export function createDirectWay({ outbound, stats, arrivals, local, batchListene
   const sender: WaySender<Route> = {
     name: 'direct',
     targets: (_topic, route) => (!route.broadcast && route.interested.length > 0 ? route : undefined),
-    canTake: (route) => outbound.ready(route.linked.peers),
+    canTake: (route) => batches.canTake(route.linked),
     add(route, publication) {
       batches.add(route.linked, publication.topic, publication, publication.stamp, publication.tokens?.once)
       record(route, publication)

@@ -46,7 +46,7 @@ function localSender<S extends Offered>(
       return true
     },
     add(topic, publication) {
-      const reached = subscriptions.deliver(self, topic, publication.rest, false, publication.head)
+      const reached = subscriptions.deliver(self, topic, publication.keep(), false, publication.head)
       publication.local += reached
       stats.delivered += reached
     },
