@@ -24,6 +24,7 @@ export function isSameStamp(stamp: Uint8Array): boolean {
  */
 export class BatchWriter {
   readonly #writer = new ByteWriter(512)
+  #start: ByteWriter | undefined
   /** Compact batches only. */
   readonly #slots: HeadSlots | undefined
   #topic = ''
@@ -96,19 +97,15 @@ export class BatchWriter {
     return batch
   }
 
-  /** The bytes that precede `messages()` in a compact batch. They define the heads that `known` lacks. */
+  /** The bytes that precede `messages()` in a compact batch. They define the heads that `known` lacks. Valid until the next call. */
   startFor(known: Readonly<HeadTable>): Uint8Array {
     const { used, heads } = this.#slots!
     const missing = used.filter((slot) => known[slot] !== heads[slot])
-    const start = new ByteWriter(16).number(COMPACT).number(this.expansion).number(missing.length)
+    const start = (this.#start ??= new ByteWriter(512))
+    start.length = 0
+    start.number(COMPACT).number(this.expansion).number(missing.length)
     for (const slot of missing) start.number(slot).bytes(heads[slot]!.bytes)
     return start.view()
-  }
-
-  /** Whether a reader with these heads needs no definition. */
-  isKnownTo(known: Readonly<HeadTable>): boolean {
-    const { used, heads } = this.#slots!
-    return used.every((slot) => known[slot] === heads[slot])
   }
 
   /** Updates `known` as the reader of this batch does. */

@@ -135,8 +135,11 @@ export class LinkReceiver {
       }
       this.chargeUncounted(1)
     }
-    paceCollector(body.length)
+    const { length } = body
+    const burst = this.#burst
     this.#handler.frame(link, kind & ~COUNTED, body)
+    // A frame that expands holds many small messages, which leave enough garbage of their own.
+    paceCollector(length - (this.#burst - burst))
   }
 
   /** Throws `ERR_LIMIT` if the peer exceeds its quota of uncounted frames. */

@@ -127,9 +127,8 @@ export class LinkSender implements Flushable {
     const at = this.begin(kind | COUNTED, start.length + body.length)
     this.buffer.set(start, at)
     this.buffer.set(body, at + start.length)
-    this.#counted += expansion
     this.#expansion += expansion
-    return this.end(at + start.length + body.length, true)
+    return this.end(at + start.length + body.length, true, expansion)
   }
 
   /** Sends a frame in order without using credit. Never throws. */
@@ -186,13 +185,13 @@ export class LinkSender implements Flushable {
   }
 
   /** Finishes the current frame. Returns whether the link is still writable. */
-  end(end: number, counted: boolean): boolean {
+  end(end: number, counted: boolean, expansion = 0): boolean {
     const bytes = this.#writer.end(end)
-    // The application usually drops the data that it has sent.
-    paceCollector(bytes)
+    // The application usually drops the data that it has sent. Many small messages leave enough garbage of their own.
+    paceCollector(bytes - expansion)
     if (counted) {
       this.#frames++
-      this.#counted += bytes
+      this.#counted += bytes + expansion
     }
     if (this.#writer.size + this.#frames * this.#frameBytes >= this.#batchBytes || this.#frames >= BATCH_FRAMES) {
       this.#seal()

@@ -13,8 +13,8 @@ import { type QueueLimits, Watermarks } from './watermarks.ts'
 export type Overflow = 'drop-oldest' | 'drop-newest' | 'reject'
 
 const INITIAL_CAPACITY = 16
-/** A ring larger than this shrinks when it becomes empty. */
-const MAX_IDLE_CAPACITY = 256
+/** A ring larger than this shrinks when it becomes empty. It holds the messages of one read from a link. */
+const MAX_IDLE_CAPACITY = 1_024
 
 /** Invariants: `length` ≤ maxQueue.messages; `bytes` ≤ maxQueue.bytes unless `length` is 1. */
 export class BoundedQueue<T> {

@@ -88,8 +88,11 @@ export class PublisherLinks {
     })
   }
 
-  anyReadsCompact(peers: readonly string[]): boolean {
-    return peers.some((name) => headsOf(this.#peers.get(name)) !== undefined)
+  /** How many of the peers are known to read compact batches. */
+  readingCompact(peers: readonly string[]): number {
+    let count = 0
+    for (const name of peers) if (headsOf(this.#peers.get(name)) !== undefined) count++
+    return count
   }
 
   #wait(peer: Peer): void {
@@ -130,7 +133,6 @@ export class PublisherLinks {
   ): { peers: number; bytes: number } {
     const sent = { peers: 0, bytes: 0 }
     const messages = writer.messages()
-    let bare: Uint8Array | undefined
     let plain: Uint8Array | undefined
     for (const name of peers) {
       const peer = this.#accepting(name)
@@ -142,9 +144,7 @@ export class PublisherLinks {
           peer.link.send(kind, plain, true)
           sent.bytes += plain.length
         } else {
-          const start = writer.isKnownTo(heads)
-            ? (bare ??= framed(writer.startFor(heads)))
-            : framed(writer.startFor(heads))
+          const start = framed(writer.startFor(heads))
           peer.link.sendCompact(kind, start, messages, writer.expansion)
           writer.sentTo(heads)
           sent.bytes += start.length + messages.length

@@ -16,10 +16,9 @@ export class TopicCache<T> {
   }
 
   get(topic: string, generation: number): T | undefined {
-    if (topic !== this.#lastTopic) {
-      this.#lastTopic = topic
-      this.#last = this.#entries.get(topic)
-    }
+    if (topic !== this.#lastTopic) this.#last = this.#entries.get(topic)
+    // Also if it is equal, because comparing a string with itself is fastest.
+    this.#lastTopic = topic
     const entry = this.#last
     return entry !== undefined && entry.generation === generation ? entry.value : undefined
   }

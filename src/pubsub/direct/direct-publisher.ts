@@ -11,6 +11,9 @@ import type { PublisherLinks } from '../common/publisher-links.ts'
 import type { PubSubStats } from '../common/stats.ts'
 import type { Targets } from '../core/route.ts'
 
+/** As much as one read from a socket can complete in plain batches, so a subscription's queue gets no larger bursts. */
+const MAX_COMPACT_BATCH_BYTES = 2 * MAX_BATCH_BYTES
+
 /** The last messages of the open batch, which share one causal stamp. */
 interface Run {
   readonly topic: string
@@ -31,6 +34,8 @@ export class DirectPublisher {
   #plain = new BatchWriter()
   /** The one of the two that holds the open batch. */
   #writer = this.#plain
+  /** The limit of the open batch, with its heads written out. */
+  #maxBytes = MAX_BATCH_BYTES
   /** The receivers of the batch in `#writer`. Undefined while it is empty. */
   #targets: Targets | undefined
   #run: Run | undefined
@@ -57,16 +62,19 @@ export class DirectPublisher {
     token: number | undefined
   ): void {
     const apart = token !== undefined || this.#targets !== targets || !this.#fits(message)
-    if (apart) {
-      this.flush()
-      const isCompact = this.#fits(message) && this.#outbound.anyReadsCompact(targets.peers)
-      this.#writer = isCompact ? this.#compact : this.#plain
-    }
+    if (apart) this.#begin(targets, message)
     this.#targets = targets
     this.#run = undefined
     const writer = this.#writer
     writer.add(topic, message.rest, stamp, message.head)
-    if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
+    if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= this.#maxBytes) this.flush(token)
+  }
+
+  #begin({ peers }: Targets, { head, rest }: SplitMessage): void {
+    this.flush()
+    const compact = joinedLength(head, rest) < MAX_BATCH_BYTES ? this.#outbound.readingCompact(peers) : 0
+    this.#writer = compact > 0 ? this.#compact : this.#plain
+    this.#maxBytes = compact === peers.length ? MAX_COMPACT_BATCH_BYTES : MAX_BATCH_BYTES
   }
 
   /** Lets later publications share the stamp of the one just added, unless its batch has left. */
@@ -88,7 +96,9 @@ export class DirectPublisher {
   }
 
   #fits({ head, rest }: SplitMessage): boolean {
-    return this.#writer.count < MAX_BATCH_MESSAGES && this.#writer.length + joinedLength(head, rest) <= MAX_BATCH_BYTES
+    const { count, length, expansion } = this.#writer
+    const size = length + joinedLength(head, rest)
+    return count < MAX_BATCH_MESSAGES && size <= this.#maxBytes && size - expansion <= MAX_BATCH_BYTES
   }
 
   flush(token?: number): void {
