@@ -33,7 +33,7 @@ export class Head {
   /** Whether `message` starts with this head. */
   starts(message: Uint8Array): boolean {
     const { length } = this.bytes
-    return message.length >= length && Buffer.compare(this.bytes, message.subarray(0, length)) === 0
+    return message.length >= length && Buffer.prototype.compare.call(this.bytes, message, 0, length) === 0
   }
 }
 
@@ -45,12 +45,12 @@ export interface SplitMessage {
   readonly borrowed?: boolean
 }
 
-/** The length of the head that `message` starts with, or 0 if it has none that can be shared. */
-export function headLength(message: Uint8Array): number {
-  if (message.length < 4 || (message[0]! & Flag.define) === 0 || message[1] !== 0) return 0
-  const low = message[2]!
-  const length = low < 0x80 ? 3 + low : 4 + (low & 0x7f) + (message[3]! << 7)
-  return length <= message.length && length <= MAX_HEAD_BYTES ? length : 0
+/** The length of the head at offset `at`, or 0 if there is none that can be shared. */
+export function headLength(bytes: Uint8Array, at = 0): number {
+  if (bytes.length < at + 4 || (bytes[at]! & Flag.define) === 0 || bytes[at + 1] !== 0) return 0
+  const low = bytes[at + 2]!
+  const length = low < 0x80 ? 3 + low : 4 + (low & 0x7f) + (bytes[at + 3]! << 7)
+  return at + length <= bytes.length && length <= MAX_HEAD_BYTES ? length : 0
 }
 
 /** The offset of the data in `rest` if only a compact id precedes it, as in most messages. Otherwise 0. */

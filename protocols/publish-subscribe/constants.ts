@@ -127,8 +127,10 @@ export const FRAME = {
   report: 0x1c,
   /** `entries` with the log's history, for a reader that sent its own. Counted. */
   markedEntries: 0x1d,
-  /** Reports publications that the receiver will not get. Not counted, so that it passes a blocked link. */
-  missed: 0x28,
   /** Answers a digest for `ANY_PUBLISHER`. Counted. */
-  departed: 0x1e
+  departed: 0x1e,
+  /** The kind of another counted frame, and its body as a compact batch. Counted. */
+  compact: 0x1f,
+  /** Reports publications that the receiver will not get. Not counted, so that it passes a blocked link. */
+  missed: 0x28
 } as const

@@ -6,6 +6,12 @@ import { HEAD_SLOTS } from './constants.ts'
 /** The heads that a reader knows, by slot. */
 export type HeadTable = (Head | undefined)[]
 
+/** One direction of a link has a table for at-most-once batches, and one for wrapped frames. */
+export interface LinkHeads {
+  readonly batches: HeadTable
+  readonly wrapped: HeadTable
+}
+
 /**
  * Round-robin slot table of a batch writer. Invariant: a slot keeps its head for as long as the open batch refers to
  * it.
@@ -17,7 +23,7 @@ export class HeadSlots {
   readonly #slots = new Map<Head, number>()
   /** The number of the last batch that referred to each slot. */
   readonly #usedIn: number[] = []
-  /** The heads that `headOf` has found in the open batch, by their bytes. */
+  /** The heads that `headOf` has found, by their bytes. */
   readonly #found = new Map<string, Head>()
   #batch = 0
   #next = 0
@@ -46,7 +52,7 @@ export class HeadSlots {
     return slot
   }
 
-  /** Returns the head of a whole message. Equal heads in one batch are the same object. */
+  /** Returns the head of a whole message. Equal heads are the same object while it is cached. */
   headOf(message: Uint8Array): Head | undefined {
     if (this.#last?.starts(message)) return this.#last
     const length = headLength(message)
@@ -62,6 +68,6 @@ export class HeadSlots {
     this.#batch++
     this.used.length = 0
     this.#last = undefined
-    if (this.#found.size > 0) this.#found.clear()
+    if (this.#found.size > HEAD_SLOTS) this.#found.clear()
   }
 }

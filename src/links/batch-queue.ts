@@ -9,6 +9,8 @@ interface Batch {
   bytes: Uint8Array
   frames: number
   counted: number
+  /** The part of `counted` that is not sent. */
+  expansion: number
   /** Hashes of its messages, on a signed link. */
   evidence: Uint8Array | undefined
 }
@@ -33,8 +35,8 @@ export class BatchQueue {
     return this.#batches[0]
   }
 
-  add(bytes: Uint8Array, frames: number, counted: number, evidence: Uint8Array | undefined): void {
-    this.#batches.push({ bytes, frames, counted, evidence })
+  add(bytes: Uint8Array, frames: number, counted: number, evidence: Uint8Array | undefined, expansion = 0): void {
+    this.#batches.push({ bytes, frames, counted, expansion, evidence })
     this.bytes += bytes.length
     this.frames += frames
     this.counted += counted

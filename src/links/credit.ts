@@ -7,12 +7,13 @@ import type { Credit } from '../../protocols/framing/messages.ts'
 export class SendCredit {
   #frames = 0
   #bytes = 0
+  #expansion = 0
   #limitFrames: number = INITIAL_CREDIT.frames
   #limitBytes: number = INITIAL_CREDIT.bytes
 
-  /** Bytes spent since the stream began. */
+  /** Bytes sent since the stream began, without their expansion. */
   get spent(): number {
-    return this.#bytes
+    return this.#bytes - this.#expansion
   }
 
   get open(): boolean {
@@ -24,7 +25,9 @@ export class SendCredit {
     return this.#frames + frames < this.#limitFrames && this.#bytes + bytes < this.#limitBytes
   }
 
-  spend(frames: number, bytes: number): void {
+  /** `bytes` include `expansion`. */
+  spend(frames: number, bytes: number, expansion = 0): void {
+    this.#expansion += expansion
     this.#frames += frames
     this.#bytes += bytes
   }
@@ -41,7 +44,7 @@ export class ReceiveCredit {
   readonly #windowFrames: number
   readonly #windowBytes: number
   readonly #slackBytes: number
-  #expansionSlack = 0
+  #expansion = 0
   #receivedFrames = 0
   #receivedBytes = 0
   #consumedFrames = 0
@@ -56,9 +59,9 @@ export class ReceiveCredit {
     this.#slackBytes = Math.max(maxFrame, BATCH_BYTES) + BATCH_BYTES
   }
 
-  /** Bytes received since the stream began. */
+  /** Bytes received since the stream began, without their expansion. */
   get received(): number {
-    return this.#receivedBytes
+    return this.#receivedBytes - this.#expansion
   }
 
   /** Frames received and not yet consumed. */
@@ -85,13 +88,13 @@ export class ReceiveCredit {
 
   /** Like `receive`, for the bytes that the last frame gains when it is expanded. */
   expand(bytes: number): boolean {
-    this.#expansionSlack = BATCH_EXPANSION
+    this.#expansion += bytes
     this.#receivedBytes += bytes
     return this.#isWithinBytes
   }
 
   get #isWithinBytes(): boolean {
-    return this.#receivedBytes <= this.#grantedBytes + this.#slackBytes + this.#expansionSlack
+    return this.#receivedBytes <= this.#grantedBytes + this.#slackBytes + Math.min(this.#expansion, BATCH_EXPANSION)
   }
 
   /** The new limits, once half a window has been consumed since the last grant. */

@@ -77,7 +77,7 @@ export class Transmitter {
           this.#creditSpent()
           break
         }
-        this.credit.spend(batch.frames, batch.counted)
+        this.credit.spend(batch.frames, batch.counted, batch.expansion)
       }
       const slice = queue.slice()
       // Message hashes go with the last slice, which completes the messages.

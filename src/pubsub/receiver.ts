@@ -32,7 +32,10 @@ export class PubSubReceiver implements LinkHandler {
   constructor(components: PubSubReceiverComponents) {
     this.#c = components
     const shared: Way = {
-      frames: { [FRAME.sync]: ({ peer }, body) => this.#sync(peer, body) },
+      frames: {
+        [FRAME.sync]: ({ peer }, body) => this.#sync(peer, body),
+        [FRAME.compact]: (link, body) => this.#unwrap(link, body)
+      },
       controlFrames: {
         [FRAME.acknowledgement]: ({ peer }, body) => this.#acknowledged(peer, body),
         [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body)
@@ -70,6 +73,13 @@ export class PubSubReceiver implements LinkHandler {
     const notice = decodeMissed(body)
     for (const [topic] of notice.topics) validateTopic(topic)
     for (const way of this.#c.ways) way.missed?.(peer, notice)
+  }
+
+  #unwrap(link: Link, body: Uint8Array): void {
+    const kind = body[0]!
+    if (kind === FRAME.compact || !this.counted.has(kind))
+      throw new MeshError('ERR_PROTOCOL', `A compact frame cannot wrap a frame of kind ${kind}.`)
+    this.#handlers.get(kind)!(link, this.#c.compactFrames.unwrap(link, body))
   }
 
   #sync(publisher: string, body: Uint8Array): void {

@@ -16,6 +16,7 @@ import { operationId, parseOperations } from '../../../protocols/jobs/operations
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
+import { addPieces, joinPieces, piecesOf } from '../../../protocols/publish-subscribe/compact-frame.ts'
 import * as listings from '../../../protocols/publish-subscribe/listing-codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
 import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
@@ -217,6 +218,16 @@ export const delivery: readonly Target[] = [
       return writer.finish()
     },
     inputs: [compact.finish()]
+  }),
+  target({
+    name: 'publish-subscribe compact frame',
+    read: (input) => joinPieces(piecesOf(input)),
+    write(body) {
+      const writer = new pubsub.BatchWriter({ compact: true })
+      addPieces(writer, body)
+      return Buffer.concat([bytes(0x17), writer.finish()])
+    },
+    values: [new Uint8Array(Buffer.from(`frame${'\x01\x00\x88\x00\x81\xa6sourcedata'.repeat(3)}`, 'latin1'))]
   }),
   target({
     name: 'publish-subscribe packet',

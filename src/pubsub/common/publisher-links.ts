@@ -1,10 +1,16 @@
 /** The links that this node publishes over, and their flow control. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { type BatchWriter, convertBatch } from '../../../protocols/publish-subscribe/batch.ts'
+import { BatchWriter, convertBatch } from '../../../protocols/publish-subscribe/batch.ts'
 import { encodeAcknowledgement } from '../../../protocols/publish-subscribe/codec.ts'
-import { COMPACT_FEATURE, FRAME, PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
-import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
+import { addPieces } from '../../../protocols/publish-subscribe/compact-frame.ts'
+import {
+  COMPACT_FEATURE,
+  FRAME,
+  MAX_BATCH_BYTES,
+  PUBLISH_SUBSCRIBE
+} from '../../../protocols/publish-subscribe/constants.ts'
+import type { LinkHeads } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link, Links } from '../../links/types.ts'
 
@@ -16,8 +22,12 @@ interface Peer {
   stalled: boolean
   timer: Timer | undefined
   /** The heads that this link has defined. Undefined until its peer is known to read compact batches. */
-  heads: HeadTable | undefined
+  heads: LinkHeads | undefined
 }
+
+/** A shorter frame holds no head, and a longer one is mostly data. */
+const MIN_WRAPPED_BYTES = 192
+const MAX_WRAPPED_BYTES = 2 * MAX_BATCH_BYTES
 
 export interface PublisherLinksListener {
   /** A link has capacity again, or has stalled and no longer blocks. */
@@ -31,6 +41,8 @@ export class PublisherLinks {
   readonly #clock: Clock
   readonly #stall: number
   readonly #peers = new Map<string, Peer>()
+  /** Builds the batches of wrapped frames. */
+  readonly #pieces = new BatchWriter({ compact: true })
   readonly #onWritable: () => void
   /** Reports a frame that the peer will not get. */
   readonly onDropped: (peer: string, reason: string) => void
@@ -116,7 +128,7 @@ export class PublisherLinks {
     let sent = 0
     for (const name of peers) {
       const peer = this.#accepting(name)
-      if (peer !== undefined && this.#frame(name, peer.link, kind, body, true)) sent++
+      if (peer !== undefined && this.#frame(name, peer, kind, body, true)) sent++
     }
     return sent
   }
@@ -137,7 +149,7 @@ export class PublisherLinks {
     for (const name of peers) {
       const peer = this.#accepting(name)
       if (peer === undefined) continue
-      const heads = headsOf(peer)
+      const heads = headsOf(peer)?.batches
       try {
         if (heads === undefined) {
           plain ??= framed(convertBatch(writer.finish(), { compact: false }))
@@ -174,7 +186,7 @@ export class PublisherLinks {
       return false
     }
     try {
-      peer.link.send(kind, body, true)
+      this.#sendCounted(peer, kind, body)
       return true
     } catch {
       // The link is closed or full. The caller retries.
@@ -184,8 +196,8 @@ export class PublisherLinks {
 
   /** Sends a control frame, which needs no credit. */
   signal(peer: string, kind: number, body: Uint8Array): boolean {
-    const link = this.#peer(peer)?.link
-    return link !== undefined && this.#frame(peer, link, kind, body, false)
+    const linked = this.#peer(peer)
+    return linked !== undefined && this.#frame(peer, linked, kind, body, false)
   }
 
   /** Answers a publisher's request for an acknowledgement. */
@@ -193,12 +205,29 @@ export class PublisherLinks {
     this.signal(publisher, FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }))
   }
 
-  #frame(peer: string, link: Link, kind: number, body: Uint8Array, counted: boolean): boolean {
+  /** Wraps the frame if that saves heads. Throws like `Link.send`. */
+  #sendCounted(peer: Peer, kind: number, body: Uint8Array): void {
+    const mayWrap = body.length >= MIN_WRAPPED_BYTES && body.length <= MAX_WRAPPED_BYTES
+    const heads = mayWrap ? headsOf(peer)?.wrapped : undefined
+    const writer = this.#pieces
+    writer.clear()
+    if (heads !== undefined) addPieces(writer, body)
+    if (heads === undefined || writer.expansion === 0) {
+      peer.link.send(kind, body, true)
+      return
+    }
+    const start = Buffer.concat([Uint8Array.of(kind), writer.startFor(heads)])
+    peer.link.sendCompact(FRAME.compact, start, writer.messages(), writer.expansion)
+    writer.sentTo(heads)
+  }
+
+  #frame(name: string, peer: Peer, kind: number, body: Uint8Array, counted: boolean): boolean {
     try {
-      link.send(kind, body, counted)
+      if (counted) this.#sendCounted(peer, kind, body)
+      else peer.link.send(kind, body, false)
       return true
     } catch (error) {
-      this.onDropped(peer, reasonOf(error))
+      this.onDropped(name, reasonOf(error))
       return false
     }
   }
@@ -220,10 +249,10 @@ export class PublisherLinks {
   }
 }
 
-function headsOf(peer: Peer | undefined): HeadTable | undefined {
+function headsOf(peer: Peer | undefined): LinkHeads | undefined {
   if (peer === undefined || peer.heads !== undefined) return peer?.heads
   const features = peer.link.remote?.features
-  if (Array.isArray(features) && features.includes(COMPACT_FEATURE)) peer.heads = []
+  if (Array.isArray(features) && features.includes(COMPACT_FEATURE)) peer.heads = { batches: [], wrapped: [] }
   return peer.heads
 }
 

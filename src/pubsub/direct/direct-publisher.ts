@@ -1,4 +1,5 @@
 import { joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
+import { BATCH_BYTES } from '../../../protocols/framing/constants.ts'
 import { BatchWriter, SAME_STAMP } from '../../../protocols/publish-subscribe/batch.ts'
 import { encodeAsked } from '../../../protocols/publish-subscribe/codec.ts'
 import {
@@ -13,6 +14,8 @@ import type { Targets } from '../core/route.ts'
 
 /** As much as one read from a socket can complete in plain batches, so a subscription's queue gets no larger bursts. */
 const MAX_COMPACT_BATCH_BYTES = 2 * MAX_BATCH_BYTES
+/** Two batches of this size fill one write to the socket. */
+const HALF_WRITE_BYTES = (BATCH_BYTES >> 1) - 64
 
 /** The last messages of the open batch, which share one causal stamp. */
 interface Run {
@@ -36,6 +39,7 @@ export class DirectPublisher {
   #writer = this.#plain
   /** The limit of the open batch, with its heads written out. */
   #maxBytes = MAX_BATCH_BYTES
+  #maxWireBytes = MAX_BATCH_BYTES
   /** The receivers of the batch in `#writer`. Undefined while it is empty. */
   #targets: Targets | undefined
   #run: Run | undefined
@@ -75,6 +79,8 @@ export class DirectPublisher {
     const compact = joinedLength(head, rest) < MAX_BATCH_BYTES ? this.#outbound.readingCompact(peers) : 0
     this.#writer = compact > 0 ? this.#compact : this.#plain
     this.#maxBytes = compact === peers.length ? MAX_COMPACT_BATCH_BYTES : MAX_BATCH_BYTES
+    const isSmall = compact > 0 && rest.length < HALF_WRITE_BYTES / 32
+    this.#maxWireBytes = isSmall ? HALF_WRITE_BYTES : MAX_BATCH_BYTES
   }
 
   /** Lets later publications share the stamp of the one just added, unless its batch has left. */
@@ -98,7 +104,7 @@ export class DirectPublisher {
   #fits({ head, rest }: SplitMessage): boolean {
     const { count, length, expansion } = this.#writer
     const size = length + joinedLength(head, rest)
-    return count < MAX_BATCH_MESSAGES && size <= this.#maxBytes && size - expansion <= MAX_BATCH_BYTES
+    return count < MAX_BATCH_MESSAGES && size <= this.#maxBytes && size - expansion <= this.#maxWireBytes
   }
 
   flush(token?: number): void {
