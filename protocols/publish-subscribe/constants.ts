@@ -42,7 +42,7 @@ export const MAX_BATCH_BYTES = 65_536
 export const MAX_BATCH_MESSAGES = 1_024
 /** The hello feature of nodes that read runs: consecutive publications that share one causal stamp. */
 export const RUNS_FEATURE = 'publication-runs'
-/** The hello feature of nodes that read compact batches. */
+/** The hello feature and the membership entry of nodes that read compact batches. */
 export const COMPACT_FEATURE = 'compact-publications'
 /** The heads that a compact batch, or a link, can refer to. */
 export const HEAD_SLOTS = 256

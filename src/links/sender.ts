@@ -207,7 +207,13 @@ export class LinkSender implements Flushable {
   // ---- batches -----------------------------------------------------------------------------------------------------
 
   #seal(): void {
-    this.#transmitter.queue.add(this.#writer.seal(), this.#frames, this.#counted, this.#link.security?.evidence(), this.#expansion)
+    this.#transmitter.queue.add(
+      this.#writer.seal(),
+      this.#frames,
+      this.#counted,
+      this.#link.security?.evidence(),
+      this.#expansion
+    )
     this.#frames = 0
     this.#counted = 0
     this.#expansion = 0

@@ -112,3 +112,29 @@ describe('a receiver that consumes nothing', () => {
     assert.equal(b.received.length, 3)
   })
 })
+
+describe('frames that expand', () => {
+  it('arrive in order, with a turn for promise jobs between them, also just before the link closes', async () => {
+    const { time, a, b } = await linkHosts(2)
+    const steps: string[] = []
+    b.frame = (link, _kind, body) => {
+      link.expanded(50_000)
+      link.consumed(body.length + 50_000)
+      steps.push(`${Buffer.from(body)}`)
+      queueMicrotask(() => steps.push('job'))
+    }
+    const link = a.to(b)
+    const send = (name: string) => link.sendCompact(WORD, text(name), text('!'), 50_000)
+    for (const name of 'abc') send(name)
+    await time.advance(1_000)
+    assert.deepEqual(steps.splice(0), ['a!', 'job', 'b!', 'job', 'c!', 'job'])
+    assert.equal(link.carried, 6)
+    for (const name of 'def') send(name)
+    await time.run(link.close(), 1_000)
+    await time.advance(1_000)
+    assert.deepEqual(
+      steps.filter((step) => step !== 'job'),
+      ['d!', 'e!', 'f!']
+    )
+  })
+})

@@ -59,6 +59,24 @@ describe('link protocol violations', () => {
     assert.equal(b.received.length, 2_048)
   })
 
+  it('exceeding the credit with small frames that expand resets the stream', async () => {
+    const { time, b, a, world } = await linkHosts(2)
+    let expansions = 0
+    b.frame = (link) => {
+      link.expanded(2 ** 19)
+      expansions++
+    }
+    const peer = await rogue(world, a.place, b)
+    peer.channel.write(framed(hello()))
+    peer.channel.write(
+      framed(...Array.from({ length: 100 }, () => [WORD | COUNTED, text('x')] as [number, Uint8Array]))
+    )
+    await time.advance(100)
+    assert.deepEqual(b.refusals(), { ERR_PROTOCOL: 1 })
+    // The window, the largest frame and one batch.
+    assert.equal(expansions, 33)
+  })
+
   it('a frame that the protocol rejects resets the stream', async () => {
     const { world, time, a, b } = await linkHosts(2)
     b.frame = () => {

@@ -1,5 +1,6 @@
 /** Publishes over broadcast channels (gossipsub or Plumtree). */
 
+import { joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
 import {
   BatchWriter,
   encodeSkip,
@@ -21,6 +22,7 @@ import type { PublisherLinks } from '../common/publisher-links.ts'
 import type { PubSubStats } from '../common/stats.ts'
 import type { Route } from '../core/route.ts'
 import type { BroadcastWindow } from './broadcast-window.ts'
+import type { CompactSupport } from './compact-support.ts'
 import { PacketHistory } from './packet-history.ts'
 
 /** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
@@ -67,6 +69,7 @@ export interface BroadcastPublisherComponents {
   clock: Clock
   outbound: PublisherLinks
   window: BroadcastWindow
+  compact: Pick<CompactSupport, 'universal'>
   limits: PubSubLimits
   stats: PubSubStats
   epoch: number
@@ -100,14 +103,23 @@ export class BroadcastPublisher {
   }
 
   /** Adds a message to the channel's packet. With a `token`, it is sent immediately in its own packet. */
-  add(route: Route, topic: string, bytes: Uint8Array, stamp: Uint8Array | undefined, token: number | undefined): void {
+  add(
+    route: Route,
+    topic: string,
+    { head, rest }: SplitMessage,
+    stamp: Uint8Array | undefined,
+    token: number | undefined
+  ): void {
     const { channel } = route
     const state = this.#channel(channel)
-    const full = state.draft !== undefined && state.draft.batch.length + bytes.length > MAX_BATCH_BYTES
+    const full = state.draft !== undefined && state.draft.batch.length + joinedLength(head, rest) > MAX_BATCH_BYTES
     if (full || token !== undefined) this.#flushChannel(channel, state)
-    state.draft ??= { batch: new BatchWriter(), routes: new Set() }
+    state.draft ??= {
+      batch: new BatchWriter({ compact: head !== undefined && this.#c.compact.universal }),
+      routes: new Set()
+    }
     const { draft } = state
-    draft.batch.add(topic, bytes, stamp)
+    draft.batch.add(topic, rest, stamp, head)
     draft.routes.add(route)
     if (token !== undefined) this.#flushChannel(channel, state, { token, peers: [] })
     else if (draft.batch.count >= MAX_BATCH_MESSAGES || draft.batch.length >= MAX_BATCH_BYTES)
@@ -131,7 +143,7 @@ export class BroadcastPublisher {
     const number = ++state.number
     const batch = draft.batch.finish()
     const gossiped = union(draft.routes, (route) => route.gossiped)
-    const asked = ask ?? this.#c.window.spend(batch.length, gossiped)
+    const asked = ask ?? this.#c.window.spend(draft.batch.length, gossiped)
     const sealing = this.#seal(channel, number, batch, asked)
     state.chain = state.chain
       .then(async () => this.#send(channel, number, await sealing, draft))

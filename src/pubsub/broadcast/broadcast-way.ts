@@ -10,6 +10,7 @@ import { BroadcastChannels } from './broadcast-channels.ts'
 import { BroadcastPublisher } from './broadcast-publisher.ts'
 import { BroadcastReceiver, type Fallback } from './broadcast-receiver.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
+import { CompactSupport } from './compact-support.ts'
 import { ReplayGuard } from './replay-guard.ts'
 
 export interface BroadcastWay extends Way {
@@ -28,9 +29,11 @@ export function createBroadcastWay(context: WayContext, fallback: () => Fallback
   const channels = new BroadcastChannels(membership, broadcast, clock, limits, view)
   const resume = () => context.publisher.pump()
   const window = new BroadcastWindow(limits.windowBytes, limits.acknowledgement, acknowledgements, rng, resume)
+  const compact = new CompactSupport(membership)
   const publisher = new BroadcastPublisher({
     ...context,
     window,
+    compact,
     epoch: membership.self.incarnation,
     failed: (error) => incidents.undelivered('', (error as { code?: string }).code ?? 'broadcast')
   })
@@ -43,7 +46,7 @@ export function createBroadcastWay(context: WayContext, fallback: () => Fallback
     targets: (_topic, route) => (route.broadcast ? route : undefined),
     canTake: (route) => window.open && outbound.ready(route.linked.peers),
     add(route, publication) {
-      publisher.add(route, publication.topic, publication.bytes, publication.stamp, publication.tokens?.once)
+      publisher.add(route, publication.topic, publication, publication.stamp, publication.tokens?.once)
       publication.path = 'gossip'
       publication.remote += route.subscribers
     },
@@ -67,6 +70,7 @@ export function createBroadcastWay(context: WayContext, fallback: () => Fallback
     peers: { changed: () => channels.review(), newIncarnation: (peer) => publisher.newIncarnation(peer) },
     open: ({ store }) => replayGuard.open(store),
     stop() {
+      compact.stop()
       channels.stop()
       receiver.stop()
       publisher.stop()

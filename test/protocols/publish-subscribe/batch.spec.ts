@@ -10,6 +10,7 @@ import {
   readBatch,
   SAME_STAMP
 } from '../../../protocols/publish-subscribe/batch.ts'
+import { addPieces, joinPieces } from '../../../protocols/publish-subscribe/compact-frame.ts'
 import { HEAD_SLOTS, MAX_BATCH_EXPANSION } from '../../../protocols/publish-subscribe/constants.ts'
 import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 
@@ -107,5 +108,24 @@ describe('compact batches', () => {
       batch(3, 1, 0, REST)
     ])
       assert.throws(() => read(bad), { code: 'ERR_MALFORMED' })
+  })
+})
+
+describe('compact frames', () => {
+  it('restore any body, also if its data looks like heads', () => {
+    const key = Buffer.from('\x81\xa6source', 'latin1')
+    const head = Buffer.concat([Uint8Array.of(1, 0, 0x88, 1), key, Buffer.alloc(128)])
+    const part = fc.oneof(fc.uint8Array({ maxLength: 9 }), fc.constantFrom(head, key, head.subarray(0, 20)))
+    fc.assert(
+      fc.property(fc.array(part), (parts) => {
+        const body = new Uint8Array(Buffer.concat(parts))
+        const writer = new BatchWriter({ compact: true })
+        addPieces(writer, body)
+        assert.deepEqual(joinPieces(writer.finish()), body)
+      })
+    )
+    const writer = new BatchWriter({ compact: true })
+    addPieces(writer, Buffer.concat([REST, head, REST, head, head]))
+    assert.equal(writer.expansion, 3 * head.length)
   })
 })

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { Head } from '../../../protocols/envelope/head.ts'
+import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Disk, DiskFile } from '../../../src/base/ports.ts'
 import { DEFAULT_LIMITS, type LogLimits } from '../../../src/pubsub/common/limits.ts'
 import { PublicationLog } from '../../../src/pubsub/log/publication-log.ts'
@@ -8,6 +10,9 @@ import { seededRng } from '../../../src/testing/random.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
 const small: Partial<LogLimits> = { recent: { messages: 10, bytes: 10_000 } }
+
+const HEADS = [0, 1, 2].map((name) => new Head(Uint8Array.of(1, 0, 0x98, 2, ...new Array(280).fill(name))))
+const restOf = (sequence: number): Uint8Array => Uint8Array.of(sequence, sequence >> 8)
 
 class Bench {
   readonly time = new VirtualTime()
@@ -63,13 +68,39 @@ class Bench {
     await this.time.run(log.synced(), 10_000)
   }
 
+  /** Appends entries that alternate between three heads, and waits for the disk. */
+  async burst(log: PublicationLog, count: number): Promise<void> {
+    for (let i = 0; i < count; i++) {
+      const sequence = log.newest + 1
+      log.append(`topic-${sequence % 3}`, restOf(sequence), HEADS[sequence % 3])
+    }
+    await this.time.run(log.synced(), 10_000)
+  }
+
+  /** Reads entries of `burst`, and checks their content. */
+  async readBurst(log: PublicationLog, after: number): Promise<number[]> {
+    return (await this.#entries(log, after)).map(({ sequence, topic, bytes }) => {
+      const whole = Buffer.concat([HEADS[sequence % 3]!.bytes, restOf(sequence)])
+      assert.ok(topic === `topic-${sequence % 3}` && whole.equals(bytes), `entry ${sequence}`)
+      return sequence
+    })
+  }
+
+  get bytes(): number {
+    return [...this.disk.files().values()].reduce((total, bytes) => total + bytes, 0)
+  }
+
   async read(log: PublicationLog, after: number): Promise<number[]> {
+    return (await this.#entries(log, after)).map(({ sequence }) => sequence)
+  }
+
+  async #entries(log: PublicationLog, after: number): Promise<LogEntry[]> {
     const scan = log.scan(after)
-    const found: number[] = []
+    const found: LogEntry[] = []
     for (let at = after; at < log.last; ) {
       const chunk = await this.time.run(Promise.resolve(scan.next(200)), 10_000)
       assert.ok(chunk.after >= at && chunk.to >= chunk.after)
-      found.push(...chunk.entries.map(({ sequence }) => sequence))
+      found.push(...chunk.entries)
       at = chunk.to
     }
     return found
@@ -195,5 +226,71 @@ describe('the publication log', () => {
     await bench.publish(log, 30)
     assert.deepEqual([log.durable, log.first, log.last], [false, 21, 30])
     assert.deepEqual(await bench.read(log, 0), range(21, 31))
+  })
+})
+
+describe('shared heads in the publication log', () => {
+  it('are stored once in a burst, and restored from any position', async () => {
+    const bench = new Bench()
+    const log = await bench.log()
+    await bench.burst(log, 1_500)
+    assert.ok(bench.bytes < 256 * 330 + 1_244 * 50, `${bench.bytes} bytes`)
+    bench.disk.crash()
+    const next = await bench.log()
+    for (const after of [0, 1_400, 1_401, 1_499])
+      assert.deepEqual(await bench.readBurst(next, after), range(after + 1, 1_501))
+  })
+
+  it('keep the disk within its limit, and every retained entry whole', async () => {
+    const bench = new Bench()
+    const limits = { ...small, retention: { messages: 1e9, bytes: 65_536, age: 1e9 } }
+    const log = await bench.log(limits)
+    await bench.burst(log, 300)
+    for (let i = 0; i < 30; i++) await bench.burst(log, 100)
+    assert.ok(bench.bytes > 60_000 && bench.bytes < 1.25 * 65_536, `${bench.bytes} bytes`)
+    assert.ok(log.last - log.first > 1_000)
+    assert.deepEqual(await bench.readBurst(log, 0), range(log.first, 3_301))
+    bench.disk.crash()
+    const next = await bench.log(limits)
+    assert.ok(Math.abs(next.first - log.first) < 50)
+    assert.deepEqual(await bench.readBurst(next, 0), range(next.first, 3_301))
+  })
+
+  it('are defined again after a failed write', async () => {
+    const bench = new Bench()
+    const log = await bench.log()
+    await bench.burst(log, 300)
+    bench.disk.conditions.syncFailure = 1
+    await assert.rejects(bench.burst(log, 20), { code: 'ERR_STORAGE' })
+    bench.disk.conditions.syncFailure = 0
+    await bench.burst(log, 40)
+    assert.deepEqual(await bench.readBurst(log, 280), range(281, 341))
+  })
+
+  it('lose at most 31 more entries with a damaged one', async () => {
+    const bench = new Bench()
+    const log = await bench.log()
+    await bench.burst(log, 300)
+    const end = Math.max(...bench.disk.files().values())
+    await bench.burst(log, 300)
+    await bench.time.run(log.close(), 1_000)
+    const [path] = [...bench.disk.files()].find(([, bytes]) => bytes > end)!
+    bench.disk.damage(path, end + 100, 10)
+    await bench.time.run(repairDisk(bench.disk.attach(bench.time.clock())), 1_000)
+    const found = await bench.readBurst(await bench.log(), 280)
+    const lost = (sequence: number) => sequence >= 301 && sequence < 301 + 3 * 32 && sequence % 3 === 1
+    assert.deepEqual(
+      found,
+      range(281, 601).filter((sequence) => !lost(sequence))
+    )
+  })
+
+  it('count once per block towards the limit in memory', async () => {
+    const bench = new Bench()
+    const log = await bench.log({ recent: { messages: 10_000, bytes: 16_000 } }, false)
+    await bench.burst(log, 2_000)
+    // A block of 1,000 bytes holds three heads and 74 entries.
+    assert.equal(log.last - log.first + 1, 15 * 74 + (2_000 % 74))
+    assert.deepEqual(await bench.readBurst(log, 0), range(log.first, 2_001))
   })
 })
