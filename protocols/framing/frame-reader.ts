@@ -18,8 +18,8 @@ export class FrameReader {
   readonly #spent: (part: Uint8Array) => void
   #parts: Uint8Array[] = []
   #held = 0
-  /** While set, `push` parses no further frame. */
-  paused = false
+  /** The chunks that have arrived during a pause. Undefined unless paused. */
+  #unread: Uint8Array[] | undefined
 
   /**
    * @param maxFrame maximum size of a frame's kind and body, in bytes
@@ -43,19 +43,43 @@ export class FrameReader {
 
   /**
    * Parses a chunk. Throws `ERR_MALFORMED`, `ERR_MESSAGE_TOO_LARGE` or the error of `onFrame`; the reader is unusable
-   * afterwards. If `onFrame` pauses the reader, it returns the rest of the chunk, which must be pushed again.
+   * afterwards.
    */
-  push(bytes: Uint8Array): Uint8Array | undefined {
+  push(bytes: Uint8Array): void {
+    if (this.#unread === undefined) this.#parse(bytes)
+    else this.#unread.push(bytes)
+  }
+
+  get paused(): boolean {
+    return this.#unread !== undefined
+  }
+
+  /** Keeps further frames until `resume`. It may be called from `onFrame`. */
+  pause(): void {
+    this.#unread ??= []
+  }
+
+  /** Parses what has arrived during the pause, until it is paused again. Throws like `push`. */
+  resume(): void {
+    const unread = this.#unread ?? []
+    this.#unread = undefined
+    for (const chunk of unread) this.push(chunk)
+  }
+
+  #parse(bytes: Uint8Array): void {
     // Each frame needs a view, and a Uint8Array view costs a third of a Buffer view.
     const chunk = plain(bytes)
     let at = 0
     if (this.#held > 0) {
       at = this.#complete(chunk)
-      if (at < 0) return undefined
+      if (at < 0) return
     }
     const { length } = chunk
     while (at < length) {
-      if (this.paused) return chunk.subarray(at)
+      if (this.#unread !== undefined) {
+        this.#unread.push(chunk.subarray(at))
+        return
+      }
       const frame = this.#parseLength(chunk, at)
       if (frame === 0 || this.#bodyAt + frame > length) break
       const start = this.#bodyAt
@@ -63,7 +87,6 @@ export class FrameReader {
       this.#onFrame(chunk[start]!, chunk.subarray(start + 1, at))
     }
     if (at < length) this.#hold(at === 0 ? chunk : chunk.subarray(at))
-    return undefined
   }
 
   /** Offset just after the most recently parsed length prefix. */

@@ -48,8 +48,6 @@ export class LinkReceiver {
   readonly #reader: FrameReader
   /** The expansion since the last pause. */
   #burst = 0
-  /** The chunks that arrived during a pause. */
-  readonly #unread: Uint8Array[] = []
 
   /** `control` handles link-level frames. If it throws, the link is aborted. */
   constructor(owner: LinkReceiverOwner, link: ReceiverLink, handler: LinkHandler, control: OnFrame) {
@@ -71,14 +69,14 @@ export class LinkReceiver {
       this.#reportedAt = this.heardAt
       this.#owner.heard(link.peer)
     }
-    if (this.#reader.paused) this.#unread.push(chunk)
-    else this.#read(chunk)
+    this.#read(chunk)
   }
 
-  #read(chunk: Uint8Array): void {
+  /** Without a chunk, it resumes after a pause. */
+  #read(chunk?: Uint8Array): void {
     try {
-      const rest = this.#reader.push(chunk)
-      if (rest !== undefined) this.#unread.unshift(rest)
+      if (chunk === undefined) this.#reader.resume()
+      else this.#reader.push(chunk)
     } catch (error) {
       this.#link.abort(error as Error)
       return
@@ -96,22 +94,18 @@ export class LinkReceiver {
       throw new MeshError('ERR_PROTOCOL', `${this.#link.peer} exceeded its flow-control credit`)
     this.#burst += bytes
     if (this.#burst < BURST_BYTES || this.#reader.paused) return
-    this.#reader.paused = true
+    this.#reader.pause()
     queueMicrotask(() => process.nextTick(() => this.#resume()))
   }
 
   #resume(): void {
-    this.#reader.paused = false
     this.#burst = 0
-    while (this.#unread.length > 0 && !this.#reader.paused) {
-      if (this.#link.closed) this.#unread.length = 0
-      else this.#read(this.#unread.shift()!)
-    }
+    if (!this.#link.closed) this.#read()
   }
 
   /** Handles every frame that has arrived, because the stream has ended. */
   finish(): void {
-    while (this.#unread.length > 0) this.#resume()
+    while (this.#reader.paused && !this.#link.closed) this.#resume()
   }
 
   #frame(kind: number, body: Uint8Array): void {
