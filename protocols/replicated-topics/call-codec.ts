@@ -6,15 +6,16 @@ import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-g
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { BatchWriter, readBatch } from '../publish-subscribe/codec.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
-import { MAX_ITEMS, MAX_WATCHED, REPLICATED_TOPICS } from './constants.ts'
+import { MAX_ENTRIES, MAX_ITEMS, MAX_WATCHED, REPLICATED_TOPICS } from './constants.ts'
 import { readChanges, readList, writeChanges, writeList } from './fields.ts'
 import type { Call, Cursor, EntryChange, MemberReport, StoredPublication, WatchedPattern } from './messages.ts'
 
 /** A name of 128 characters. */
 const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 128
+const isAgent = (value: unknown): boolean => typeof value === 'string' && value.length <= 255
 const isQueue = (value: unknown): boolean => value !== '' && isName(value)
 
-const SUBSCRIPTION = { agent: isText, name: isName, pattern: isText, member: isCount }
+const SUBSCRIPTION = { agent: isAgent, name: isName, pattern: isText, member: isCount }
 const QUEUE_MEMBER = { ...SUBSCRIPTION, queue: isQueue }
 
 export const TOPIC_CALLS: CallProtocol<Call> = {
@@ -101,7 +102,7 @@ export function encodeEntries(changes: Iterable<EntryChange>): Uint8Array {
 /** Throws `ERR_MALFORMED`. */
 export function decodeEntries(body: Uint8Array): EntryChange[] {
   const input = new ByteReader(body)
-  const changes = readChanges(input)
+  const changes = readChanges(input, MAX_ENTRIES)
   input.end()
   return changes
 }

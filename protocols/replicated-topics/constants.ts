@@ -49,3 +49,6 @@ export const MAX_MEMBERS = 4_096
 /** The stored positions of one subscription, and of all. */
 export const MAX_ENTRY_BYTES = 4 * 2 ** 20
 export const MAX_TOTAL_ENTRY_BYTES = 128 * 2 ** 20
+
+/** Entries in one call or reply. No more fit in `MAX_ENTRY_BYTES`. */
+export const MAX_ENTRIES = 65_536

@@ -44,9 +44,13 @@ export function writeChanges(out: ByteWriter, changes: Iterable<EntryChange>): v
 }
 
 /** The values are copies, because the table keeps them. */
-export function readChanges(input: ByteReader): EntryChange[] {
-  return readList(input, () => ({
-    key: readText(input),
-    value: input.number(1) === 0 ? undefined : new Uint8Array(input.bytes(input.left))
-  }))
+export function readChanges(input: ByteReader, max?: number): EntryChange[] {
+  return readList(
+    input,
+    () => ({
+      key: readText(input),
+      value: input.number(1) === 0 ? undefined : new Uint8Array(input.bytes(input.left))
+    }),
+    max
+  )
 }

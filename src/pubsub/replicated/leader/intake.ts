@@ -41,6 +41,9 @@ export class Intake {
   async publish(origin: Origin, body: Uint8Array): Promise<PublishReply> {
     const offered = this.#read(origin, body)
     const { log } = this.#term.state.table
+    // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
+    if (offered.every(({ refusal }) => refusal !== undefined))
+      return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), queues: [] }
     const section = this.#sectionOf(origin, offered, body)
     try {
       await this.#term.commit(section)

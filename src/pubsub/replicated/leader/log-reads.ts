@@ -4,26 +4,27 @@ import { decodeWatched, encodePublications } from '../../../../protocols/replica
 import { FETCH_POLL_MS, MAX_ITEMS, POLL_MS } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
   Call,
+  Cursor,
   FetchReply,
   LocateReply,
-  WatchedPattern,
   WatchReply
 } from '../../../../protocols/replicated-topics/messages.ts'
-import { PatternTrie } from '../../../base/core/pattern-trie.ts'
-import { validatePattern } from '../../../base/core/topic.ts'
+import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, type StoredBatch, selectorOf } from '../core/topic-log.ts'
 import { HeldCalls } from './held-calls.ts'
+import { PatternWatch } from './pattern-watch.ts'
 import type { Term } from './types.ts'
 
 /** A reply ends with the publication that takes it past this size. */
 const MAX_REPLY_BYTES = 2 ** 20
-/** The batches that one `watch` looks at. The next call continues from there. */
-const MAX_SCANNED = 16_384
+/** The tokens of the patterns in all held `watch` calls. Each takes up to about 300 bytes. */
+const MAX_WATCHED_TOKENS = 400_000
 
 /** It keeps nothing between calls, so a new leader serves a reader from its cursor alone. */
 export class LogReads {
   readonly #term: Term
   readonly #held: HeldCalls<Selector>
+  #watchedTokens = 0
 
   constructor(term: Term) {
     this.#term = term
@@ -42,55 +43,54 @@ export class LogReads {
 
   async fetch(peer: string, call: Extract<Call, { op: 'fetch' }>): Promise<FetchReply> {
     const { state, confirm, checkReader, checkLeading } = this.#term
-    const { log } = state.table
     checkReader(peer, call.pattern)
     const wants = selectorOf(call.pattern)
     const limit = { messages: clamp(call.messages, MAX_ITEMS), bytes: clamp(call.bytes, MAX_REPLY_BYTES) }
     // A leader that has been replaced does not know the later runs.
-    if (!log.continues(call)) await confirm()
-    let start = log.resume(call, wants)
-    let read = await state.read(start.after, wants, limit)
-    if (start.gap === undefined && read.publications.length === 0 && read.to === log.head) {
-      await this.#held.hold(FETCH_POLL_MS, wants)
-      checkLeading()
-      checkReader(peer, call.pattern)
-      start = log.skipEvicted(read.to, wants)
-      read = await state.read(start.after, wants, limit)
-    }
-    return { ...start, run: log.run, to: read.to, head: log.head, publications: encodePublications(read.publications) }
-  }
-
-  async watch(peer: string, body: Uint8Array): Promise<WatchReply> {
-    const { state, admission, checkLeading } = this.#term
-    const watched = decodeWatched(body)
-    const patterns = new PatternTrie<number[]>()
-    for (const [pattern, indexes] of Map.groupBy(watched.keys(), (index) => watched[index]!.pattern)) {
-      validatePattern(pattern)
-      if (admission.reads(peer, pattern)) patterns.set(pattern, indexes)
-    }
-    const reply = this.#scan(watched, patterns)
-    if (reply.due.length > 0 || reply.after < state.table.log.head) return reply
-    await this.#held.hold(POLL_MS, (key) => patterns.match(key, []).length > 0)
+    if (!state.table.log.continues(call)) await confirm()
+    const reply = await this.#read(call, wants, limit)
+    if (reply.gap !== undefined || reply.publications.length > 0 || reply.to < state.table.log.head) return reply
+    await this.#held.hold(FETCH_POLL_MS, wants)
     checkLeading()
-    return this.#scan(watched, patterns)
+    checkReader(peer, call.pattern)
+    return this.#read({ after: reply.to, run: reply.run }, wants, limit)
   }
 
-  /** A pattern that is in doubt is due, and its `fetch` finds out what is wrong. */
-  #scan(watched: readonly WatchedPattern[], patterns: PatternTrie<number[]>): WatchReply {
-    const { log } = this.#term.state.table
-    const due = new Set<number>()
-    let after = log.head
-    for (const [index, cursor] of watched.entries()) {
-      const isSound = log.continues(cursor) && cursor.after >= log.first - 1
-      if (isSound && patterns.get(cursor.pattern) !== undefined) after = Math.min(after, cursor.after)
-      else due.add(index)
-    }
-    for (const { first, count, spans } of log.batchesAfter(after).take(MAX_SCANNED)) {
-      after = first + count - 1
-      for (const { key, last } of spans)
-        for (const index of patterns.match(key, []).flat()) if (first + last > watched[index]!.after) due.add(index)
-    }
-    return { due: [...due], after, run: log.run }
+  #read(cursor: Cursor, wants: Selector, limit: FetchCapacity): Promise<FetchReply> {
+    const { state, reading, checkLeading } = this.#term
+    return reading.run(async () => {
+      checkLeading()
+      const { log } = state.table
+      const start = log.resume(cursor, wants)
+      const { to, publications } = await state.read(start.after, wants, limit)
+      return { ...start, run: log.run, to, head: log.head, publications: encodePublications(publications) }
+    })
+  }
+
+  /** Parsed patterns take far more memory than their call. If too many are held, the call keeps only its body. */
+  watch(peer: string, body: Uint8Array): WatchReply | Promise<WatchReply> {
+    const watch = this.#parse(peer, body)
+    const reply = watch.scan(this.#term.state.table.log)
+    if (reply.due.length > 0 || reply.after < this.#term.state.table.log.head) return reply
+    return this.#watchedTokens + watch.tokens <= MAX_WATCHED_TOKENS ? this.#hold(watch) : this.#poll(peer, body)
+  }
+
+  #parse(peer: string, body: Uint8Array): PatternWatch {
+    return new PatternWatch(decodeWatched(body), (pattern) => this.#term.admission.reads(peer, pattern))
+  }
+
+  async #hold(watch: PatternWatch): Promise<WatchReply> {
+    this.#watchedTokens += watch.tokens
+    await this.#held.hold(POLL_MS, (key) => watch.wants(key))
+    this.#watchedTokens -= watch.tokens
+    this.#term.checkLeading()
+    return watch.scan(this.#term.state.table.log)
+  }
+
+  async #poll(peer: string, body: Uint8Array): Promise<WatchReply> {
+    await this.#held.hold(FETCH_POLL_MS, () => false)
+    this.#term.checkLeading()
+    return this.#parse(peer, body).scan(this.#term.state.table.log)
   }
 
   stored(batches: readonly StoredBatch[]): void {

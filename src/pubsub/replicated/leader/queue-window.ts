@@ -1,11 +1,11 @@
 /** Reads a queue group's publications from the log, and commits which of them are finished. */
 
 import type { StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Term } from './types.ts'
 
-const READ = { messages: 1_024, bytes: 2 ** 20 }
 /** Bounds the reports of publications that have not been read again yet. */
 const MAX_EARLY = 8_192
 
@@ -65,11 +65,11 @@ export class QueueWindow {
   }
 
   /** Call it one at a time. Rejects with `ERR_STORAGE`. */
-  async next(): Promise<WindowRead> {
+  async next(limit: FetchCapacity): Promise<WindowRead> {
     const { state } = this.#term
-    if (this.#reread.length > 0) return this.#readAgain()
+    if (this.#reread.length > 0) return this.#readAgain(limit)
     const { after, gap } = state.table.log.skipEvicted(this.#read, this.#wants)
-    const read = await state.read(after, this.#wants, READ)
+    const read = await state.read(after, this.#wants, limit)
     const publications = read.publications.filter(({ sequence }) => !this.#early.delete(sequence))
     for (const { sequence } of publications) {
       this.#unfinished.add(sequence)
@@ -83,11 +83,11 @@ export class QueueWindow {
     return { publications, evicted }
   }
 
-  async #readAgain(): Promise<WindowRead> {
+  async #readAgain(limit: FetchCapacity): Promise<WindowRead> {
     const { state } = this.#term
     const start = state.table.log.first - 1
     const oldest = this.#reread.at(-1)!
-    const read = oldest <= start ? { to: start, publications: [] } : await state.read(oldest - 1, this.#wants, READ)
+    const read = oldest <= start ? { to: start, publications: [] } : await state.read(oldest - 1, this.#wants, limit)
     const due = new Set<number>()
     while (this.#reread.length > 0 && this.#reread.at(-1)! <= read.to) due.add(this.#reread.pop()!)
     const publications = read.publications.filter(

@@ -20,6 +20,7 @@ import { memberKey, type QueueFailure, QueueGroup } from '../../queue/core/queue
 import { poisonedEvent } from '../../queue/queue-letters.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { HeldCalls } from './held-calls.ts'
+import { type MemoryShare, SCARCE_BYTES } from './memory-budget.ts'
 import { QueueWindow } from './queue-window.ts'
 import type { Term } from './types.ts'
 
@@ -39,6 +40,10 @@ interface Outbox {
 /** More is read from the log while fewer publications and bytes than this wait. */
 const LOW_MESSAGES = 512
 const LOW_BYTES = 8 * 2 ** 20
+const READS = { ample: { messages: 1_024, bytes: 2 ** 20 }, scarce: { messages: 32, bytes: SCARCE_BYTES } }
+/** The estimated memory of a publication beyond its bytes, and of a sequence number that a member holds. */
+const JOB_BYTES = 512
+const HELD_BYTES = 32
 /** How often a position that only other topics have moved is committed, and a failed read is repeated. */
 const IDLE_COMMIT_MS = 5_000
 const READ_RETRY_MS = 1_000
@@ -62,10 +67,13 @@ export class SharedQueue {
   /** What each member has from earlier dispatchers, and those of these publications that have been read. */
   readonly #held = new Map<string, ReadonlySet<number>>()
   readonly #withheld = new Map<number, StoredPublication>()
+  /** For `#jobs`, `#held` and `#withheld`. */
+  readonly #backlog: MemoryShare
+  /** For the assignments in `#outboxes`. */
+  readonly #replies: MemoryShare
   readonly #drops = new Map<QueueDropReason, number>()
   /** The part of the window's `missed` that is in the outboxes. */
   #told = 0
-  #bytes = 0
   #serial = 0
   /** Monotonic ms. */
   #activeAt: number
@@ -84,11 +92,13 @@ export class SharedQueue {
     this.session = randomId(term.rng) + 1
     this.#window = new QueueWindow(term, consumer)
     this.#pulls = new HeldCalls(term.clock)
+    this.#backlog = term.budgets.backlogs.share()
+    this.#replies = term.budgets.replies.share()
     this.#activeAt = term.clock.monotonic()
     this.#group = new QueueGroup(term.limits.queue, {
       serial: () => ++this.#serial,
       send: (peer, assignment) => this.#send(memberKey(peer, assignment.member), assignment),
-      writable: () => true,
+      writable: () => this.#replies.room !== 'none',
       isolated: () => false,
       dropped: (job, reason) => this.#dropped(job, reason),
       gaveUp: (job, code) => void this.#gaveUp(job, code),
@@ -101,12 +111,13 @@ export class SharedQueue {
   }
 
   /**
-   * It outlasts its members for a while, because it knows which publications they crashed on. Then it must be stopped
-   * before its next `tick`, or `QueueGroup` would drop the backlog.
+   * It outlasts its members for a while if memory allows, because it knows which publications they crashed on. Then it
+   * must be stopped before its next `tick`, or `QueueGroup` would drop the backlog.
    */
   get isAbandoned(): boolean {
     const { clock, limits } = this.#term
-    return this.#outboxes.size === 0 && clock.monotonic() - this.#activeAt >= limits.queue.retention / 2
+    const isOld = clock.monotonic() - this.#activeAt >= limits.queue.retention / 2
+    return this.#outboxes.size === 0 && (isOld || this.#backlog.room !== 'ample')
   }
 
   get queue(): string {
@@ -122,6 +133,7 @@ export class SharedQueue {
     const outbox = this.#outboxes.get(member) ?? this.#join(peer, call)
     const isCurrent = call.session === this.session
     if (outbox.last !== undefined && (!isCurrent || call.serial < outbox.last.serial)) return outbox.last
+    this.#replies.add(-sizeOf(outbox.last?.assignments))
     outbox.last = undefined
     const turn = ++outbox.calls
     if (isCurrent && outbox.assignments.length === 0 && !this.#hasGapFor(outbox))
@@ -167,7 +179,9 @@ export class SharedQueue {
     this.#activeAt = now
     this.#group.leave(member, hasCrashed, now)
     if (!hasCrashed) this.#group.recall(member, now)
-    this.#endGap(this.#outboxes.get(member), false)
+    const outbox = this.#outboxes.get(member)
+    this.#endGap(outbox, false)
+    this.#replies.add(-sizeOf(outbox?.assignments) - sizeOf(outbox?.last?.assignments))
     this.#outboxes.delete(member)
     this.#pulls.wake((waiting) => waiting === member)
     this.#setHeld(member, [])
@@ -181,7 +195,7 @@ export class SharedQueue {
     for (const report of decoded) this.#group.report(peer, { ...report, member: id }, clock.monotonic())
     for (const { after: sequence } of done.filter((one) => log.continues(one))) {
       this.#window.finish(sequence)
-      this.#withheld.delete(sequence)
+      this.#takeWithheld(sequence)
     }
     const member = memberKey(peer, id)
     const sequences = held.filter((one) => log.continues(one)).map(({ after }) => after)
@@ -193,14 +207,22 @@ export class SharedQueue {
     if (done.length > 0 || hasSeenGap) await this.#window.commit()
   }
 
+  /** Without room, the member's publications may be assigned again. */
   #setHeld(member: string, sequences: readonly number[]): void {
-    if (sequences.length > 0) this.#held.set(member, new Set(sequences))
-    else this.#held.delete(member)
-    for (const [sequence, publication] of this.#withheld) {
-      if (this.#isHeld(sequence)) continue
-      this.#withheld.delete(sequence)
-      this.#push(publication)
+    this.#backlog.add(-HELD_BYTES * (this.#held.get(member)?.size ?? 0))
+    this.#held.delete(member)
+    if (sequences.length > 0 && this.#backlog.room !== 'none') {
+      const held = new Set(sequences)
+      this.#held.set(member, held)
+      this.#backlog.add(HELD_BYTES * held.size)
     }
+    for (const sequence of this.#withheld.keys()) if (!this.#isHeld(sequence)) this.#push(this.#takeWithheld(sequence)!)
+  }
+
+  #takeWithheld(sequence: number): StoredPublication | undefined {
+    const publication = this.#withheld.get(sequence)
+    if (this.#withheld.delete(sequence)) this.#backlog.add(-publication!.bytes.length - JOB_BYTES)
+    return publication
   }
 
   #isHeld(sequence: number): boolean {
@@ -210,24 +232,24 @@ export class SharedQueue {
   /** Reads more of the log if the backlog is short. */
   fill(): void {
     const { waiting } = this.#group
-    const hasRoom = waiting === 0 || (waiting < LOW_MESSAGES && this.#bytes < LOW_BYTES)
+    const { bytes, room } = this.#backlog
+    const hasRoom = room !== 'none' && (waiting === 0 || (waiting < LOW_MESSAGES && bytes < LOW_BYTES))
     if (this.#filling || this.#stopped || this.#outboxes.size === 0 || !hasRoom || !this.#window.hasMore) return
-    if (this.#isSettled() && this.#term.clock.monotonic() >= this.#readAt) void this.#read()
+    if (!this.#isSettled() || this.#term.clock.monotonic() < this.#readAt) return
+    this.#filling = true
+    void this.#term.reading.run(() => this.#read())
   }
 
   async #read(): Promise<void> {
     const { clock, emit } = this.#term
-    this.#filling = true
+    const { room } = this.#backlog
     try {
-      const { publications, evicted } = await this.#window.next()
+      if (room === 'none' || this.#stopped) return
+      const { publications, evicted } = await this.#window.next(READS[room])
       if (this.#stopped) return
       if (evicted > 0) this.#missed(evicted)
-      for (const publication of publications) {
-        // A view would keep its whole page in memory.
-        const own = { ...publication, bytes: new Uint8Array(publication.bytes) }
-        if (this.#isHeld(own.sequence)) this.#withheld.set(own.sequence, own)
-        else this.#push(own)
-      }
+      // A view would keep its whole page in memory.
+      for (const publication of publications) this.#admit({ ...publication, bytes: new Uint8Array(publication.bytes) })
       this.#readAt = 0
       this.#schedule()
     } catch (error) {
@@ -239,6 +261,14 @@ export class SharedQueue {
     }
   }
 
+  #admit(publication: StoredPublication): void {
+    const { sequence, bytes } = publication
+    if (this.#isHeld(sequence)) {
+      this.#withheld.set(sequence, publication)
+      this.#backlog.add(bytes.length + JOB_BYTES)
+    } else this.#push(publication)
+  }
+
   #missed(messages: number): void {
     this.#term.emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason: 'evicted', messages })
     this.#pulls.wake()
@@ -247,7 +277,7 @@ export class SharedQueue {
   #push(publication: StoredPublication): void {
     const { topic, bytes } = publication
     this.#jobs.set(bytes, publication)
-    this.#bytes += bytes.length
+    this.#backlog.add(bytes.length + JOB_BYTES)
     this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes))
   }
 
@@ -255,7 +285,7 @@ export class SharedQueue {
     const publication = this.#jobs.get(bytes)
     if (publication === undefined || this.#stopped) return
     this.#jobs.delete(bytes)
-    this.#bytes -= bytes.length
+    this.#backlog.add(-bytes.length - JOB_BYTES)
     this.#window.finish(publication.sequence)
   }
 
@@ -276,9 +306,12 @@ export class SharedQueue {
   }
 
   #send(member: string, { round, mode, messages }: Omit<QueueAssignment, 'session'>): void {
+    const assignments = this.#outboxes.get(member)?.assignments
+    if (assignments === undefined || (mode === 'empty' && assignments.at(-1)?.mode === mode)) return
     const tags = messages.flatMap(({ tag, redelivered }) => [tag, Number(redelivered)])
     const publications = encodePublications(messages.map(({ bytes }) => this.#jobs.get(bytes)!))
-    this.#outboxes.get(member)?.assignments.push({ round, mode, tags, publications })
+    assignments.push({ round, mode, tags, publications })
+    this.#replies.add(publications.length)
     this.#pulls.wake((waiting) => waiting === member)
   }
 
@@ -310,5 +343,11 @@ export class SharedQueue {
   stop(): void {
     this.#stopped = true
     this.#pulls.stop()
+    this.#backlog.close()
+    this.#replies.close()
   }
+}
+
+function sizeOf(assignments: readonly PulledAssignment[] = []): number {
+  return assignments.reduce((sum, { publications }) => sum + publications.length, 0)
 }

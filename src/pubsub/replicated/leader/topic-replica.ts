@@ -5,6 +5,7 @@ import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.
 import { encodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
 import type { Call, Section, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
+import { Limiter } from '../../../base/limiter.ts'
 import type { Timer } from '../../../base/ports.ts'
 import { type Leader, PagedReplica, type PagedReplicaComponents } from '../../../consensus/paged/paged-replica.ts'
 import { Proposer, type ProposerComponents } from '../../../consensus/paged/proposer.ts'
@@ -13,12 +14,16 @@ import { randomId } from '../../common/random-id.ts'
 import { Consumers } from './consumers.ts'
 import { Intake } from './intake.ts'
 import { LogReads } from './log-reads.ts'
+import { MemoryBudget } from './memory-budget.ts'
 import { TopicState } from './topic-state.ts'
 import type { LeaderComponents, Term } from './types.ts'
 
 const TICK_MS = 250
 /** Publications are evicted with other commands. An idle leader does it at most this often. */
 const EVICTION_MS = 1_000
+const MAX_READING = 16
+/** The memory for queue groups is a quarter of the log's size up to this, and at least four of the largest messages. */
+const MAX_QUEUE_BYTES = 256 * 2 ** 20
 
 export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, Leadership> {
   constructor(components: LeaderComponents, member: PagedReplicaComponents) {
@@ -61,7 +66,7 @@ function sizeOf(section: Section): number {
   if (section.kind === 'progress')
     return 256 + 2 * (section.opened.length + section.closed.length + section.early.length)
   const changes = section.kind === 'save' ? section.changes : []
-  return changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 256)
+  return changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0) + 8, 256)
 }
 
 /** It begins once the leader's first command is applied, so the table has all that earlier leaders committed. */
@@ -80,9 +85,13 @@ class Leadership implements Leader<Call> {
     const checkLeading = (): void => {
       if (this.#stopped) throw new MeshError('ERR_NOT_LEADER', 'This node no longer leads the replicated topics.')
     }
+    const { retention, messageBytes } = components.limits
+    const queueBytes = Math.max(4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
     const term: Term = (this.#term = {
       ...components,
       state,
+      reading: new Limiter(MAX_READING),
+      budgets: { backlogs: new MemoryBudget(queueBytes), replies: new MemoryBudget(queueBytes) },
       checkLeading,
       commit: (section) => proposer.commit(section),
       confirm: async () => {

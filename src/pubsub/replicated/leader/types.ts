@@ -2,10 +2,12 @@
 
 import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Section, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Limiter } from '../../../base/limiter.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
 import type { QueueGroupLimits } from '../../core/queue-types.ts'
+import type { MemoryBudget } from './memory-budget.ts'
 import type { TopicState } from './topic-state.ts'
 
 /** The parts of the node that a leader uses. */
@@ -31,6 +33,10 @@ export interface LeaderComponents {
 /** The parts that belong to one leadership. */
 export interface Term extends LeaderComponents {
   readonly state: TopicState
+  /** Each read of the log takes a turn, because one publication can wake thousands of readers. */
+  readonly reading: Limiter
+  /** For the publications that queue groups have read and not finished, and for the replies that carry them. */
+  readonly budgets: { readonly backlogs: MemoryBudget; readonly replies: MemoryBudget }
   /** Resolves once the section is applied. */
   commit(section: Section): Promise<unknown>
   /** Resolves once a majority has confirmed that this node still leads. */
