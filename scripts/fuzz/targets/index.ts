@@ -7,6 +7,7 @@ import { jobs } from './jobs.ts'
 import { members } from './members.ts'
 import { monitoring } from './monitoring.ts'
 import { replicas } from './replicas.ts'
+import { replicatedTopics } from './replicated-topics.ts'
 import { security } from './security.ts'
 import { storage } from './storage.ts'
 import { structures } from './structures.ts'
@@ -27,5 +28,6 @@ export const targets: readonly Target[] = [
   ...connections,
   ...monitoring,
   ...waits,
-  ...jobs
+  ...jobs,
+  ...replicatedTopics
 ]

@@ -18,6 +18,7 @@ import { queueGroups } from './queue-groups.ts'
 import { raft } from './raft.ts'
 import { recovery } from './recovery.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
+import { replicatedTopics } from './replicated-topics.ts'
 import { topicViews } from './topic-views.ts'
 import { totalOrder } from './total-order.ts'
 import type { Mutant } from './types.ts'
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...recovery,
   ...controlPlane,
   ...replicatedJobs,
+  ...replicatedTopics,
   ...gossip,
   ...keys,
   ...protection,

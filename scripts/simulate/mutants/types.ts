@@ -21,6 +21,7 @@ export type Invariant =
   | 'a group survives restores'
   | 'one control plane forms and keeps its voters'
   | 'replicated jobs survive faults'
+  | 'replicated topics survive faults'
   | 'gossip converges'
   | 'the overlay stays connected'
   | 'revocations are permanent'

@@ -1,0 +1,107 @@
+/** The fuzz targets of replicated topics. Accepted commands are also applied to a table. */
+
+import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
+import {
+  decodeEntries,
+  decodeMemberReport,
+  decodePublications,
+  decodeWatched,
+  encodeEntries,
+  encodeMemberReport,
+  encodePublications,
+  encodeWatched,
+  TOPIC_CALLS
+} from '../../../protocols/replicated-topics/call-codec.ts'
+import { decodeCommand, encodeCommand } from '../../../protocols/replicated-topics/command-codec.ts'
+import type { Command } from '../../../protocols/replicated-topics/messages.ts'
+import { TopicTable } from '../../../src/pubsub/replicated/core/topic-table.ts'
+import { decodeTable, encodeTable } from '../../../src/pubsub/replicated/leader/table-snapshot.ts'
+import { type Target, target } from './target.ts'
+
+const bytes = Uint8Array.of(1, 2, 3)
+const changes = [
+  { key: 'a', value: bytes },
+  { key: 'b', value: undefined }
+]
+const spans = [
+  { key: 'orders.eu', last: 2, count: 2 },
+  { key: 'orders.us workers', last: 1, count: 1 }
+]
+const batch = { kind: 'batch', publisher: 'p', session: 7, spans, batch: bytes } as const
+const attach = { kind: 'attach', member: 'p 1', name: 'audit', pattern: 'orders.>', durable: true } as const
+const command: Command = {
+  time: 9,
+  run: 5,
+  retention: { age: 100, bytes: 3_000 },
+  sections: [
+    { ...attach, consumer: 'named', queue: '', after: undefined },
+    { ...attach, consumer: 'shared', queue: 'workers', after: 0 },
+    { ...batch, serial: 1, fingerprints: [[1, 'f'.repeat(16)]] },
+    { ...batch, serial: 2, fingerprints: [] },
+    { kind: 'save', consumer: 'named', member: 'p 1', changes },
+    { kind: 'progress', consumer: 'shared', read: 4, opened: [2, 4], closed: [2], early: [6], missed: 1 },
+    { kind: 'detach', consumer: 'shared', member: 'p 1', forget: false }
+  ]
+}
+
+function tableAfter(applied: Command): TopicTable {
+  const table = new TopicTable()
+  table.apply(applied, 1)
+  return table
+}
+
+const member = { agent: 'reader', name: 'audit', pattern: 'orders.>', member: 1 }
+const cursor = { after: 3, run: 5 }
+const publication = { time: 9, publisher: 'p', topic: 'orders.eu', bytes }
+
+export const replicatedTopics: readonly Target[] = [
+  target({ name: 'topic command', read: decodeCommand, write: encodeCommand, values: [command] }),
+  target({
+    name: 'topic command applied',
+    read: (input) => encodeTable({ table: tableAfter(decodeCommand(input)), fragments: [] }),
+    inputs: [encodeCommand(command)]
+  }),
+  target({
+    name: 'topic snapshot',
+    read: decodeTable,
+    inputs: [encodeTable({ table: tableAfter(command), fragments: [bytes] })],
+    codes: ['ERR_CORRUPT']
+  }),
+  target({
+    name: 'topic call',
+    read: (input) => decodeCall(TOPIC_CALLS, input),
+    inputs: [
+      encodeCall({ op: 'publish', session: 7, serial: 1 }, bytes),
+      encodeCall({ op: 'fetch', pattern: '>', ...cursor, messages: 9, bytes: 999 }),
+      encodeCall({ op: 'hold', ...member, generation: 2 }),
+      encodeCall({
+        op: 'pull',
+        ...member,
+        ...cursor,
+        queue: 'q',
+        durable: true,
+        acknowledges: true,
+        session: 1,
+        serial: 2
+      })
+    ]
+  }),
+  target({
+    name: 'topic publications',
+    read: decodePublications,
+    inputs: [encodePublications([1, 2, 9].map((sequence) => ({ ...publication, sequence })))]
+  }),
+  target({
+    name: 'topic watch',
+    read: decodeWatched,
+    write: encodeWatched,
+    values: [[{ pattern: '*.eu', ...cursor }]]
+  }),
+  target({ name: 'topic entries', read: decodeEntries, write: encodeEntries, values: [changes] }),
+  target({
+    name: 'topic member report',
+    read: decodeMemberReport,
+    write: encodeMemberReport,
+    values: [{ session: 1, seenGap: 2, reports: [bytes], held: [cursor], done: [cursor] }]
+  })
+]
