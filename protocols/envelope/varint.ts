@@ -45,8 +45,10 @@ export class Cursor {
 
   /** Reads a zigzag-encoded signed integer. */
   signed(): number {
+    // The sign is read from the first byte, because `%` on a time would need a runtime call.
+    const isNegative = (this.bytes[this.position]! & 1) === 1
     const n = this.varint()
-    return n % 2 === 0 ? n / 2 : -(n + 1) / 2
+    return isNegative ? -(n + 1) / 2 : n / 2
   }
 
   byte(): number {

@@ -158,8 +158,8 @@ export function readSplitBatch(batch: Uint8Array, visit: VisitSplit, heads: Head
   let unspent = compact ? readStart(reader, heads) : 0
   let topic = ''
   while (!reader.done) {
-    const named = reader.text(MAX_TOPIC_BYTES)
-    if (named !== '') topic = named
+    if (batch[reader.position] === 0) reader.skip(1)
+    else topic = reader.text(MAX_TOPIC_BYTES) || topic
     if (topic === '') throw malformed('a message without a topic')
     const stamp = readStamp(reader, batch)
     const reference = compact ? reader.number(HEAD_SLOTS) : 0

@@ -69,7 +69,8 @@ describe('runs of publications', () => {
     const delivered: number[] = []
     const audience = {
       matching: () => [1],
-      deliver: (_p: string, _t: string, bytes: Uint8Array) => delivered.push(bytes[0]!)
+      deliver: (_p: string, _t: string, bytes: Uint8Array) => delivered.push(bytes[0]!),
+      deliverRun: (_p: string, _t: string, run: readonly Uint8Array[]) => delivered.push(...run.map(([id]) => id!))
     }
     const mayDeliver = (_peer: string, _topic: string, bytes: Uint8Array) => bytes[0] !== 1
     const dispatcher = new PublicationDispatcher({ arrivePublication } as unknown as CausalDriver, emptyStats(), {

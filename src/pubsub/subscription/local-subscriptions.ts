@@ -69,19 +69,60 @@ export class LocalSubscriptions<S extends Offered> {
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean, head?: Head): number {
     const matching = this.matching(topic)
     if (matching.length === 0) return 0
-    const rest = view ? this.#copy(bytes, matching, head) : bytes
-    const owned = view && matching.length === 1
+    this.#offer(matching, publisher, topic, view ? this.#copy(bytes, matching, head) : bytes, view, head)
+    return matching.length
+  }
+
+  /** Like `deliver` for each message, with the head at the same index. Returns the sum. */
+  deliverRun(
+    publisher: string,
+    topic: string,
+    messages: readonly Uint8Array[],
+    view: boolean,
+    heads: readonly (Head | undefined)[]
+  ): number {
+    let delivered = 0
+    let generation = -1
+    let matching: readonly S[] = []
+    for (let i = 0; i < messages.length; i++) {
+      // A filter may open or close a subscription.
+      if (generation !== this.#generation) matching = this.matching(topic)
+      generation = this.#generation
+      if (matching.length === 0) break
+      const head = heads[i]
+      this.#offer(
+        matching,
+        publisher,
+        topic,
+        view ? this.#copy(messages[i]!, matching, head) : messages[i]!,
+        view,
+        head
+      )
+      delivered += matching.length
+    }
+    return delivered
+  }
+
+  #offer(
+    matching: readonly S[],
+    publisher: string,
+    topic: string,
+    rest: Uint8Array,
+    copied: boolean,
+    head?: Head
+  ): void {
+    const owned = copied && matching.length === 1
     let whole: Uint8Array | undefined
-    for (const subscription of matching) {
+    for (let i = 0; i < matching.length; i++) {
+      const subscription = matching[i]!
       if (subscription.offerSplit !== undefined) subscription.offerSplit(publisher, topic, rest, head, owned)
       else subscription.offer(publisher, topic, (whole ??= join(head, rest)))
     }
-    return matching.length
   }
 
   /** A filter may keep one message of a run, which would keep its whole chunk alive. */
   #copy(bytes: Uint8Array, matching: readonly S[], head: Head | undefined): Uint8Array {
-    for (const { selective } of matching) if (selective) return new Uint8Array(bytes)
+    for (let i = 0; i < matching.length; i++) if (matching[i]!.selective) return new Uint8Array(bytes)
     return this.#copier.copy(bytes, matching, head)
   }
 

@@ -18,6 +18,14 @@ import { Overtaking, type PublisherPosition } from './core/overtaking.ts'
 export interface Audience {
   matching(topic: string): readonly unknown[]
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean, head?: Head): number
+  /** Like `deliver` for each message, with the head at the same index. */
+  deliverRun(
+    publisher: string,
+    topic: string,
+    messages: readonly Uint8Array[],
+    view: boolean,
+    heads: readonly (Head | undefined)[]
+  ): number
 }
 
 /** What a run needs of its dispatcher. */
@@ -62,15 +70,10 @@ class OrderedRun implements OrderedMessage {
 
   deliver(): void {
     const { producer, topic } = this.source
-    const count = this.#host.isInOrder(this.source, this.#position) ? this.#messages.length : 0
-    for (let i = 0; i < count; i++)
-      this.#host.stats.delivered += this.#audience.deliver(
-        producer,
-        topic,
-        this.#messages[i]!,
-        this.#view,
-        this.#heads[i]
-      )
+    if (this.#host.isInOrder(this.source, this.#position)) {
+      const delivered = this.#audience.deliverRun(producer, topic, this.#messages, this.#view, this.#heads)
+      this.#host.stats.delivered += delivered
+    }
     if (!this.#view) this.#host.relieved()
   }
 
@@ -128,6 +131,8 @@ export class PublicationDispatcher {
   batch(way: DeliveryPath, publisher: string, batch: Uint8Array, audience: Audience, heads?: HeadTable): number {
     let reached = 0
     let run: OrderedRun | undefined
+    /** The number of subscriptions to the current message's topic. */
+    let length = 0
     const endRun = (): void => {
       const ended = run
       run = undefined
@@ -136,7 +141,8 @@ export class PublicationDispatcher {
     const visit: VisitSplit = (topic, bytes, stamp, head) => {
       const continues = isSameStamp(stamp)
       if (!continues) endRun()
-      const { length } = audience.matching(topic)
+      // Nothing is delivered in the middle of a run, so its subscriptions cannot change.
+      if (run?.source.topic !== topic) length = audience.matching(topic).length
       const isAllowed = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes, head)
       if (stamp.length === 0 || this.#order === undefined) {
         const delivered = isAllowed ? audience.deliver(publisher, topic, bytes, true, head) : 0
