@@ -95,7 +95,7 @@ export class MessageFilter {
     try {
       const message = this.#components.codec.decode(bytes, publisher, head, owned)
       // The envelope must name the topic that was authorized.
-      if (this.#isOfTopic(message, topic)) return message
+      if (message.routing?.topic === topic) return message
     } catch (error) {
       // Also counted as malformed below.
       isForged = error instanceof MeshError && error.code === 'ERR_UNTRUSTED'
