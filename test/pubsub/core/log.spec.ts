@@ -114,6 +114,18 @@ describe('a cursor', () => {
       })
     )
   })
+
+  it('passes a million entries that settle behind an unsettled one', () => {
+    const cursor = new LogCursor(0)
+    cursor.delivered(1)
+    for (let entry = 2; entry <= 1_000_000; entry++) {
+      cursor.delivered(entry)
+      cursor.settled(entry)
+    }
+    assert.equal(cursor.position, 0)
+    cursor.settled(1)
+    assert.equal(cursor.position, 1_000_000)
+  })
 })
 
 describe('a reader of a log', () => {

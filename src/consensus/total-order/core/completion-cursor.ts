@@ -1,6 +1,7 @@
 /** Completion cursor in a group's log. All entries up to `position` are settled, in any order. */
 export class CompletionCursor {
-  readonly #open: { readonly index: number; done: boolean }[] = []
+  /** Only the unsettled entries, so that one slow entry does not make the later ones pile up. */
+  readonly #open: number[] = []
   #next: number
 
   /** Starts with all entries before `next` settled. */
@@ -9,12 +10,12 @@ export class CompletionCursor {
   }
 
   get position(): number {
-    return (this.#open[0]?.index ?? this.#next) - 1
+    return (this.#open[0] ?? this.#next) - 1
   }
 
   /** Records a delivery. Indexes must not decrease. */
   delivered(index: number): void {
-    this.#open.push({ index, done: false })
+    this.#open.push(index)
   }
 
   /** Records that all entries before `next` were delivered. */
@@ -23,8 +24,12 @@ export class CompletionCursor {
   }
 
   settled(index: number): void {
-    const one = this.#open.find((open) => open.index === index && !open.done)
-    if (one !== undefined) one.done = true
-    while (this.#open[0]?.done === true) this.#next = Math.max(this.#next, this.#open.shift()!.index + 1)
+    const open = this.#open
+    // An entry that a filter rejects is settled as soon as it is delivered.
+    const at = open.at(-1) === index ? open.length - 1 : open.indexOf(index)
+    if (at < 0) return
+    if (at === 0) open.shift()
+    else open.splice(at, 1)
+    this.passed(index + 1)
   }
 }

@@ -1,10 +1,10 @@
 /**
  * Acknowledgement cursor in a publisher's log. Every entry up to `position` was acknowledged or did not match.
  *
- * Invariant: from `#head` on, `#open` holds the delivered entries in order, starting with the lowest unsettled one.
+ * Invariant: from `#head` on, `#open` holds the unsettled entries in order, and no others.
  */
 export class LogCursor {
-  #open: { sequence: number; run: number | undefined; settled: boolean }[] = []
+  #open: { sequence: number; run: number | undefined }[] = []
   #head = 0
   #scanned: number
 
@@ -19,7 +19,7 @@ export class LogCursor {
 
   /** Records a delivery. Sequence numbers must increase. */
   delivered(sequence: number, run?: number): void {
-    this.#open.push({ sequence, run, settled: false })
+    this.#open.push({ sequence, run })
     this.#scanned = sequence
   }
 
@@ -37,13 +37,13 @@ export class LogCursor {
 
   /** `run` tells the message from an earlier one with the same number, before its log was restored. */
   settled(sequence: number, run?: number): void {
-    // The search almost always ends at the first entry.
-    let at = this.#head
+    // It is almost always the first entry, or the last one if a filter has rejected it.
+    let at = this.#open.at(-1)?.sequence === sequence ? Math.max(this.#head, this.#open.length - 1) : this.#head
     while (at < this.#open.length && this.#open[at]!.sequence !== sequence) at++
     if (at === this.#open.length) return
     if (run !== undefined && run !== (this.#open[at]!.run ?? run)) return
-    this.#open[at]!.settled = true
-    while (this.#open[this.#head]?.settled) this.#head++
+    if (at === this.#head) this.#head++
+    else this.#open.splice(at, 1)
     if (this.#head * 2 < this.#open.length) return
     this.#open = this.#open.slice(this.#head)
     this.#head = 0

@@ -112,4 +112,16 @@ describe('a completion cursor', () => {
     progress.settled(7)
     assert.equal(progress.position, 11)
   })
+
+  it('passes a million entries that settle behind an unsettled one', () => {
+    const cursor = new CompletionCursor(1)
+    cursor.delivered(1)
+    for (let entry = 2; entry <= 1_000_000; entry++) {
+      cursor.delivered(entry)
+      cursor.settled(entry)
+    }
+    assert.equal(cursor.position, 0)
+    cursor.settled(1)
+    assert.equal(cursor.position, 1_000_000)
+  })
 })
