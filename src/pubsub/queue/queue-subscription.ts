@@ -293,7 +293,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     if (message !== undefined) return message
     const failure = this.#messageFilter.takeFailure()
     if (failure !== undefined) this.gap(publisher, failure, 1)
-    this.#worker.settle(task, admitted === false && failure === undefined ? 'declined' : 'done')
+    this.#worker.skip(task, admitted === false && failure === undefined ? 'declined' : 'done')
     return undefined
   }
 

@@ -183,6 +183,12 @@ export class QueueWorker {
     if (duration > HOLD_MS) this.returnUnstarted()
   }
 
+  /** Ends a task that no loop needs to see. It took no time, so the prefetch grows as it does for a fast loop. */
+  skip(task: Task, outcome: 'done' | 'declined'): void {
+    this.#prefetch = Math.min(this.#prefetch + 1, this.#maxPrefetch)
+    this.settle(task, outcome)
+  }
+
   settle(task: Task, outcome: Exclude<QueueOutcome, 'held'>): void {
     const { source, tag } = task
     const isUnfinished = outcome !== 'done' && outcome !== 'declined'
