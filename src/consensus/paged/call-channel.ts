@@ -36,6 +36,9 @@ const SLACK_BYTES = 4 * 2 ** 20
 const PEER_BYTES = 24 * 2 ** 20
 const TOTAL_BYTES = 96 * 2 ** 20
 
+/** No call times out within this time after a piece of a large reply, because its own reply may be next. */
+const PIECE_MS = 2_000
+
 /** The largest reply accepted from a member of the control plane, whose `limits.messageBytes` may exceed this node's. */
 const MAX_REPLY_BYTES = 2 ** 32 - 1
 
@@ -53,6 +56,8 @@ interface LinkState {
   arriving: Arriving | undefined
   /** Set while a call or reply is being written. Later ones follow it. */
   writing: Promise<void> | undefined
+  /** When a piece last arrived that was not the end of its call or reply, in monotonic ms. */
+  pieceAt?: number
   /** The calls being served. */
   open: number
 }
@@ -97,11 +102,21 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     const answer = { ...Promise.withResolvers<Reply>(), maxBytes: isOutside ? FRAME_BYTES : MAX_REPLY_BYTES }
     state.pending.set(number, answer)
     void this.#write(link, state, Kind.call, number, encodeCall(call, body))
-    const reply = await withDeadline(answer.promise, clock, { timeout }).finally(() => state.pending.delete(number))
+    const reply = await this.#awaitReply(state, answer.promise, timeout).finally(() => state.pending.delete(number))
     if ('value' in reply) return reply.value
     const { code, message } = reply.error
     if (code !== 'ERR_NOT_LEADER') throw meshErrorOf(code, message)
     throw new MeshError(code, message, { details: { leader: reply.leader } })
+  }
+
+  /** The caller cannot allow for the size of a reply. Repeating the call would only queue another copy behind it. */
+  #awaitReply(state: LinkState, reply: Promise<Reply>, timeout: number): Promise<Reply> {
+    const { clock } = this.#components
+    return withDeadline(reply, clock, { timeout }).catch((error: MeshError) => {
+      const left = (state.pieceAt ?? Number.NEGATIVE_INFINITY) + PIECE_MS - clock.monotonic()
+      if (error.code !== 'ERR_TIMEOUT' || left < 1) throw error
+      return this.#awaitReply(state, reply, Math.ceil(left))
+    })
   }
 
   /** Fails the calls that wait for this peer, because it no longer leads. */
@@ -146,6 +161,7 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     arriving.left = left
     link.consumed(body.byteLength)
     if (left > 0) {
+      state.pieceAt = this.#components.clock.monotonic()
       arriving.timer ??= this.#components.clock.after(this.#components.limits.readTimeout, () =>
         link.abort(new MeshError('ERR_TIMEOUT', 'The rest of a call did not arrive.'))
       )
