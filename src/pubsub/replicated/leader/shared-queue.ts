@@ -289,9 +289,12 @@ export class SharedQueue {
     this.#window.finish(publication.sequence)
   }
 
-  /** A publication that every member has declined is no loss. */
-  #dropped({ bytes, declined }: Job, reason: QueueDropReason): void {
-    if (reason !== 'no-members' || declined === undefined) this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
+  /** A publication that every member has declined is no loss, unless a former member left it unfinished. */
+  #dropped(job: Job, reason: QueueDropReason): void {
+    const { bytes, declined, charges } = job
+    const isDeclined = reason === 'no-members' && declined !== undefined
+    if (isDeclined && charges !== undefined) return void this.#gaveUp(job, 'ERR_NO_RESPONDERS')
+    if (!isDeclined) this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
     this.#finish(bytes)
   }
 
