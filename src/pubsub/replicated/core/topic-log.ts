@@ -95,12 +95,20 @@ export class TopicLog {
     const first = this.head + 1
     this.producers.touch(producer, { serial, first })
     if (spans.length === 0) return undefined
-    for (const [index, fingerprint] of fingerprints)
+    for (const [index, fingerprint] of fingerprints) {
+      this.fingerprints.delete(fingerprint)
       this.fingerprints.set(fingerprint, { sequence: first + index, time })
+    }
     const size = spans.reduce((sum, { key }) => sum + key.length + TOPIC_OVERHEAD, batch.length + BATCH_OVERHEAD)
     const stored = this.add({ page, item, time, size, spans })
     this.runs.set((this.run = run), this.head)
     return stored
+  }
+
+  /** The publication that one with this fingerprint would repeat. An idle log still has expired fingerprints. */
+  originalOf(fingerprint: string, now: number): number | undefined {
+    const stored = this.fingerprints.get(fingerprint)
+    return stored !== undefined && now - stored.time < DUPLICATE_WINDOW_MS ? stored.sequence : undefined
   }
 
   /** Indexes the next batch. */

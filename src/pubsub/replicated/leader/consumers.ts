@@ -257,9 +257,9 @@ export class Consumers {
   }
 
   #expire(consumer: Consumer): void {
-    const { clock, limits, emit } = this.#term
+    const { logTime, limits, emit } = this.#term
     const { key, queue, durable, changedAt } = consumer
-    if (durable || clock.now() - changedAt < limits.queue.retention) return
+    if (durable || logTime() - changedAt < limits.queue.retention) return
     const messages = this.#backlogOf(consumer)
     this.#change(key, async () => {
       await this.#detach({ key, member: '' }, false, true)

@@ -20,6 +20,8 @@ interface Offered {
   fingerprint: string | undefined
   refusal: RemoteErrorShape | undefined
   isCopy: boolean
+  /** The stored publication that it repeats. The table may forget that while the call is committed. */
+  original?: number | undefined
 }
 
 /** `queue` is set for a replayed dead letter. */
@@ -91,13 +93,15 @@ export class Intake {
   }
 
   #sectionOf({ queue, ...origin }: Origin, offered: readonly Offered[], body: Uint8Array): BatchSection {
-    const stored = this.#term.state.table.log.fingerprints
+    const { log } = this.#term.state.table
+    const now = this.#term.logTime()
     const spans = new Map<string, TopicSpan>()
     const fingerprints: [number, string][] = []
     const taken: Offered[] = []
     for (const one of offered) {
       const { topic, fingerprint } = one
-      one.isCopy = fingerprint !== undefined && (stored.has(fingerprint) || this.#proposed.has(fingerprint))
+      one.original = fingerprint === undefined ? undefined : log.originalOf(fingerprint, now)
+      one.isCopy = fingerprint !== undefined && (one.original !== undefined || this.#proposed.has(fingerprint))
       if (one.isCopy || one.refusal !== undefined) continue
       const key = queue === undefined ? topic : `${topic} ${queue}`
       const index = taken.push(one) - 1
@@ -114,8 +118,8 @@ export class Intake {
   #exceptions(offered: readonly Offered[], first: number): PublishReply['exceptions'] {
     const { fingerprints } = this.#term.state.table.log
     const exceptions: [number, number | RemoteErrorShape][] = []
-    for (const [index, { fingerprint, refusal, isCopy }] of offered.entries()) {
-      const sequence = fingerprint === undefined ? undefined : fingerprints.get(fingerprint)?.sequence
+    for (const [index, { fingerprint, refusal, isCopy, original }] of offered.entries()) {
+      const sequence = original ?? (fingerprint === undefined ? undefined : fingerprints.get(fingerprint)?.sequence)
       if (refusal !== undefined) exceptions.push([index, refusal])
       else if (sequence === undefined && isCopy)
         exceptions.push([index, toRemoteShape(new MeshError('ERR_PROPOSAL_LOST', LOST))])

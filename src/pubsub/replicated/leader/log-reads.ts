@@ -32,13 +32,13 @@ export class LogReads {
   }
 
   async locate({ time, sequence, owed }: Extract<Call, { op: 'locate' }>): Promise<LocateReply> {
-    const { state, clock, confirm } = this.#term
+    const { state, logTime, confirm } = this.#term
     const { log } = state.table
     let after = log.head
     if (sequence !== undefined) after = Math.min(Math.max(log.first, sequence) - 1, after)
     else if (time !== undefined) after = owed && time <= log.evictedAt ? 0 : log.before(time)
     await confirm()
-    return { after, run: log.run, time: Math.max(log.time, Math.floor(clock.now())) }
+    return { after, run: log.run, time: logTime() }
   }
 
   async fetch(peer: string, call: Extract<Call, { op: 'fetch' }>): Promise<FetchReply> {

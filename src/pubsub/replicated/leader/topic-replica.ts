@@ -13,6 +13,7 @@ import type { Replica } from '../../../consensus/replica/replica.ts'
 import { randomId } from '../../common/random-id.ts'
 import { Consumers } from './consumers.ts'
 import { Intake } from './intake.ts'
+import { LogClock } from './log-clock.ts'
 import { LogReads } from './log-reads.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { TopicState } from './topic-state.ts'
@@ -40,6 +41,8 @@ export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, 
 }
 
 class TopicProposer extends Proposer<Section> {
+  /** Set once the table has the time of earlier leaders. */
+  logTime: (() => number) | undefined
   readonly #run: number
   readonly #retention: TopicRetention
 
@@ -54,7 +57,8 @@ class TopicProposer extends Proposer<Section> {
     return this.committed
   }
 
-  protected encode(time: number, sections: readonly Section[], size: number): Uint8Array {
+  protected encode(now: number, sections: readonly Section[], size: number): Uint8Array {
+    const time = this.logTime?.() ?? now
     return encodeCommand({ time, run: this.#run, retention: this.#retention, sections }, size)
   }
 }
@@ -87,12 +91,15 @@ class Leadership implements Leader<Call> {
     }
     const { retention, messageBytes } = components.limits
     const queueBytes = Math.max(4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
+    const logClock = new LogClock(components.clock)
+    proposer.logTime = () => logClock.now(state.table.log.time)
     const term: Term = (this.#term = {
       ...components,
       state,
       reading: new Limiter(MAX_READING),
       budgets: { backlogs: new MemoryBudget(queueBytes), replies: new MemoryBudget(queueBytes) },
       checkLeading,
+      logTime: proposer.logTime,
       commit: (section) => proposer.commit(section),
       confirm: async () => {
         await replica.reached(await replica.readIndex())
@@ -155,9 +162,9 @@ class Leadership implements Leader<Call> {
 
   /** Replicas never read their clocks, so a command must tell them that a publication is old enough. */
   #tick(): void {
-    const { clock, state, limits } = this.#term
+    const { clock, state, limits, logTime } = this.#term
     this.consumers.tick()
-    if (clock.monotonic() >= this.#evictAt && clock.now() - state.table.log.oldestTime >= limits.retention.age) {
+    if (logTime() - state.table.log.oldestTime >= limits.retention.age && clock.monotonic() >= this.#evictAt) {
       this.#evictAt = clock.monotonic() + EVICTION_MS
       this.#proposer.tick().catch(() => {})
     }

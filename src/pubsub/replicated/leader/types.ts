@@ -37,6 +37,8 @@ export interface Term extends LeaderComponents {
   readonly reading: Limiter
   /** For the publications that queue groups have read and not finished, and for the replies that carry them. */
   readonly budgets: { readonly backlogs: MemoryBudget; readonly replies: MemoryBudget }
+  /** The time that a command would get now. Compare the table's times with it, not with the wall clock. */
+  logTime(): number
   /** Resolves once the section is applied. */
   commit(section: Section): Promise<unknown>
   /** Resolves once a majority has confirmed that this node still leads. */
