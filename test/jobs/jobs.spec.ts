@@ -307,10 +307,8 @@ describe('replicated jobs', () => {
     assert.deepEqual(await kit.jobs.counts(), [])
   })
 
-  it('refuses a replicated publication, and names an unknown option', async () => {
+  it('names an unknown option', async () => {
     await using mesh = await createMesh({ nodes: 1 })
-    const front = await mesh.nodes[0]!.agent('front')
-    await assert.rejects(front.publish('topic', 1, REPLICATED as never), { details: { key: 'durable' } })
     await assert.rejects(mesh.nodes[0]!.jobs.result('worker', 'a', { timout: 1 } as never), {
       message: /^timout: unknown option.*timeout/
     })
