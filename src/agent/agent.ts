@@ -341,6 +341,8 @@ export class Agent {
       return typedSubscription(this.subscribe(pattern.name, options), pattern, skipped)
     }
     this.#assertOpen()
+    if (typeof options === 'function')
+      throw new MeshError('ERR_CONFIG', '`subscribe()` takes no callback. Read the result with `for await`.')
     const { signal, ...own } = options
     checkWait({ signal })
     const open = (this.#subscriptions ??= new Set())

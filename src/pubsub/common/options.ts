@@ -144,7 +144,8 @@ export function checkPublish(
   }
 ): void {
   checkKeys(options, PUBLISH_KEYS)
-  const { delivery = 'at-most-once', waitFor, timeout } = options
+  const { delivery = 'at-most-once', durable, waitFor, timeout } = options
+  if (durable) checkDurable(durable)
   if (!DELIVERIES.has(delivery))
     throw optionError('delivery', "must be 'at-most-once' or 'at-least-once' for a publication")
   if (waitFor !== undefined && !(Number.isSafeInteger(waitFor?.subscribers) && waitFor.subscribers >= 1)) {

@@ -82,6 +82,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   /** Set by `finish`. Resolves when the subscription has closed. */
   #finishing: PromiseWithResolvers<void> | undefined
   #ended: Promise<void> = Promise.resolve()
+  /** Why the subscription closed, until a loop has thrown it. */
   #failure: MeshError | undefined
   #scheduled = false
   #timer: Timer | undefined
@@ -223,7 +224,9 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   [Symbol.asyncIterator](): QueueIterator {
     const loop: Loop = {
       next: () => {
-        if (this.#failure !== undefined) return Promise.reject(this.#failure)
+        const failure = this.#failure
+        this.#failure = undefined
+        if (failure !== undefined) return Promise.reject(failure)
         if (this.signal.aborted) return Promise.resolve({ done: true, value: undefined })
         this.#settle(loop, 'done')
         // Deferred, so that `next()` followed by `close()` acknowledges a message without starting another.
@@ -330,10 +333,10 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     if (messages > 0) this.#c.dropped(messages, reason)
   }
 
-  /** Fails all loops and closes the subscription. */
+  /** Closes the subscription. The waiting loops or else the next one throw the error, so a retry loop cannot spin. */
   fail(error: MeshError): void {
     if (this.signal.aborted) return
-    this.#failure = error
+    if (this.#idle.length === 0) this.#failure = error
     this.#idle.fail(error)
     void this.close()
   }

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/ports.ts'
 
 /** About one election. A longer wait would make every subscription depend on every group. */
-const READY_TIMEOUT_MS = 2_000
+export const READY_TIMEOUT_MS = 2_000
 
 /** Resolves with `ready`, which must not reject. On timeout, calls `late` and resolves. */
 export function waitReady(ready: Promise<void>, clock: Clock, late: () => void): Promise<void> {

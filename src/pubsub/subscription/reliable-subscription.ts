@@ -94,6 +94,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #closed = false
   #ended: Promise<void> | undefined
   #forgotten: Promise<void> | undefined
+  /** Why the subscription closed, until a loop has thrown it. */
   #failure: MeshError | undefined
   ready: Promise<void> = Promise.resolve()
   /** The announcement number of the pattern, or 0 before it is announced. */
@@ -380,8 +381,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   }
 
   #ask(loop: Loop): Promise<IteratorResult<Message>> {
-    if (this.#failure !== undefined) return Promise.reject(this.#failure)
-    if (this.#closed) return Promise.resolve({ done: true, value: undefined })
+    if (this.#closed) {
+      const failure = this.#failure
+      this.#failure = undefined
+      return failure === undefined ? Promise.resolve({ done: true, value: undefined }) : Promise.reject(failure)
+    }
     if (this.#finishing !== undefined) {
       this.#acknowledge(loop)
       return this.#leave(loop)
@@ -409,10 +413,10 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     ))
   }
 
-  /** Fails all loops and closes the subscription. */
+  /** Closes the subscription. The waiting loops or else the next one throw the error, so a retry loop cannot spin. */
   fail(error: MeshError): void {
     if (this.#closed) return
-    this.#failure = error
+    if (this.#waiting.length === 0) this.#failure = error
     this.#waiting.fail(error)
     this.#ended ??= this.#close(error)
     this.#ended.catch(() => {})

@@ -10,7 +10,7 @@ export const SHARED = { durable: 'replicated', queue: 'workers' } as const
 export const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i)
 export const sorted = (values: readonly number[]): number[] => values.toSorted((a, b) => a - b)
 
-/** Reads until the subscription closes. A loop that fails is started again, except after the subscription has failed. */
+/** Reads until the subscription closes. A loop that fails is started again. */
 export function read(subscription: Subscription, handle?: (message: Message<Payload>) => unknown) {
   const got: Payload[] = []
   const errors: MeshError[] = []
@@ -23,7 +23,6 @@ export function read(subscription: Subscription, handle?: (message: Message<Payl
         }
         return
       } catch (error) {
-        if (errors.at(-1) === error) return
         errors.push(error as MeshError)
       }
     }

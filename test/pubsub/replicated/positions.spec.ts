@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { NAMED, range, topicsMesh } from './kit.ts'
+import { NAMED, range, read, SHARED, topicsMesh } from './kit.ts'
 
 describe("subscriptions with durable: 'replicated'", () => {
   it('finish their message at a graceful stop, and resume on another host with no repeat', async () => {
@@ -70,6 +70,36 @@ describe("subscriptions with durable: 'replicated'", () => {
     await kit.publish([1])
     await kit.until(() => second.got.length === 1)
     assert.deepEqual([first.errors[0]!.code, first.got, second.got], ['ERR_FENCED', [0], [1]])
+  })
+
+  for (const [kind, options] of Object.entries({ subscription: NAMED, 'queue group': SHARED })) {
+    it(`throw the error that closed a ${kind} once, so that a retry loop ends`, async () => {
+      await using kit = await topicsMesh()
+      const agent = await kit.mesh.nodes[4]!.agent('reader')
+      await agent.subscribe('orders.>', options).ready
+      for (const isWaiting of [true, false]) {
+        const refused = agent.subscribe('other', options)
+        if (!isWaiting) await assert.rejects(refused.ready, { code: 'ERR_CONFIG' })
+        await assert.rejects(refused[Symbol.asyncIterator]().next(), { code: 'ERR_CONFIG' })
+        assert.equal((await refused[Symbol.asyncIterator]().next()).done, true)
+      }
+    })
+  }
+
+  it('wait for a leader, and start with what was published since they were created', async () => {
+    await using kit = await topicsMesh()
+    const agent = await kit.mesh.nodes[4]!.agent('late')
+    await kit.publish([0])
+    await kit.mesh.advance(1_000)
+    kit.mesh.partition([0, 1, 2, 3], [4])
+    const reader = read(agent.subscribe('orders.>', NAMED))
+    await kit.publish([1])
+    await kit.mesh.advance(15_000)
+    kit.mesh.heal()
+    await reader.subscription.ready
+    await kit.publish([2])
+    await kit.until(() => reader.got.includes(2))
+    assert.deepEqual([reader.got, reader.errors], [[1, 2], []])
   })
 
   it('keep their pattern until they are deleted', async () => {

@@ -165,6 +165,14 @@ describe('replicated publications', () => {
     )
   })
 
+  it('refuse a misspelt `durable`, and a callback in place of the options', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const agent = await mesh.nodes[0]!.agent('shop')
+    const misspelt = agent.publish('news', 0, { durable: 'replicate' as never })
+    await assert.rejects(misspelt, { code: 'ERR_CONFIG', message: /'replicated'/ })
+    assert.throws(() => agent.subscribe('news', (() => {}) as never), { code: 'ERR_CONFIG', message: /for await/ })
+  })
+
   it('reach a subscription that was opened before the control plane formed', async () => {
     const voter = { controlPlane: { expect: 3 } }
     await using mesh = await createMesh({ nodes: [{}, voter, voter, voter], disks: true, ready: false })
@@ -172,17 +180,25 @@ describe('replicated publications', () => {
     const agent = await mesh.nodes[0]!.agent('shop')
     const readers = [
       read(agent.subscribe('news', { delivery: 'at-least-once' })),
-      read(agent.subscribe('news', { queue: 'q' }))
+      read(agent.subscribe('news', { queue: 'q' })),
+      read(agent.subscribe('news', { ...REPLICATED, name: 'n' })),
+      read(agent.subscribe('news', { ...REPLICATED, queue: 'shared' }))
     ]
+    const events = mesh.nodes[0]!.events()
     await assert.rejects(agent.publish('news', -1, REPLICATED), { code: 'ERR_NO_CONSENSUS', message: /was not stored/ })
-    await assert.rejects(agent.subscribe('news', { ...REPLICATED, name: 'n' }).ready, { code: 'ERR_NO_CONSENSUS' })
+    for await (const event of events) {
+      if (event.kind !== 'replicated-log-unreadable') continue
+      assert.equal(event.code, 'ERR_NO_CONSENSUS')
+      break
+    }
+    await mesh.advance(20_000)
     for (const i of [1, 2, 3]) await mesh.restart(i)
     const other = await mesh.nodes[1]!.agent('other')
     await Promise.all(range(0, 3).map((n) => other.publish('news', n, REPLICATED)))
     await mesh.advance(2_000)
     assert.deepEqual(
-      readers.map(({ got }) => sorted(got)),
-      [range(0, 3), range(0, 3)]
+      readers.map(({ got, errors }) => [sorted(got), errors]),
+      readers.map(() => [range(0, 3), []])
     )
   })
 

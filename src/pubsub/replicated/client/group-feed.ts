@@ -14,7 +14,7 @@ import type { CursorStore } from '../../log/cursor-store.ts'
 import type { LogStart } from '../../log/log-start.ts'
 import type { ReliableSubscription, ReplicatedFeed } from '../../subscription/reliable-subscription.ts'
 import type { OrderedCursors } from '../cursors.ts'
-import { waitReady } from '../wait-ready.ts'
+import { READY_TIMEOUT_MS, waitReady } from '../wait-ready.ts'
 import type { IdleReader, IdleWatch } from './idle-watch.ts'
 import { type Locate, locateEnd, locateFrom } from './log-start.ts'
 import type { Submitter } from './submitter.ts'
@@ -77,8 +77,9 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
       const located = locateFrom(from, locate)
       if (located !== undefined) return this.#begin(await located)
       const since = Math.min(created, subscription.created)
-      const age = (): number | undefined =>
-        this.#isLate || since < subscription.created ? clock.now() - since : undefined
+      // A subscription with a replicated position may have waited long for the group before this feed began.
+      const isOwed = since < subscription.created || clock.now() - since >= READY_TIMEOUT_MS
+      const age = (): number | undefined => (this.#isLate || isOwed ? clock.now() - since : undefined)
       const { after, run } = await locateEnd(locate, age)
       this.#begin({ after: Math.min(after, own), run })
     } finally {

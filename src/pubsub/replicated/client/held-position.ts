@@ -35,11 +35,10 @@ export class HeldPosition implements CursorStorage {
     this.#c = components
   }
 
-  /** Resolves once this subscription holds the position. Rejects if the group does not answer its first call. */
+  /** Resolves once this subscription holds the position. It waits for the group, and rejects if the leader refuses. */
   async acquire(): Promise<void> {
     const { client, caller, signal, waiting } = this.#c
-    const timeout = DEFAULT_TIMEOUT_MS
-    let reply = await client.call<HoldReply>({ op: 'hold', ...caller }, { timeout, signal }).finally(() => {
+    let reply = await client.firstCall<HoldReply>({ op: 'hold', ...caller }, signal).finally(() => {
       this.#hasCalled = client.leader.hasTarget
     })
     if (reply.generation === 0) waiting()

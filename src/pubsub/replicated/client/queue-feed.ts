@@ -7,7 +7,6 @@ import { MAX_ITEMS, POLL_MS, REPLICATED_LOG } from '../../../../protocols/replic
 import type { Call, Cursor, MemberCall, PullReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
-import { DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
 import { replicatedGapError } from '../../common/gaps.ts'
 import type { LogStart } from '../../log/log-start.ts'
 import type { QueueSubscription } from '../../queue/queue-subscription.ts'
@@ -35,7 +34,7 @@ interface Received extends Cursor {
  * sequence number what the member holds and has finished, until a leader has committed that.
  */
 export class QueueFeed {
-  /** Resolves once the group has the member. Only a durable member waits for long, and fails without a group. */
+  /** Resolves once the group has the member. Only a durable member waits for long, and fails if the leader refuses. */
   readonly ready: Promise<void>
   readonly #c: QueueFeedComponents
   readonly #held = new Set<Received>()
@@ -73,7 +72,7 @@ export class QueueFeed {
   #call<Reply>(call: Call, wait: number): Promise<Reply> {
     const { client, subscription, durable } = this.#c
     const { signal } = subscription
-    if (durable && this.#session === 0) return client.call(call, { timeout: DEFAULT_TIMEOUT_MS, signal })
+    if (durable && this.#session === 0) return client.firstCall(call, signal)
     return client.insist(call, { wait, signal })
   }
 

@@ -80,6 +80,16 @@ export class TopicClient {
     return undefined
   }
 
+  /** The first call of a subscription that needs the group. It has no timeout, and also reports that there is no group. */
+  async firstCall<Reply>(call: Call, signal: AbortSignal): Promise<Reply> {
+    const timer = this.#components.clock.after(DEFAULT_TIMEOUT_MS, () => this.#reportUnavailable())
+    try {
+      return await this.call<Reply>(call, { signal })
+    } finally {
+      timer.cancel()
+    }
+  }
+
   /** Like `call`, but it also outlasts refusals, and reports the first. It rejects only when the signal aborts. */
   async insist<Reply>(call: Call, options: CallOptions & { readonly signal: AbortSignal }): Promise<Reply> {
     const { clock, emit } = this.#components
@@ -100,11 +110,16 @@ export class TopicClient {
   }
 
   #reportOutage(): void {
-    const { clock, emit } = this.#components
-    if (this.#failingSince === undefined || clock.monotonic() - this.#failingSince < DEFAULT_TIMEOUT_MS) return
+    const since = this.#failingSince
+    if (since !== undefined && this.#components.clock.monotonic() - since >= DEFAULT_TIMEOUT_MS)
+      this.#reportUnavailable()
+  }
+
+  #reportUnavailable(): void {
+    if (this.#failingSince === Number.POSITIVE_INFINITY) return
     const { code, message } = this.leader.unavailable()
     this.#failingSince = Number.POSITIVE_INFINITY
-    emit({ kind: 'replicated-log-unreadable', code, message })
+    this.#components.emit({ kind: 'replicated-log-unreadable', code, message })
   }
 
   /** Resolves when a group is announced, at the next search, or when the signal aborts. */
