@@ -5,8 +5,8 @@ import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.t
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Member } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
-import type { QueueMember } from '../core/queue-group.ts'
 import { fittingVacancies, readVacancies } from '../core/queue-vacancies.ts'
+import type { QueueMember } from './core/queue-group.ts'
 
 export interface BacklogWitnessComponents {
   readonly membership: Membership
