@@ -15,12 +15,13 @@ import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/cons
 import { KIND as OVERLAY } from '../protocols/overlay/constants.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
 import { Kind as PointToPoint } from '../protocols/point-to-point/constants.ts'
-import { FRAME } from '../protocols/publish-subscribe/constants.ts'
+import { BACKLOGS_KEY, FRAME, GAP_NOTICES_KEY } from '../protocols/publish-subscribe/constants.ts'
 import { Kind as Raft } from '../protocols/raft/constants.ts'
 import { ENTRY_PREFIX as RATE_PREFIX, Kind as RateLimits } from '../protocols/rate-limits/constants.ts'
 import { Kind as RequestResponse } from '../protocols/request-response/constants.ts'
 import { Kind as Sealed } from '../protocols/sealed/constants.ts'
 import { Kind as SecureChannel } from '../protocols/secure-channel/constants.ts'
+import { LISTING_FRAME } from '../protocols/subscriber-listings/constants.ts'
 import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { PUBLISHING_KEY } from '../src/consensus/control-plane/ordered-readers.ts'
 import { candidateKey } from '../src/consensus/placement-record.ts'
@@ -64,7 +65,8 @@ const KINDS = {
   hyparview: HyParView,
   plumtree: Plumtree,
   'secure-channel': SecureChannel,
-  sealed: Sealed
+  sealed: Sealed,
+  'subscriber-listings': LISTING_FRAME
 }
 
 describe('the documents', () => {
@@ -91,6 +93,8 @@ describe('the documents', () => {
       CHANNELS_KEY,
       QUEUES_KEY,
       VACANCIES_KEY,
+      BACKLOGS_KEY,
+      GAP_NOTICES_KEY,
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,

@@ -75,31 +75,12 @@ export const MAX_DEPARTED = 1_024
 
 /** The membership entry of nodes that read the frame `missed`. */
 export const GAP_NOTICES_KEY = 'gap-notices'
+/** The membership entry that lists a publisher's lasting backlogs of at-least-once queue groups. */
+export const BACKLOGS_KEY = 'queue-backlogs'
 /** Topics in one `missed` frame. */
 export const MAX_MISSED_TOPICS = 64
 /** A queue group's name has at most 128 UTF-16 units. */
 export const MAX_QUEUE_BYTES = 384
-
-/** Protocol id for the listings of subscribers in a mesh that is larger than the view. Uses the `normal` lane. */
-export const LISTINGS = '/phoenix/subscriber-listings/1.0.0'
-export const LISTING_SIGNATURE_DOMAIN = 'phoenix-subscriber-listing-1:'
-/** Patterns in one listing. A node with more lists wider ones. */
-export const MAX_LISTED_PATTERNS = 64
-/** Buckets in a summary of listings. */
-export const LISTING_BUCKETS = 64
-
-/** Frame kinds of the listings protocol. */
-export const LISTING_FRAME = {
-  /** A new listing, to be forwarded and then confirmed. Counted. */
-  flood: 0x10,
-  confirm: 0x11,
-  summary: 0x12,
-  /** A listing in answer to a summary. An empty body ends the answer. Counted. */
-  listing: 0x13,
-  /** A publisher asks a subscriber to keep it in its view. */
-  meet: 0x14,
-  met: 0x15
-} as const
 
 /** Frame kinds. Counted frames stay in order; others may overtake them. */
 export const FRAME = {

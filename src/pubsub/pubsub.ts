@@ -71,7 +71,7 @@ class MeshPubSub implements PubSub {
     isLogged: boolean
   ): Promise<PublishResult> {
     const outcome = result instanceof Promise ? await result : result
-    if (isLogged) await this.#assembly.log.logs.log.synced()
+    if (isLogged) await this.#assembly.log.logs.log.confirm(outcome.topic)
     this.#components.published?.(message, outcome)
     return outcome
   }

@@ -35,6 +35,7 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     await mesh.advance(1_000)
     mesh.partition([0], [1])
     await publish(mesh, 1, [1])
+    await mesh.advance(3_000)
     mesh.crash(1)
     mesh.heal()
     await mesh.restart(1)
@@ -204,6 +205,20 @@ describe('an acknowledged subscription gets no ERR_GAP', () => {
       await (await mesh.restart(1)).ready()
     }
     await mesh.advance(20_000)
+    for (const one of seen) assert.deepEqual(one, { data: numbers(3), gaps: [] })
+  })
+
+  it('when a publisher that it keeps up with crashes and returns without its log', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const seen = await read(mesh, 0, STREAM, LOG, QUEUE)
+    for (const n of numbers(3)) {
+      await publish(mesh, 1, [n])
+      await mesh.advance(1_000)
+      mesh.crash(1)
+      await mesh.advance(n * 10_000)
+      await (await mesh.restart(1)).ready()
+    }
+    await mesh.advance(70_000)
     for (const one of seen) assert.deepEqual(one, { data: numbers(3), gaps: [] })
   })
 

@@ -17,12 +17,12 @@ import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import { addPieces, joinPieces, piecesOf } from '../../../protocols/publish-subscribe/compact-frame.ts'
-import * as listings from '../../../protocols/publish-subscribe/listing-codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
 import { formatHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { decodeMissed, encodeMissed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
 import * as requestResponse from '../../../protocols/request-response/codec.ts'
+import * as listings from '../../../protocols/subscriber-listings/codec.ts'
 import { type Target, target, Unequal } from './target.ts'
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)

@@ -7,7 +7,7 @@ import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
 import type { MembershipEffect, MembershipInput } from './effects.ts'
 import { FailureDetector } from './failure-detector.ts'
-import { met, watch } from './liveness.ts'
+import { hasDirectContact, met, watch } from './liveness.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
 import type { Member } from './types.ts'
 import { MembershipView } from './view.ts'
@@ -229,8 +229,10 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     const view = this.#view
     const contact = view.contacts.get(peer)
     if (contact === undefined) return
-    view.contacts.delete(peer)
     const member = view.known.get(peer)
+    if (member !== undefined && !contact.parting && hasDirectContact(view, member))
+      member.closedInContactAt = view.steady
+    view.contacts.delete(peer)
     if (member !== undefined && !contact.parting) watch(view, member)
     this.#dialer.disconnected(peer)
     view.sink.push({ kind: 'progress' })

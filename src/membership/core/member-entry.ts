@@ -43,6 +43,8 @@ export class MemberEntry implements Member, Claim {
   settled = false
   /** When this incarnation was first seen, in monotonic ms. */
   readonly since: number
+  /** When its connection last closed while it was being heard, in steady ms. */
+  closedInContactAt = Number.NEGATIVE_INFINITY
   /** Monotonic ms when it died or left. */
   downAt = 0
 

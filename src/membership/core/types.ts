@@ -33,6 +33,8 @@ export interface Member {
   /** The highest version known. */
   readonly version: number
   readonly entries: ReadonlyMap<string, Entry>
+  /** Set in `member-down` if its connection had just closed while it was being heard, as when a process exits. */
+  readonly endedInContact?: boolean
 }
 
 /** Why a member is no longer in the view. */

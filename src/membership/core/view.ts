@@ -153,7 +153,9 @@ export class MembershipView {
     this.live--
     if (reason === 'dead' || reason === 'left') member.state = reason
     member.downAt = this.now
-    const last = member.clear()
+    // A member that outlives its connection for longer was still running.
+    const endedInContact = this.steady - member.closedInContactAt <= this.options.failureTimeout
+    const last = { ...member.clear(), ...(endedInContact && { endedInContact }) }
     this.emit({ kind: 'member-down', member: last, reason })
   }
 

@@ -14,6 +14,7 @@ import {
   readQueueInterest
 } from '../core/interest.ts'
 import { type AnnouncedVacancy, readVacancies } from '../core/queue-vacancies.ts'
+import { isWitnessed } from '../core/witness.ts'
 
 export const SUBSCRIPTION_PREFIX = 'subscription/'
 export const CHANNELS_KEY = 'subscription-channels'
@@ -33,7 +34,7 @@ export interface PeerListener {
   /** A member is leaving the view, and `down` follows. `failed` is false after a graceful stop. */
   leaving?(peer: string, incarnation: number, failed: boolean): void
   /** `mayReturn` is true if the peer may only be cut off. */
-  down?(peer: string, mayReturn: boolean, reason: Departure): void
+  down?(peer: string, mayReturn: boolean, reason: Departure, witnessed: boolean): void
   /** A peer with at-least-once subscriptions was declared dead. */
   away?(peer: string): void
   /** A peer returned with the same incarnation. */
@@ -188,7 +189,7 @@ export class InterestView {
     this.#notify((listener) => listener.leaving?.(peer, incarnation, reason !== 'left'))
     this.table.removePeer(peer)
     this.reliable.generation++
-    this.#notify((listener) => listener.down?.(peer, mayReturn, reason))
+    this.#notify((listener) => listener.down?.(peer, mayReturn, reason, isWitnessed(member, reason)))
     if (mayReturn && this.reliable.has(peer)) this.#notify((listener) => listener.away?.(peer))
     else this.forgetReliable(peer)
   }

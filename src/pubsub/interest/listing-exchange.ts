@@ -1,7 +1,7 @@
 /** Replicates subscriber listings among connected nodes. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { LISTING_FRAME, LISTINGS } from '../../../protocols/publish-subscribe/constants.ts'
+import type { ListingId, SignedListing } from '../../../protocols/publish-subscribe/messages.ts'
 import {
   decodeListing,
   decodeListingId,
@@ -9,8 +9,8 @@ import {
   encodeListingId,
   encodeListingSummary,
   listingSignatureInput
-} from '../../../protocols/publish-subscribe/listing-codec.ts'
-import type { ListingId, SignedListing } from '../../../protocols/publish-subscribe/messages.ts'
+} from '../../../protocols/subscriber-listings/codec.ts'
+import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource } from '../../base/ports.ts'

@@ -25,8 +25,8 @@ export interface LogGap {
   known: number
   /** Starts at this wall-clock time if `after` is 0. Older entries are not missing. */
   since?: number
-  /** Leaves out the topics of these patterns, which the stream has delivered. */
-  except?: readonly string[]
+  /** Leaves out what the stream has delivered: the topics of each pattern, above that sequence number. */
+  except?: readonly { pattern: string; above: number }[]
   /** Called if peers hold only entries above this sequence number. */
   heldAbove?: (sequence: number) => void
   /** If set, nothing is delivered. The repair ends at the first matching entry and passes its sequence number. */
@@ -117,7 +117,7 @@ export class GapRepair {
   }
 
   /** A bounded repair stops if the publisher leaves again. */
-  down(peer: string, reason?: Departure): void {
+  down(peer: string, reason?: Departure, _witnessed?: boolean): void {
     if (reason === 'evicted' && peer === this.log.publisher) return
     if (peer === this.log.publisher && this.#c.gap.to !== undefined) this.#end()
     else this.log.down(peer)
@@ -157,7 +157,7 @@ export class GapRepair {
     for (const { sequence, time, topic, bytes } of entries) {
       const offset = { publisher, epoch, sequence, time }
       const isOwed = sequence <= to && (subscription.created <= known || time >= subscription.created)
-      const wanted = isOwed && !gap.except?.some((pattern) => matches(pattern, topic))
+      const wanted = isOwed && !gap.except?.some(({ pattern, above }) => sequence > above && matches(pattern, topic))
       if (!wanted || !subscription.offerLogged(publisher, topic, bytes, offset, this))
         this.settled(offset, bytes.length)
     }

@@ -11,6 +11,7 @@ import type { Membership } from '../../membership/types.ts'
 import type { Store } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogProgress, PubSubEvent, SubscribeOptions } from '../common/types.ts'
+import { isWitnessed } from '../core/witness.ts'
 import type { Feed } from '../subscription/feed.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import { runOf } from './core/log-history.ts'
@@ -50,7 +51,7 @@ export class LogClient {
       const { peer, incarnation } = event.member.record
       for (const feed of this.#feeds) {
         if (event.kind === 'member-up') feed.up(peer, incarnation)
-        else feed.down(peer, event.reason)
+        else feed.down(peer, event.reason, isWitnessed(event.member, event.reason))
       }
     })
   }

@@ -217,14 +217,14 @@ export class LogFeed {
     }
   }
 
-  down(peer: string, reason: Departure = 'dead'): void {
+  down(peer: string, reason: Departure = 'dead', witnessed = false): void {
     this.#asked.delete(peer)
     const own = this.#logs.get(peer)
     if (own?.isLive) {
       const { reader } = own
       const isCurrent = reader.unfetched === 0 || reader.stake === 'unmatched'
       if (reason === 'evicted' && isCurrent) own.evicted()
-      else if (reason === 'left' && isCurrent && reader.stake === 'matched') reader.stake = 'complete'
+      else if (witnessed && isCurrent && reader.stake === 'matched') reader.stake = 'complete'
     }
     if (this.#live.delete(peer)) {
       this.#departed.left(peer, this.#c.clock.now())

@@ -46,6 +46,8 @@ interface Reader {
   sentThrough: number
   /** The last sequence number passed to the link. */
   written: number
+  /** Set while a reader that starts now waits for these earlier entries to be written. */
+  startsAfter: number | undefined
   /** The end of the log that the latest frame stated. */
   stated: number
   /** The reader starts by time at the oldest entry, which has yet to be read. */
@@ -130,6 +132,7 @@ export class LogServer {
       at,
       sentThrough: diverged ? at : coveredFrom(fetch, log, at),
       stated: 0,
+      startsAfter: end instanceof Promise ? log.newest : undefined,
       startsAtOldest:
         fetch.beginning === 'time' && at > 0 && at === log.first - 1 && !this.#c.mayBeForgotten(fetch.value),
       written: at,
@@ -156,7 +159,7 @@ export class LogServer {
   }
 
   /** Reports a failed write to the readers that are open now, and to those that resume before it. */
-  unlogged(topics: readonly string[]): void {
+  unlogged(topics: Map<string, number>): void {
     this.#unlogged.add(this.#c.own.last, topics)
     this.#reportUnlogged(this.#ownReaders(), this.#c.own.last)
   }
@@ -166,7 +169,8 @@ export class LogServer {
       const { peer, fetch } = same[0]!
       const messages = this.#unlogged.take(peer, fetch.pattern, position)
       if (messages === 0 || !this.#c.reads(peer, fetch.pattern)) continue
-      for (const reader of same) this.#c.missed(peer, reader.fetch.reader, 'unlogged', messages)
+      const affected = same.filter(({ startsAfter }) => startsAfter === undefined || startsAfter < this.#c.own.newest!)
+      for (const reader of affected) this.#c.missed(peer, reader.fetch.reader, 'unlogged', messages)
     }
   }
 
@@ -174,6 +178,7 @@ export class LogServer {
   #await(reader: Reader, end: Promise<number>): void {
     reader.busy = true
     void end.then((at) => {
+      reader.startsAfter = undefined
       reader.busy = false
       if (reader.gone) return
       reader.scan.close()

@@ -32,8 +32,11 @@ export interface PublicationLogComponents {
   grown(): void
   /** Called when the write buffer has capacity again. */
   open(): void
-  /** Called with the number of latest publications that could not be written, and the topics of those in memory. */
-  failed(messages: number, topics: string[]): void
+  /**
+   * Called with the number of latest publications that could not be written, and with how many of them on each
+   * topic have no caller that is told.
+   */
+  failed(messages: number, topics: Map<string, number>): void
 }
 
 /**
@@ -59,6 +62,8 @@ export class PublicationLog implements ReadableLog {
   #time = 0
   #run: number | undefined
   readonly #history: { run: number; sequence: number }[] = []
+  /** The number of publications on each topic that wait in `confirm`. */
+  readonly #confirming = new Map<string, number>()
   /** Bytes awaiting a write. */
   #unwritten = 0
   #timer: Timer | undefined
@@ -174,6 +179,21 @@ export class PublicationLog implements ReadableLog {
     await this.#disk?.sync()
   }
 
+  /** Like `synced`, for a publication whose caller is told of a failure. Its readers then are not. */
+  async confirm(topic: string): Promise<void> {
+    const count = (change: number): void => {
+      const waiting = (this.#confirming.get(topic) ?? 0) + change
+      if (waiting === 0) this.#confirming.delete(topic)
+      else this.#confirming.set(topic, waiting)
+    }
+    count(1)
+    try {
+      await this.#disk?.sync()
+    } finally {
+      count(-1)
+    }
+  }
+
   #written(last: number): void {
     this.#advance(this.#run!, last)
     if (last === this.#newest) this.#unwritten = 0
@@ -184,10 +204,10 @@ export class PublicationLog implements ReadableLog {
 
   #lost(last: number): void {
     const lost = this.#recent.between(Math.max(last, this.#recent.base), this.#newest, Number.POSITIVE_INFINITY)
-    this.#c.failed(
-      this.#newest - last,
-      lost.map(({ topic }) => topic)
-    )
+    const unreported = new Map<string, number>()
+    for (const { topic } of lost)
+      unreported.set(topic, (unreported.get(topic) ?? -(this.#confirming.get(topic) ?? 0)) + 1)
+    this.#c.failed(this.#newest - last, new Map(unreported.entries().filter(([, count]) => count > 0)))
     this.#newest = last
     this.#unwritten = 0
     this.#recent.truncate(last)

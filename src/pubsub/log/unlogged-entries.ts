@@ -18,10 +18,9 @@ const MAX_TOLD = 4_096
 export class UnloggedEntries {
   readonly #failures: Failure[] = []
 
-  add(after: number, topics: readonly string[]): void {
-    const counts = new Map<string, number>()
-    for (const topic of topics) counts.set(topic, (counts.get(topic) ?? 0) + 1)
-    if (this.#failures.push({ after, topics: counts, told: new Set() }) > MAX_FAILURES) this.#failures.shift()
+  add(after: number, topics: Map<string, number>): void {
+    if (topics.size > 0 && this.#failures.push({ after, topics, told: new Set() }) > MAX_FAILURES)
+      this.#failures.shift()
   }
 
   /** Returns how many matching publications a reader that started after `position` has not been told of. */

@@ -1,6 +1,7 @@
 /** Lets a queue group learn of a backlog that was lost with its publisher. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { BACKLOGS_KEY } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Member } from '../../membership/core/types.ts'
@@ -17,12 +18,10 @@ export interface BacklogWitnessComponents {
   lost(notice: Omit<Missed, 'reader'>): void
 }
 
-/** Lists `[queue, topic, 0]` for each at-least-once group with a lasting backlog, in the format of vacancies. */
-const BACKLOGS_KEY = 'queue-backlogs'
-
 /**
- * A publisher announces its lasting backlogs. If it then dies, the node with the lowest peer ID among the group's
- * members reports the loss. Without a member, the lowest in the view keeps the loss for the next one.
+ * A publisher announces its lasting backlogs, in the format of vacancies. If it then dies, the node with the lowest
+ * peer ID among the group's members reports the loss. Without a member, the lowest in the view keeps the loss for the
+ * next one.
  */
 export class BacklogWitness {
   readonly #c: BacklogWitnessComponents

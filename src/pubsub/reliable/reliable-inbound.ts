@@ -19,6 +19,8 @@ export interface Reached {
 export interface PublisherState {
   /** The highest announcement number of this node that the publisher is known to serve. */
   interest: number
+  /** The latest values of `interest`, each with the sequence number above which the stream has served it. */
+  readonly served: { interest: number; above: number }[]
   /** How far each subscription has read the log or its replicas, so that a catch-up does not repeat it. */
   readonly fetched: WeakMap<ReliableSubscription, number>
   /**
@@ -26,7 +28,7 @@ export interface PublisherState {
    * an interrupted repair.
    */
   readonly owed: WeakMap<ReliableSubscription, number>
-  /** The incarnation that was seen to stop gracefully. */
+  /** The incarnation whose end this node has witnessed. */
   stoppedEpoch: number | undefined
 }
 

@@ -133,7 +133,13 @@ export class ReliableReceiver {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
       if (known !== undefined) this.#setReplica(known, undefined)
       known = {
-        state: known?.state ?? { interest: 0, fetched: new WeakMap(), owed: new WeakMap(), stoppedEpoch: undefined },
+        state: known?.state ?? {
+          interest: 0,
+          served: [],
+          fetched: new WeakMap(),
+          owed: new WeakMap(),
+          stoppedEpoch: undefined
+        },
         currentEpoch,
         epoch,
         stream,

@@ -31,6 +31,9 @@ const MAX_BACKOFF_EXPONENT = 10
 /** Searches after which the messages that are known to be missing are reported: 15 s after the publisher has gone. */
 const SEARCHES_BEFORE_GAP = 2
 
+/** Only the announcements that a catch-up can overlap with matter, which are the latest. */
+const MAX_SERVED = 16
+
 interface Gone {
   /** When the publisher was last known to be alive, in wall-clock ms. */
   readonly aliveAt: number
@@ -67,7 +70,16 @@ export class ReliableRepair {
     const all = this.#c.local.all()
     // If the stream has a gap, its repair continues from `reached`.
     const to = reached.epoch !== epoch ? 0 : inbound.complete ? before : reached.sequence
-    const except = all.filter((one) => one.interest > 0 && one.interest <= state.interest).map((one) => one.pattern)
+    const except = all
+      .filter((one) => one.interest > 0 && one.interest <= state.interest)
+      .map((one) => ({
+        pattern: one.pattern,
+        above: state.served.find((from) => from.interest >= one.interest)?.above ?? 0
+      }))
+    const confirm = (): void => {
+      state.interest = interest
+      if (state.served.push({ interest, above: to }) > MAX_SERVED) state.served.shift()
+    }
     const wasStreamed = (one: ReliableSubscription): boolean =>
       state.interest > 0 && except.length === 0 && one.hasReceivedFrom(publisher)
     const after = (one: ReliableSubscription): number =>
@@ -75,7 +87,7 @@ export class ReliableRepair {
     const isNew = (one: ReliableSubscription): boolean => one.interest > state.interest && one.interest <= interest
     const lacking = all.filter((one) => isNew(one) && after(one) < to && this.#c.learnsLate(publisher, one.created))
     if (lacking.length === 0) {
-      state.interest = interest
+      confirm()
       return true
     }
     void this.#work(publisher, async () => {
@@ -84,7 +96,7 @@ export class ReliableRepair {
         return this.#fetch(one, inbound, { publisher, epoch: log, after: after(one), to, known: 0, since, except })
       })
       if ((await Promise.all(fetches)).some((end) => end < to)) return
-      state.interest = interest
+      confirm()
       reached.sequence = Math.max(reached.sequence, to)
     })
     return false
@@ -148,11 +160,12 @@ export class ReliableRepair {
   /** Reports what the previous incarnation took with it. `began` is the end of its log, or undefined if that is gone. */
   #restarted(publisher: string, inbound: ReliableInbound, began: number | undefined): void {
     const { state, reached } = inbound
+    state.served.length = 0
     for (const one of this.#c.local.all()) {
       const owed = state.owed.get(one) ?? 0
       const isLost = owed > Math.max(positionOf(one, inbound), began ?? 0)
-      const hasCrashed = state.stoppedEpoch !== reached!.epoch && one.hasReceivedFrom(publisher)
-      if (began === undefined && (isLost || hasCrashed)) one.gap(publisher, 'log-replaced')
+      const wasOutOfContact = state.stoppedEpoch !== reached!.epoch && one.hasReceivedFrom(publisher)
+      if (began === undefined && (isLost || wasOutOfContact)) one.gap(publisher, 'log-replaced')
       else if (isLost && Number.isFinite(owed)) one.gap(publisher, 'unlogged')
       state.owed.delete(one)
       state.fetched.delete(one)
@@ -206,10 +219,10 @@ export class ReliableRepair {
   }
 
   /** Asks peers for messages of a departed publisher that did not arrive here. */
-  down(peer: string, reason: Departure = 'dead'): void {
+  down(peer: string, reason: Departure = 'dead', witnessed = false): void {
     const inbound = this.#c.inbound(peer)
     if (inbound?.reached === undefined || reason === 'evicted') return
-    if (reason === 'left') inbound.state.stoppedEpoch = inbound.epoch
+    inbound.state.stoppedEpoch = witnessed ? inbound.epoch : undefined
     for (const publisher of this.#gone.keys()) if (this.#c.inbound(publisher) === undefined) this.#forget(publisher)
     this.#gone.set(peer, { aliveAt: this.#c.clock.now(), tries: 0, timer: undefined })
     this.#seek(peer)

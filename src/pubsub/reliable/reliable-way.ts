@@ -62,7 +62,7 @@ export function createReliableWay(context: WayContext, logs: LogManager, channel
     controlFrames: { [FRAME.taken]: ({ peer }, body) => publisher.acknowledged(peer, decodeStreamAck(body)) },
     peers: {
       up: (peer, began) => receiver.repair.up(peer, began),
-      down: (peer, _mayReturn, reason) => receiver.repair.down(peer, reason),
+      down: (peer, _mayReturn, reason, witnessed) => receiver.repair.down(peer, reason, witnessed),
       away: (peer) => publisher.away(peer),
       back: (peer) => publisher.back(peer),
       wanted: (peer, number, first) => publisher.wanted(peer, number, first),

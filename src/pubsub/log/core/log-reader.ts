@@ -29,7 +29,7 @@ interface LogRange {
  *
  * - `unmatched`: no entry has matched its pattern;
  * - `matched`: entries have matched, and more may follow;
- * - `complete`: the publisher stopped gracefully, and its log was read to the end;
+ * - `complete`: this node witnessed the publisher's end, and had read all of its log that it knew of;
  * - `unreported`: the log was replaced, and no loop has been given the error yet.
  */
 export type LogStake = 'unmatched' | 'matched' | 'complete' | 'unreported'

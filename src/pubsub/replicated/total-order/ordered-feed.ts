@@ -39,6 +39,8 @@ export class OrderedFeed implements Settling {
   readonly #progress = new Map<string, CompletionCursor>()
   /** The last publication read from each group. */
   readonly #marks = new Map<string, SequenceMark | undefined>()
+  /** Groups whose log was rewound. The error is due before reading goes on, unless a gap at the new start reports it. */
+  readonly #rewound = new Set<string>()
   /** Batches durable cursor writes. */
   readonly #cursorWriter: WriteBehind | undefined
   #closed = false
@@ -71,7 +73,7 @@ export class OrderedFeed implements Settling {
       diverged: () => {
         this.#marks.delete(group)
         this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
-        if (subscription.throwsOnGap) subscription.gapOrdered(() => rewoundError(group))
+        if (subscription.throwsOnGap) this.#rewound.add(group)
       },
       clock,
       client,
@@ -83,11 +85,13 @@ export class OrderedFeed implements Settling {
         this.#cursorWriter?.changed(group)
       },
       deliver: (sequenced) => {
+        this.#reportRewound(group)
         if (cursors !== undefined) this.#marks.set(group, markOf(sequenced))
         this.#deliver(group, sequenced)
       },
       missing: (missing, index) => this.#missing(group, missing, index),
       passed: (next) => {
+        this.#reportRewound(group)
         this.#progress.get(group)!.passed(next)
         this.#cursorWriter?.changed(group)
       }
@@ -108,6 +112,10 @@ export class OrderedFeed implements Settling {
     if (!wanted) this.settled(offset)
   }
 
+  #reportRewound(group: string): void {
+    if (this.#rewound.delete(group)) this.#c.subscription.gapOrdered(() => rewoundError(group))
+  }
+
   #missing(group: string, missing: Missing, index: number): void {
     const { subscription, emit } = this.#c
     const { owner, pattern } = subscription
@@ -115,6 +123,7 @@ export class OrderedFeed implements Settling {
     if (topic !== undefined && !matches(pattern, topic)) return
     emit(gapEvent(group, missing, owner, pattern))
     if (!subscription.throwsOnGap) return
+    this.#rewound.delete(group)
     // The gap holds the cursor back until the application has seen it.
     this.#progress.get(group)!.delivered(index)
     subscription.gapOrdered(() => gapError(group, missing), offsetOf(group, index), this)
