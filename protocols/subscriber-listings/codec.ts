@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MAX_ADDRESS_BYTES, MAX_ADDRESSES } from '../overlay/constants.ts'
 import { MAX_PEER_BYTES, MAX_SIGNATURE_BYTES, MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
 import { LISTING_BUCKETS, LISTING_SIGNATURE_DOMAIN, MAX_LISTED_PATTERNS } from './constants.ts'
-import type { Listing, ListingId, SignedListing } from '../publish-subscribe/messages.ts'
+import type { Listing, ListingId, SignedListing } from './messages.ts'
 
 const DOMAIN = new TextEncoder().encode(LISTING_SIGNATURE_DOMAIN)
 

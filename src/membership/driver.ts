@@ -125,6 +125,11 @@ export class SwimDriver implements MembershipDriver {
     return this.#machine.versionAt(peer)
   }
 
+  connectedFor(peer: string): number {
+    const now = this.#init.clock.monotonic()
+    return now - (this.#machine.connectedAt(peer) ?? now)
+  }
+
   hasExchanged(peer: string): boolean {
     return this.#machine.hasExchanged(peer)
   }

@@ -42,6 +42,8 @@ export interface Pinning {
   readonly version: number
   /** The local version that a connected peer holds in its view. Undefined if it is not known to hold this node. */
   versionAt(peer: string): number | undefined
+  /** For how long the peer has been connected, in ms, or 0. */
+  connectedFor(peer: string): number
   /** Whether the peer is connected and the two nodes have exchanged their views. */
   hasExchanged(peer: string): boolean
 }

@@ -143,6 +143,10 @@ class SpreadMembership implements Membership, Pinning {
     return this.#acknowledged.get(peer)
   }
 
+  connectedFor(): number {
+    return Number.POSITIVE_INFINITY
+  }
+
   hasExchanged(peer: string): boolean {
     return this.#members.has(peer)
   }

@@ -9,6 +9,8 @@ const RTT_SAMPLES = 8
 /** A connected peer, which may not be a member yet. */
 export class Contact {
   readonly peer: string
+  /** When it connected, in monotonic ms. */
+  readonly since: number
   /** Monotonic ms of the last frame received. */
   heardAt: number
   /** The outstanding ping. */
@@ -40,8 +42,9 @@ export class Contact {
   /** One side is closing the connection deliberately. */
   parting = false
 
-  constructor(peer: string, steady: number) {
+  constructor(peer: string, steady: number, now: number) {
     this.peer = peer
+    this.since = now
     this.heardAt = steady
   }
 

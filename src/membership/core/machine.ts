@@ -162,6 +162,11 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return contact === undefined || contact.declined || contact.acked === 0 ? undefined : contact.acked
   }
 
+  /** Monotonic ms. */
+  connectedAt(peer: string): number | undefined {
+    return this.#view.contacts.get(peer)?.since
+  }
+
   hasExchanged(peer: string): boolean {
     return this.#view.contacts.get(peer)?.exchanged === true
   }

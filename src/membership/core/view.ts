@@ -109,7 +109,7 @@ export class MembershipView {
   }
 
   connect(peer: string): Contact {
-    const contact = new Contact(peer, this.steady)
+    const contact = new Contact(peer, this.steady, this.now)
     this.contacts.set(peer, contact)
     return contact
   }

@@ -132,18 +132,15 @@ export class InterestView {
     return this.#membership.hasExchanged(peer) ? this.#membership.versionAt(peer) !== undefined : undefined
   }
 
-  /** Whether announcements may pass through other nodes, so that `ready` does not wait for every publisher. */
-  get hearsIndirectly(): boolean {
-    return this.isMeshCrowded || this.#membership.partial
-  }
-
   /**
    * Whether a subscription between this node and the peer, created at that wall-clock time, may have been ready before
-   * the publisher heard of it.
+   * the publisher heard of it. `ready` waits only for the members that are connected.
    */
   learnsLate(peer: string, created: number): boolean {
     if (peer === this.#membership.self.peer) return false
-    return this.hearsIndirectly || Math.floor(this.#peers.get(peer) ?? Number.POSITIVE_INFINITY) > created
+    if (this.isMeshCrowded || this.#membership.partial) return true
+    const connectedAt = this.#clock.now() - this.#membership.connectedFor(peer)
+    return Math.floor(Math.max(connectedAt, this.#peers.get(peer) ?? Number.POSITIVE_INFINITY)) > created
   }
 
   /** Returns undefined for an unknown peer. */

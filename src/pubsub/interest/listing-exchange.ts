@@ -1,7 +1,6 @@
 /** Replicates subscriber listings among connected nodes. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { ListingId, SignedListing } from '../../../protocols/publish-subscribe/messages.ts'
 import {
   decodeListing,
   decodeListingId,
@@ -11,6 +10,7 @@ import {
   listingSignatureInput
 } from '../../../protocols/subscriber-listings/codec.ts'
 import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
+import type { ListingId, SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource } from '../../base/ports.ts'

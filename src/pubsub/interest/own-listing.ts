@@ -1,12 +1,12 @@
 /** Maintains the listing of this node's own subscriptions. */
 
-import type { SignedListing } from '../../../protocols/publish-subscribe/messages.ts'
 import {
   decodeListing,
   encodeListing,
   listingSignatureInput,
   sealListing
 } from '../../../protocols/subscriber-listings/codec.ts'
+import type { SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { Clock, Host } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'

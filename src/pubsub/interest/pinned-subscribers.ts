@@ -1,6 +1,6 @@
 /** Publisher side of a partial view: keeps the listed subscribers of this node's topics in its view. */
 
-import type { Listing } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Listing } from '../../../protocols/subscriber-listings/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Host, Timer } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'

@@ -1,9 +1,9 @@
 /** Brings publishers and subscribers into each other's views in a mesh that is larger than the view. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Listing } from '../../../protocols/publish-subscribe/messages.ts'
 import { decodeMeet, encodeMeet } from '../../../protocols/subscriber-listings/codec.ts'
 import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
+import type { Listing } from '../../../protocols/subscriber-listings/messages.ts'
 import { PatternTrie } from '../../base/core/pattern-trie.ts'
 import { channelOfPattern, validatePattern } from '../../base/core/topic.ts'
 import type { Clock, Host, RandomSource, Timer } from '../../base/ports.ts'

@@ -220,6 +220,7 @@ export class LogFeed {
   down(peer: string, reason: Departure = 'dead', witnessed = false): void {
     this.#asked.delete(peer)
     const own = this.#logs.get(peer)
+    own?.reader.fixStart(this.#created)
     if (own?.isLive) {
       const { reader } = own
       const isCurrent = reader.unfetched === 0 || reader.stake === 'unmatched'

@@ -16,6 +16,9 @@ export interface ReliablePublisherComponents extends ReliableStreamComponents {
   resume(): void
 }
 
+/** Announcements that arrive within this time of a new connection may be older than the connection. */
+const EXCHANGE_MS = 10_000
+
 /** Delta-encodes the log sequence numbers of a batch. */
 class BatchSpan {
   readonly before: number
@@ -162,7 +165,8 @@ export class ReliablePublisher {
 
   /** Handles a subscription announcement. */
   wanted(peer: string, interest: number, first: boolean): void {
-    this.#stream(peer).wanted(interest, first, this.#c.view.hearsIndirectly)
+    const { view, clock } = this.#c
+    this.#stream(peer).wanted(interest, first, view.learnsLate(peer, clock.now() - EXCHANGE_MS))
   }
 
   /** Handles a peer that returned without restarting. */

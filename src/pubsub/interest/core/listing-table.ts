@@ -1,7 +1,7 @@
 /** The subscriber listings that a node holds, indexed by topic and summarised for anti-entropy. */
 
-import type { ListingId, SignedListing } from '../../../../protocols/publish-subscribe/messages.ts'
 import { LISTING_BUCKETS, MAX_LISTED_PATTERNS } from '../../../../protocols/subscriber-listings/constants.ts'
+import type { ListingId, SignedListing } from '../../../../protocols/subscriber-listings/messages.ts'
 import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 

@@ -70,7 +70,7 @@ export class LogReader {
   readonly id: number
   readonly publisher: string
   readonly #pattern: string
-  readonly #begin: { beginning: StartPosition; value: number }
+  #begin: { beginning: StartPosition; value: number }
   #turn = 0
   history: LogHistory
   #hole: LogRange | undefined
@@ -107,6 +107,11 @@ export class LogReader {
     this.history = at?.history ?? []
     this.#hole = at?.hole
     this.stake = at?.stake ?? (at !== undefined && at.sequence > 0 ? 'matched' : 'unmatched')
+  }
+
+  /** Fixes what "now" means for a reader that has had no answer, because its publisher may return much later. */
+  fixStart(time: number): void {
+    if (this.#begin.beginning === 'now') this.#begin = { beginning: 'time', value: time }
   }
 
   /** Whether the reader starts at this wall-clock time, and not at a stored position. */
