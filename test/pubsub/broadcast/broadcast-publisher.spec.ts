@@ -5,9 +5,9 @@ import {
   packetToSign,
   sealPacket,
   signatureInput
-} from '../../protocols/publish-subscribe/index.ts'
-import { channelOf } from '../../src/base/core/topic.ts'
-import { codec, collect, createTestMesh, message, type TestNode } from './mesh.ts'
+} from '../../../protocols/publish-subscribe/index.ts'
+import { channelOf } from '../../../src/base/core/topic.ts'
+import { codec, collect, createTestMesh, message, type TestNode } from '../mesh.ts'
 
 const limits = { directFanout: 2, settle: 500 }
 const topic = 'orders.eu'

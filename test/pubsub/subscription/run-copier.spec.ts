@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { RunCopier } from '../../src/pubsub/subscription/run-copier.ts'
+import { RunCopier } from '../../../src/pubsub/subscription/run-copier.ts'
 
 const message = (value: number, length = 200) => Buffer.alloc(length, value)
 const retained = (copies: Uint8Array[]) =>

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SheddingPolicy } from '../../../src/pubsub/subscription/core/shedding.ts'
+import { SheddingPolicy } from '../../../../src/pubsub/subscription/core/shedding.ts'
 
 describe('shedding', () => {
   it('starts if nothing was settled between two timeouts', () => {

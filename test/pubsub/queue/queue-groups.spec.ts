@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import type { SubscribeOptions, Subscription } from '../../src/pubsub/common/types.ts'
-import { createMesh, type Mesh } from '../../src/testing/index.ts'
-import { record } from '../kit/record.ts'
+import type { SubscribeOptions, Subscription } from '../../../src/pubsub/common/types.ts'
+import { createMesh, type Mesh } from '../../../src/testing/index.ts'
+import { record } from '../../kit/record.ts'
 
 const RELIABLE = { delivery: 'at-least-once' } as const
 const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { LeaseQueue } from '../../../src/pubsub/subscription/core/lease-queue.ts'
-import { PostponedQueue } from '../../../src/pubsub/subscription/core/postponed-queue.ts'
+import { LeaseQueue } from '../../../../src/pubsub/subscription/core/lease-queue.ts'
+import { PostponedQueue } from '../../../../src/pubsub/subscription/core/postponed-queue.ts'
 
 const limits = { highWatermark: 3, lowWatermark: 1, maxQueue: { messages: 4, bytes: 400 } }
 

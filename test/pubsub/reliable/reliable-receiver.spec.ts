@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { encodeNumbered } from '../../protocols/publish-subscribe/codec.ts'
-import type { Link } from '../../src/links/types.ts'
-import { ReliableReceiver, type ReliableReceiverComponents } from '../../src/pubsub/reliable/reliable-receiver.ts'
-import { LocalSubscriptions } from '../../src/pubsub/subscription/local-subscriptions.ts'
-import type { ReliableSubscription } from '../../src/pubsub/subscription/reliable-subscription.ts'
-import { VirtualTime } from '../../src/testing/time.ts'
+import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
+import type { Link } from '../../../src/links/types.ts'
+import { ReliableReceiver, type ReliableReceiverComponents } from '../../../src/pubsub/reliable/reliable-receiver.ts'
+import { LocalSubscriptions } from '../../../src/pubsub/subscription/local-subscriptions.ts'
+import type { ReliableSubscription } from '../../../src/pubsub/subscription/reliable-subscription.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 describe('the at-least-once receiver', () => {
   it('does not retain closed links or their connections', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LeaseQueue } from '../../../src/pubsub/subscription/core/lease-queue.ts'
+import { LeaseQueue } from '../../../../src/pubsub/subscription/core/lease-queue.ts'
 
 const limits = { highWatermark: 3, lowWatermark: 1, maxQueue: { messages: 6, bytes: 600 } }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { RetainedStream } from '../../../src/pubsub/reliable/core/retained-stream.ts'
+import { RetainedStream } from '../../../../src/pubsub/reliable/core/retained-stream.ts'
 
 const batch = (bytes: number) => new Uint8Array(bytes)
 const history = { packets: 3, bytes: 1_000 }

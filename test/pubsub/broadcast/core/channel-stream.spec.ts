@@ -4,8 +4,8 @@ import {
   ChannelStream,
   type StreamEffect,
   type StreamInput
-} from '../../../src/pubsub/broadcast/core/channel-stream.ts'
-import { DEFAULT_STREAM_LIMITS } from '../../../src/pubsub/core/stream-limits.ts'
+} from '../../../../src/pubsub/broadcast/core/channel-stream.ts'
+import { DEFAULT_STREAM_LIMITS } from '../../../../src/pubsub/core/stream-limits.ts'
 
 type Packet = `packet ${number}`
 

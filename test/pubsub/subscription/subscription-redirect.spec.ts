@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { Message } from '../../src/index.ts'
-import { withMesh } from '../agent/fixtures.ts'
+import type { Message } from '../../../src/index.ts'
+import { withMesh } from '../../agent/fixtures.ts'
 
 describe('a message redirected by a full subscription', () => {
   it('goes to the named host, keeps its trace, and expires with its ttl', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CursorExpiry } from '../../../src/pubsub/log/core/cursor-expiry.ts'
+import { CursorExpiry } from '../../../../src/pubsub/log/core/cursor-expiry.ts'
 
 const DAY = 86_400_000
 

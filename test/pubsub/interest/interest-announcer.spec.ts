@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { MeshError } from '../../protocols/errors.ts'
-import type { Membership } from '../../src/membership/types.ts'
-import { InterestAnnouncer } from '../../src/pubsub/interest/interest-announcer.ts'
-import { VirtualTime } from '../../src/testing/time.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Membership } from '../../../src/membership/types.ts'
+import { InterestAnnouncer } from '../../../src/pubsub/interest/interest-announcer.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 describe('a subscription announcement', () => {
   it('fails at the membership limit without affecting the others', async () => {

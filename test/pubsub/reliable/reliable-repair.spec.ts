@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import type { ReliableInbound } from '../../src/pubsub/reliable/reliable-inbound.ts'
-import { ReliableRepair } from '../../src/pubsub/reliable/reliable-repair.ts'
-import { LocalSubscriptions } from '../../src/pubsub/subscription/local-subscriptions.ts'
-import type { ReliableSubscription } from '../../src/pubsub/subscription/reliable-subscription.ts'
-import { VirtualTime } from '../../src/testing/time.ts'
+import type { ReliableInbound } from '../../../src/pubsub/reliable/reliable-inbound.ts'
+import { ReliableRepair } from '../../../src/pubsub/reliable/reliable-repair.ts'
+import { LocalSubscriptions } from '../../../src/pubsub/subscription/local-subscriptions.ts'
+import type { ReliableSubscription } from '../../../src/pubsub/subscription/reliable-subscription.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 const HOURS = 3_600_000
 

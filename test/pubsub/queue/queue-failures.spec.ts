@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
-import type { Message } from '../../protocols/envelope/message.ts'
-import type { Agent, Node } from '../../src/index.ts'
-import type { NodeEvent } from '../../src/node/events.ts'
-import { DEFAULT_LIMITS } from '../../src/pubsub/common/limits.ts'
-import type { Subscription } from '../../src/pubsub/common/types.ts'
-import { readVacancies } from '../../src/pubsub/core/queue-vacancies.ts'
-import { QueueWorker } from '../../src/pubsub/queue/core/queue-worker.ts'
-import { createMesh, type Mesh } from '../../src/testing/index.ts'
-import { record } from '../kit/record.ts'
+import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Agent, Node } from '../../../src/index.ts'
+import type { NodeEvent } from '../../../src/node/events.ts'
+import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
+import type { Subscription } from '../../../src/pubsub/common/types.ts'
+import { readVacancies } from '../../../src/pubsub/core/queue-vacancies.ts'
+import { QueueWorker } from '../../../src/pubsub/queue/core/queue-worker.ts'
+import { createMesh, type Mesh } from '../../../src/testing/index.ts'
+import { record } from '../../kit/record.ts'
 
 const POOL = { queue: 'pool', delivery: 'at-least-once' } as const
 const MIB = 2 ** 20

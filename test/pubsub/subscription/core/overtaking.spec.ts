@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { Overtaking } from '../../../src/pubsub/subscription/core/overtaking.ts'
+import { Overtaking } from '../../../../src/pubsub/subscription/core/overtaking.ts'
 
 describe('a topic that changes its path', () => {
   it('refuses only what a later publication of the same publisher, run and topic has overtaken', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { MeshError, Subscription } from '../../src/index.ts'
-import { createMesh } from '../../src/testing/index.ts'
+import type { MeshError, Subscription } from '../../../src/index.ts'
+import { createMesh } from '../../../src/testing/index.ts'
 
 const delivery = 'at-least-once'
 /**

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { ReplayWindow } from '../../../src/pubsub/broadcast/core/replay-window.ts'
+import { ReplayWindow } from '../../../../src/pubsub/broadcast/core/replay-window.ts'
 
 const limits = { validity: 60_000, skew: 10_000 }
 const START = 1_000_000

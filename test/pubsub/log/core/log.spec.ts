@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import type { Entries, LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
-import { covers, matches } from '../../../src/base/core/topic-pattern.ts'
-import { LogCursor } from '../../../src/pubsub/log/core/log-cursor.ts'
-import { LogReader } from '../../../src/pubsub/log/core/log-reader.ts'
-import { LogTail } from '../../../src/pubsub/log/core/log-tail.ts'
-import { Retention } from '../../../src/pubsub/log/core/retention.ts'
+import type { Entries, LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+import { covers, matches } from '../../../../src/base/core/topic-pattern.ts'
+import { LogCursor } from '../../../../src/pubsub/log/core/log-cursor.ts'
+import { LogReader } from '../../../../src/pubsub/log/core/log-reader.ts'
+import { LogTail } from '../../../../src/pubsub/log/core/log-tail.ts'
+import { Retention } from '../../../../src/pubsub/log/core/retention.ts'
 
 const entry = (sequence: number, size = 10): LogEntry => ({
   sequence,
