@@ -1,5 +1,6 @@
 /** Receiver-side state of a publisher's at-least-once stream. */
 
+import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Link } from '../../links/types.ts'
 import type { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { StreamReplica } from '../log/stream-replica.ts'
@@ -44,6 +45,8 @@ export interface ReliableInbound {
   link: Link | undefined
   /** Everything before `next` was received, repaired from a log or reported as lost. */
   complete: boolean
+  /** The latest probe that a repair has held up. The publisher does not repeat it once it is acknowledged. */
+  probe?: NumberedBatch | undefined
   /** Undefined until the first in-order frame. */
   reached: Reached | undefined
   /**

@@ -49,6 +49,7 @@ export interface ReliableReceiverComponents {
 
 /** Positions kept beyond `limits.publishers`. A publisher without one is read again from the subscription's start. */
 const MAX_DORMANT = 16_384
+const NO_BYTES = new Uint8Array(0)
 
 /**
  * Delivers each publisher's batches in order, without duplicates while the stream is tracked. Acknowledges once per
@@ -77,7 +78,7 @@ export class ReliableReceiver {
       repair,
       learnsLate: (publisher, created) => view.learnsLate(publisher, created),
       inbound: (publisher) => this.#inbound.get(publisher),
-      repaired: (publisher) => this.#scheduleAck(publisher)
+      repaired: (publisher) => this.#resume(publisher)
     })
     components.arrivals.onRelieved = () => this.relieved()
   }
@@ -91,6 +92,7 @@ export class ReliableReceiver {
     const awaited = inbound.next
     if (!this.#ready(link.peer, inbound, numbered)) {
       if (number >= inbound.next) this.#owe(inbound, lastSequences([numbered]))
+      else if (batch.length === 0) inbound.probe = { ...numbered, numbers: NO_BYTES, batch: NO_BYTES }
       return
     }
     // A batch already obtained from a replica is counted but not delivered again.
@@ -99,6 +101,15 @@ export class ReliableReceiver {
     if (token !== 0) {
       link.send(FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers: reached }), false)
     }
+  }
+
+  /** Continues after a repair. A probe may have revealed more to fetch, and no further frame need follow it. */
+  #resume(publisher: string): void {
+    this.#scheduleAck(publisher)
+    const inbound = this.#inbound.get(publisher)
+    if (inbound?.probe === undefined) return
+    const isReachable = inbound.link?.closed === false
+    if (!isReachable || this.#ready(publisher, inbound, inbound.probe)) inbound.probe = undefined
   }
 
   /** Handles the notice of a publisher that stops with unsent batches. */

@@ -135,6 +135,28 @@ describe('repair of gaps for at-least-once subscriptions', () => {
     })
   }
 
+  it('gives subscriptions that were opened during a partition what was published since', async () => {
+    await using mesh = await createMesh({ nodes: 2, latency: [5, 20] })
+    const [shop, subscriber] = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
+    const first = subscriber!.subscribe('other', { delivery })
+    const follower = subscriber!.subscribe('orders.new', { from: 'now' })
+    await Promise.all([first.ready, follower.ready])
+    await first.close()
+    await shop!.publish('orders.old', 0)
+    mesh.partition([0], [1])
+    const later = [read(subscriber!.subscribe('orders.new', { from: 'now' }))]
+    await mesh.advance(APART)
+    for (const pattern of ['orders.*', 'orders.new']) later.push(read(subscriber!.subscribe(pattern, { delivery })))
+    await mesh.advance(100)
+    await shop!.publish('orders.new', 1)
+    mesh.heal()
+    await mesh.advance(60_000)
+    for (const one of [read(follower), ...later]) {
+      await mesh.advance(1)
+      assert.deepEqual(one, { data: [1], errors: [] })
+    }
+  })
+
   it('does not let an unread subscription block the others', async () => {
     const MANY = 50
     await using mesh = await createMesh({ nodes: 2, seed: 9 })
