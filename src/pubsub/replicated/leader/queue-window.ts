@@ -35,6 +35,7 @@ export class QueueWindow {
   #missed: number
   #read: number
   #committedRead: number
+  #commits = 0
   #committed: Promise<unknown> = Promise.resolve()
   /** Whether a publication has been finished, or a gap found or reported, since the last commit. */
   hasProgress = false
@@ -58,6 +59,11 @@ export class QueueWindow {
   set missed(messages: number) {
     this.hasProgress ||= messages !== this.#missed
     this.#missed = messages
+  }
+
+  /** Meanwhile another window would start from an outdated consumer. */
+  get isCommitting(): boolean {
+    return this.#commits > 0
   }
 
   get hasMore(): boolean {
@@ -120,6 +126,7 @@ export class QueueWindow {
     this.#newlyEarly = []
     this.#committedRead = this.#read
     this.hasProgress = false
-    return (this.#committed = this.#term.commit({ kind: 'progress', ...progress }))
+    this.#commits++
+    return (this.#committed = this.#term.commit({ kind: 'progress', ...progress }).finally(() => this.#commits--))
   }
 }

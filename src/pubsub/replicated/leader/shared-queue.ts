@@ -117,7 +117,8 @@ export class SharedQueue {
   get isAbandoned(): boolean {
     const { clock, limits } = this.#term
     const isOld = clock.monotonic() - this.#activeAt >= limits.queue.retention / 2
-    return this.#outboxes.size === 0 && (isOld || this.#backlog.room !== 'ample')
+    const isEvictable = this.#backlog.room !== 'ample' && !this.#window.isCommitting
+    return this.#outboxes.size === 0 && (isOld || isEvictable)
   }
 
   get queue(): string {
@@ -207,11 +208,12 @@ export class SharedQueue {
     if (done.length > 0 || hasSeenGap) await this.#window.commit()
   }
 
-  /** Without room, the member's publications may be assigned again. */
+  /** A list that grows without room is ignored, so the member's publications may be assigned again. */
   #setHeld(member: string, sequences: readonly number[]): void {
-    this.#backlog.add(-HELD_BYTES * (this.#held.get(member)?.size ?? 0))
+    const before = this.#held.get(member)?.size ?? 0
+    this.#backlog.add(-HELD_BYTES * before)
     this.#held.delete(member)
-    if (sequences.length > 0 && this.#backlog.room !== 'none') {
+    if (sequences.length > 0 && (sequences.length <= before || this.#backlog.room !== 'none')) {
       const held = new Set(sequences)
       this.#held.set(member, held)
       this.#backlog.add(HELD_BYTES * held.size)

@@ -23,7 +23,8 @@ const TICK_MS = 250
 /** Publications are evicted with other commands. An idle leader does it at most this often. */
 const EVICTION_MS = 1_000
 const MAX_READING = 16
-/** The memory for queue groups is a quarter of the log's size up to this, and at least four of the largest messages. */
+/** The memory for queue groups is a quarter of the log's size within these bounds, or four of the largest messages. */
+const MIN_QUEUE_BYTES = 4 * 2 ** 20
 const MAX_QUEUE_BYTES = 256 * 2 ** 20
 
 export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, Leadership> {
@@ -90,7 +91,7 @@ class Leadership implements Leader<Call> {
       if (this.#stopped) throw new MeshError('ERR_NOT_LEADER', 'This node no longer leads the replicated topics.')
     }
     const { retention, messageBytes } = components.limits
-    const queueBytes = Math.max(4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
+    const queueBytes = Math.max(MIN_QUEUE_BYTES, 4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
     const logClock = new LogClock(components.clock)
     proposer.logTime = () => logClock.now(state.table.log.time)
     const term: Term = (this.#term = {
