@@ -16,7 +16,7 @@ const log: readonly Mutant[] = [
     ...TOPICS,
     name: 'a publication with its own id is stored again',
     file: 'src/pubsub/replicated/leader/intake.ts',
-    find: 'stored.has(fingerprint) || ',
+    find: 'one.original !== undefined || ',
     replace: ''
   },
   {
