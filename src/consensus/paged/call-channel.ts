@@ -102,7 +102,11 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     const answer = { ...Promise.withResolvers<Reply>(), maxBytes: isOutside ? FRAME_BYTES : MAX_REPLY_BYTES }
     state.pending.set(number, answer)
     void this.#write(link, state, Kind.call, number, encodeCall(call, body))
-    const reply = await this.#awaitReply(state, answer.promise, timeout).finally(() => state.pending.delete(number))
+    // A peer outside the control plane has no large replies, and must not be able to prolong a call.
+    const replied = isOutside
+      ? withDeadline(answer.promise, clock, { timeout })
+      : this.#awaitReply(state, answer.promise, timeout)
+    const reply = await replied.finally(() => state.pending.delete(number))
     if ('value' in reply) return reply.value
     const { code, message } = reply.error
     if (code !== 'ERR_NOT_LEADER') throw meshErrorOf(code, message)
