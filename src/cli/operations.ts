@@ -6,6 +6,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import { withDeadline } from '../base/deadline.ts'
+import { DEFAULT_TIMEOUT_MS } from '../consensus/paged/leader-client.ts'
 import type { DeadLetter } from '../delivery/sender/dead-letters.ts'
 import type { RequestOptions, SendOptions, Target } from '../messaging/types.ts'
 import type { Node } from '../node/node.ts'
@@ -157,11 +158,20 @@ export function operationsOf(node: Node): Operations {
       await using subscription = (await sender(signal)).subscribe(pattern, options as SubscribeOptions)
       // Closing rejects if a replicated position cannot be saved. Disposal reports that.
       signal.addEventListener('abort', () => void subscription.close().catch(() => {}), { once: true })
-      await subscription.ready
+      const timeout = options['durable'] === 'replicated' ? DEFAULT_TIMEOUT_MS : undefined
+      await withDeadline(subscription.ready, systemClock, { timeout }, () => noLeader(node))
       yield { kind: 'ready' }
       yield* takeMessages(subscription, count ?? Number.POSITIVE_INFINITY)
     }
   }
+}
+
+/** A replicated subscription would wait for the control plane indefinitely, and a command has no log that says so. */
+function noLeader(node: Node): MeshError {
+  const { problem } = node.controlPlane()
+  const code = problem === undefined || problem.reason === 'no-quorum' ? 'ERR_NO_QUORUM' : 'ERR_NO_CONSENSUS'
+  const advice = problem?.message ?? 'Try again, or run "phoenix consensus" on the voters.'
+  return new MeshError(code, `No leader of "topics" answered within ${DEFAULT_TIMEOUT_MS} ms. ${advice}`)
 }
 
 /** Yields up to `count` messages and acknowledges each, including the last. */

@@ -18,6 +18,7 @@ import type { WayContext } from '../way.ts'
 import { GroupFeed } from './client/group-feed.ts'
 import { HeldPosition } from './client/held-position.ts'
 import { IdleWatch } from './client/idle-watch.ts'
+import { OwnPublications } from './client/own-publications.ts'
 import { QueueFeed } from './client/queue-feed.ts'
 import { ReplicatedPublisher } from './client/replicated-publisher.ts'
 import { TopicClient } from './client/topic-client.ts'
@@ -33,6 +34,8 @@ export class ReplicatedTopics {
   readonly #watch: IdleWatch
   readonly #feeds = new Map<OpenSubscription, GroupFeed | QueueFeed>()
   readonly #callers = new WeakMap<OpenSubscription, MemberCall>()
+  /** Set for a subscription with a replicated position, whose feed begins only once it holds that position. */
+  readonly #own = new WeakMap<OpenSubscription, OwnPublications>()
   /** The last calls of closed subscriptions. They never reject. */
   readonly #leaving = new Set<Promise<unknown>>()
 
@@ -97,7 +100,8 @@ export class ReplicatedTopics {
         cursors: new OrderedCursors(storage, owner, name),
         record: new CursorStore(storage, owner, name)
       }
-      const parts = { watch: this.#watch, submitter: this.publisher.submitter, cursorInterval: limits.log.cursor }
+      const own = this.#own.get(subscription) ?? new OwnPublications(this.publisher.submitter, subscription.signal)
+      const parts = { watch: this.#watch, own, cursorInterval: limits.log.cursor }
       feed = subscription.replicated = new GroupFeed({ ...shared, ...parts, admission, subscription, stored, emit })
     } else return undefined
     this.#feeds.set(subscription, feed)
@@ -113,6 +117,7 @@ export class ReplicatedTopics {
 
   /** `waiting` is called if another subscription holds the position. */
   positionOf(subscription: ReliableSubscription, options: SubscribeOptions, waiting: () => void): HeldPosition {
+    this.#own.set(subscription, new OwnPublications(this.publisher.submitter, subscription.signal))
     return new HeldPosition({
       clock: this.#c.clock,
       client: this.#client,

@@ -86,6 +86,22 @@ describe("subscriptions with durable: 'replicated'", () => {
     })
   }
 
+  it('get what their own node publishes before they are ready', async () => {
+    await using kit = await topicsMesh()
+    await kit.publish([0])
+    await kit.mesh.advance(100)
+    // The publication is committed before the subscription can ask where the log ends.
+    kit.mesh.partition([0, 1, 2], [3])
+    const reader = read(kit.shop.subscribe('orders.>', NAMED))
+    const published = kit.publish([1])
+    await kit.mesh.advance(100)
+    kit.mesh.heal()
+    await Promise.all([published, reader.subscription.ready])
+    await kit.publish([2])
+    await kit.until(() => reader.got.includes(2))
+    assert.deepEqual(reader.got, [1, 2])
+  })
+
   it('wait for a leader, and start with what was published since they were created', async () => {
     await using kit = await topicsMesh()
     const agent = await kit.mesh.nodes[4]!.agent('late')

@@ -17,14 +17,14 @@ import type { OrderedCursors } from '../cursors.ts'
 import { READY_TIMEOUT_MS, waitReady } from '../wait-ready.ts'
 import type { IdleReader, IdleWatch } from './idle-watch.ts'
 import { type Locate, locateEnd, locateFrom } from './log-start.ts'
-import type { Submitter } from './submitter.ts'
+import type { OwnPublications } from './own-publications.ts'
 import type { TopicClient } from './topic-client.ts'
 
 export interface GroupFeedComponents {
   readonly clock: Clock
   readonly client: TopicClient
   readonly watch: IdleWatch
-  readonly submitter: Pick<Submitter, 'listeners'>
+  readonly own: OwnPublications
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
   readonly subscription: ReliableSubscription
   readonly from: LogStart
@@ -64,12 +64,8 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   }
 
   async #start(): Promise<void> {
-    const { clock, client, subscription, stored, submitter } = this.#c
+    const { clock, client, subscription, stored, own } = this.#c
     const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
-    // An application that does not await `ready` still gets what its own node publishes.
-    let own = Number.POSITIVE_INFINITY
-    const listener = (first: number): number => (own = Math.min(own, first - 1))
-    submitter.listeners.add(listener)
     try {
       const known = stored && (await stored.cursors.load(REPLICATED_LOG))
       if (known !== undefined) return this.#begin({ after: known.position, run: known.mark?.index ?? 0 })
@@ -81,9 +77,9 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
       const isOwed = since < subscription.created || clock.now() - since >= READY_TIMEOUT_MS
       const age = (): number | undefined => (this.#isLate || isOwed ? clock.now() - since : undefined)
       const { after, run } = await locateEnd(locate, age)
-      this.#begin({ after: Math.min(after, own), run })
+      this.#begin({ after: Math.min(after, own.after), run })
     } finally {
-      submitter.listeners.delete(listener)
+      own.stop()
     }
   }
 
