@@ -92,8 +92,8 @@ describe('attack: a peer that sends garbage', () => {
     const names = new Set(ours.map((id) => id.split('/')[2]))
     assert.deepEqual([...names].sort(), [
       ...['causality', 'consensus', 'discovery', 'gossip', 'hyparview', 'keys', 'monitoring', 'overlay', 'plumtree'],
-      ...['point-to-point', 'publish-subscribe', 'raft', 'rate-limits', 'replicated-jobs', 'request-response'],
-      'sealed'
+      ...['point-to-point', 'publish-subscribe', 'raft', 'rate-limits', 'replicated-jobs', 'replicated-topics'],
+      ...['request-response', 'sealed', 'subscriber-listings']
     ])
   })
 
