@@ -14,11 +14,11 @@ import zlib from 'node:zlib'
  * the witness: all records up to it had been synced. A hole at or below a witness is damage to acknowledged data. A
  * hole above every witness may be a write torn by a crash.
  */
-export const BASE_FORMAT = 1
+const BASE_FORMAT = 1
 /** The same layout. It marks a publication log whose records share heads, so that earlier releases refuse it. */
 export const SHARED_HEADS_FORMAT = 2
 /** The newest format that this version reads. */
-export const FORMAT = SHARED_HEADS_FORMAT
+export const FORMAT = 2
 export const HEADER_BYTES = 24
 
 const RECORD_MAGIC = 0xb7e3_9c5a
