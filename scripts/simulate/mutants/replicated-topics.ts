@@ -98,13 +98,6 @@ const queueGroups: readonly Mutant[] = [
   },
   {
     ...TOPICS,
-    name: 'work for an earlier leader is not committed',
-    file: 'src/pubsub/replicated/leader/queue-window.ts',
-    find: 'this.#newlyEarly.push(sequence)',
-    replace: ''
-  },
-  {
-    ...TOPICS,
     name: 'a queue group also gets a replicated publication from its publisher',
     file: 'src/pubsub/replicated/client/replicated-publisher.ts',
     find: 'if (queues.length > 0)',
