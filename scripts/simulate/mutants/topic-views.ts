@@ -59,8 +59,8 @@ export const topicViews: readonly Mutant[] = [
     name: 'a graceful stop is reported as a gap',
     guarantee,
     scenario,
-    file: 'src/pubsub/log/followed-log.ts',
-    find: 'nearest === undefined ? this.reader.head :',
-    replace: 'nearest === undefined ? this.reader.head + 1 :'
+    file: 'src/pubsub/log/log-feed.ts',
+    find: "reader.stake = 'complete'",
+    replace: "this.#c.subscription.gap(peer, 'publisher-gone')"
   }
 ]
