@@ -16,7 +16,9 @@ describe('the recovery of queue groups on replicated publications', () => {
     const former = await kit.leader()
     kit.mesh.crash(former)
     gate.resolve()
-    await kit.mesh.nodes[4]!.stop()
+    // It closes before the election, so the new leader gets only its last report.
+    await kit.mesh.advance(1)
+    await first.subscription.close()
     await kit.mesh.restart(former)
     await kit.mesh.advance(1_000)
     kit.mesh.crash(await kit.leader())

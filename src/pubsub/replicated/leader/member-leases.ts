@@ -40,6 +40,6 @@ export class MemberLeases {
 }
 
 /** The inverse of `memberKey`. */
-export function peerOf(member: string): string {
+function peerOf(member: string): string {
   return member.slice(0, member.indexOf(' '))
 }
