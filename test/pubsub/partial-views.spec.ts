@@ -54,6 +54,22 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     })
   }
 
+  it('return to a publisher that never noticed that it was declared dead', async () => {
+    await using mesh = await crowdedMesh()
+    const [publisher, subscriber] = strangers(mesh)
+    const shop = await mesh.nodes[publisher]!.agent('shop')
+    const [seen] = await subscribe(mesh, subscriber, '>', [{ from: 'now' }])
+    await shop.publish('orders', 0)
+    await mesh.advance(2_000)
+    for (const other of numbers(NODES)) if (other !== publisher) mesh.block(publisher, other)
+    for (let waited = 0; knows(mesh, subscriber, publisher) && waited < 30_000; waited += 50) await mesh.advance(50)
+    assert.equal(knows(mesh, subscriber, publisher), false)
+    mesh.heal()
+    await shop.publish('orders', 1)
+    await mesh.advance(30_000)
+    assert.deepEqual(seen, { data: [0, 1], gaps: [] })
+  })
+
   it('count for waitFor and for at-least-once publishing, and share a queue', async () => {
     await using mesh = await crowdedMesh()
     const kinds = [{ delivery }, { queue: 'pool', delivery }] as const

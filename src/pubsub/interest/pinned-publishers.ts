@@ -36,11 +36,16 @@ const MEETING_TIMEOUT_MS = 10_000
 /** No view holds more. */
 const MAX_PUBLISHERS = MAX_DIGEST_ITEMS
 
-/** A publisher stays pinned until it leaves the view or this node lists no pattern. */
+/** How long a publisher that was declared dead stays pinned. It may not have noticed, and then does not ask again. */
+const DEAD_PIN_MS = 600_000
+
+/** A publisher stays pinned until it has left or has long been dead, or until this node lists no pattern. */
 export class PinnedPublishers {
   readonly #c: PinnedPublishersComponents
   readonly #publishers = new Set<string>()
   readonly #meetings = new Map<string, Meeting>()
+  /** When each pinned publisher was declared dead, in monotonic ms, oldest first. */
+  readonly #dead = new Map<string, number>()
   readonly #stopped = new AbortController()
   #timer: Timer | undefined
 
@@ -116,6 +121,22 @@ export class PinnedPublishers {
   /** Unpins a publisher, unless it has just asked to be pinned. */
   remove(peer: string): void {
     if (!this.#meetings.has(peer) && this.#publishers.delete(peer)) this.#c.changed(peer)
+  }
+
+  declaredDead(peer: string): void {
+    this.#dead.delete(peer)
+    if (this.#publishers.has(peer)) this.#dead.set(peer, this.#c.clock.monotonic())
+  }
+
+  /** Unpins the dead publishers that have not returned. */
+  review(): void {
+    const { membership, clock } = this.#c
+    for (const [peer, since] of this.#dead) {
+      if (clock.monotonic() - since < DEAD_PIN_MS && this.#dead.size <= MAX_PUBLISHERS) return
+      this.#dead.delete(peer)
+      const state = membership.member(peer)?.state
+      if (state !== 'alive' && state !== 'suspect') this.remove(peer)
+    }
   }
 
   clear(): void {

@@ -102,8 +102,9 @@ export class Rendezvous implements LinkHandler {
       if (event.kind !== 'member-down') return
       const { peer } = event.member.record
       this.#subscribers.lost(peer)
+      if (event.reason === 'dead') this.#publishers.declaredDead(peer)
       // Unpinning changes the view, which must not happen while the view reports another change.
-      if (event.reason !== 'replaced') clock.endOfTurn(() => this.#publishers.remove(peer))
+      else if (event.reason !== 'replaced') clock.endOfTurn(() => this.#publishers.remove(peer))
     })
     for (const { pattern } of this.#patterns.values()) {
       this.#listen(pattern, 'need')
@@ -118,6 +119,7 @@ export class Rendezvous implements LinkHandler {
     this.#exchange.compare()
     this.#own.review()
     this.#subscribers.review()
+    this.#publishers.review()
     if (this.#own.isEmpty) this.#publishers.clear()
   }
 
