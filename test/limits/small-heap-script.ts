@@ -3,6 +3,7 @@
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
+import type { MeshError } from '../../protocols/errors.ts'
 import { LoadShedder } from '../../src/agent/host/load-shedder.ts'
 import { defineAgent, defineTopic, type Node, type NodeEvent } from '../../src/index.ts'
 
@@ -26,7 +27,14 @@ let waiting = 0
 const sizeOf = (data: unknown): unknown => (Array.isArray(data) ? data.length : typeof data)
 
 async function record<T>(items: AsyncIterable<T>, into: unknown[], select: (item: T) => unknown): Promise<void> {
-  for await (const item of items) into.push(select(item))
+  try {
+    for await (const item of items) into.push(select(item))
+  } catch (error) {
+    const { code, details } = error as MeshError
+    if (code !== 'ERR_GAP') throw error
+    into.push(details?.['reason'])
+    await record(items, into, select)
+  }
 }
 
 export async function serve(node: Node): Promise<string> {

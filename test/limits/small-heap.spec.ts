@@ -239,7 +239,7 @@ describe('a node with a heap of 512 MiB', function () {
       await sender.publish(topic, objects(2_000_000), { delivery })
       await untilEvent('dropped', new RegExp(`${topic}.*limits.decodedBytes`))
       await sender.publish(topic, 1, { delivery })
-      await assertReceived(['number'])
+      await assertReceived(topic === 'reliable' ? ['too-large', 'number'] : ['number'])
     }
     const hasLetter = async () => (await Array.fromAsync(peer.deadLetters.list({ agent: 'workers' }))).length > 0
     await until('the dead letter', hasLetter)
