@@ -144,6 +144,9 @@ function isNumber(token: number): boolean {
   return token < 0x80 || token >= 0xe0 || (token >= 0xcb && token <= 0xd2 && token !== 0xcf)
 }
 
+/** Doubles read by one call. Short runs make V8 optimise that function early, as in the writer. */
+const RUN = 64
+
 /** Reads the leading numbers of a list, such as an embedding, without boxing them. */
 function readNumbers(count: number): number[] {
   const view = new DataView(source.buffer, source.byteOffset, end)
@@ -154,7 +157,7 @@ function readNumbers(count: number): number[] {
   while (i < count && at <= last) {
     const token = source[at]!
     if (token === 0xcb) {
-      const next = readDoubles(view, at, numbers, i, Math.min(count, i + Math.floor((end - at) / 9)))
+      const next = readDoubles(view, at, numbers, i, Math.min(count, i + RUN, i + Math.floor((end - at) / 9)))
       at += 9 * (next - i)
       i = next
     } else if (isNumber(token)) numbers[i++] = read(0) as number

@@ -190,8 +190,11 @@ function writeItems(items: readonly unknown[], level: number): boolean {
   return true
 }
 
-/** Numbers written between two checks for room. */
-const RUN = 2_048
+/**
+ * Numbers written by one call. V8 optimises a function after thousands of calls, however long its loop runs, so longer
+ * runs would stay several times slower for the first thousands of messages.
+ */
+const RUN = 64
 
 /** Writes the leading numbers of a list, such as an embedding, without boxing them. Returns how many it wrote. */
 function writeNumbers(items: readonly unknown[]): number {
