@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { createMesh } from '../../../src/testing/index.ts'
 import { NAMED, range, read, SHARED, topicsMesh } from './kit.ts'
 
 describe("subscriptions with durable: 'replicated'", () => {
@@ -100,6 +101,18 @@ describe("subscriptions with durable: 'replicated'", () => {
     await kit.publish([2])
     await kit.until(() => reader.got.includes(2))
     assert.deepEqual(reader.got, [1, 2])
+  })
+
+  it('fail with the reason if there is no control plane for a minute', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const agent = await mesh.nodes[0]!.agent('reader')
+    const readers = [NAMED, SHARED].map((options) => read(agent.subscribe('orders.>', options)))
+    const codes = () => readers.flatMap(({ errors }) => errors.map(({ code }) => code))
+    await mesh.advance(59_000)
+    assert.deepEqual(codes(), [])
+    await mesh.advance(2_000)
+    assert.deepEqual(codes(), ['ERR_NO_CONSENSUS', 'ERR_NO_CONSENSUS'])
+    for (const { subscription } of readers) await assert.rejects(subscription.ready, { code: 'ERR_NO_CONSENSUS' })
   })
 
   it('wait for a leader, and start with what was published since they were created', async () => {

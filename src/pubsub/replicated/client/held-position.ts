@@ -35,7 +35,7 @@ export class HeldPosition implements CursorStorage {
     this.#c = components
   }
 
-  /** Resolves once this subscription holds the position. It waits for the group, and rejects if the leader refuses. */
+  /** Resolves once this subscription holds the position. Rejects if the leader refuses, or does not answer in time. */
   async acquire(): Promise<void> {
     const { client, caller, signal, waiting } = this.#c
     let reply = await client.firstCall<HoldReply>({ op: 'hold', ...caller }, signal).finally(() => {

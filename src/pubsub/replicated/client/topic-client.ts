@@ -28,6 +28,9 @@ export interface CallOptions {
 /** How long a closing subscription waits for the leader. It covers an election. */
 export const LAST_CALLS_MS = 3_000
 
+/** How long a new subscription waits for the group. It covers voters that start in the same deployment. */
+const FIRST_CALL_MS = 60_000
+
 /** An announcement ends the wait for a group at once. Only a group outside the membership view needs these searches. */
 const FIRST_SEARCH_MS = 500
 const MAX_SEARCH_MS = 15_000
@@ -80,11 +83,11 @@ export class TopicClient {
     return undefined
   }
 
-  /** The first call of a subscription that needs the group. It has no timeout, and also reports that there is no group. */
+  /** The first call of a subscription that needs the group. It reports a missing group long before it fails. */
   async firstCall<Reply>(call: Call, signal: AbortSignal): Promise<Reply> {
     const timer = this.#components.clock.after(DEFAULT_TIMEOUT_MS, () => this.#reportUnavailable())
     try {
-      return await this.call<Reply>(call, { signal })
+      return await this.call<Reply>(call, { timeout: FIRST_CALL_MS, signal })
     } finally {
       timer.cancel()
     }
