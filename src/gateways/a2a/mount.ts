@@ -70,7 +70,7 @@ export class A2aMount implements HttpMount {
   async handle(request: Request, caller: HttpCaller): Promise<Response> {
     const { rest, clock } = this.#started!
     const { method, headers, signal } = request
-    const { origin, pathname, searchParams } = new URL(request.url)
+    const { pathname, searchParams } = new URL(request.url)
     const [, , segment = '', ...segments] = pathname.split('/')
     const path = segments.join('/')
     const agent = decodeName(segment)
@@ -99,7 +99,7 @@ export class A2aMount implements HttpMount {
     if (path === AGENT_CARD_PATH && method === 'GET') {
       const found = (await session.proxy.discover({ name: agent })).find(({ name }) => name === agent)
       if (found === undefined) throw missing()
-      const card = cardOf(found, `${origin}/a2a/${segment}`, this.#security)
+      const card = cardOf(found, `${caller.baseUrl}/a2a/${segment}`, this.#security)
       // For 1.0, the SDK's router would send its internal form of the card.
       if (version !== LEGACY_VERSION)
         return Response.json(AgentCard.toJSON(card), { headers: { 'cache-control': 'no-cache' } })

@@ -1,8 +1,9 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { isLoopback } from '../listener-config.ts'
 import type { HttpExchange } from './exchange.ts'
+import type { PublicUrl } from './public-url.ts'
 
-const GATEWAY_ADVICE = 'Use 127.0.0.1 or localhost. Behind a proxy, set transports.http2.cleartext and tokens.'
+type GuardedRequest = Pick<HttpExchange, 'authority' | 'headers'>
 
 /**
  * Protection against cross-site request forgery and DNS rebinding. A web page can reach a loopback port, and the
@@ -11,41 +12,45 @@ const GATEWAY_ADVICE = 'Use 127.0.0.1 or localhost. Behind a proxy, set transpor
 export class BrowserGuard {
   readonly #loopbackOnly: boolean
   readonly #hostAdvice: string
+  readonly #proxy: Pick<PublicUrl, 'isPublicHost'> | undefined
   #lastAllowedHost = 'localhost'
 
   /** Without `loopbackOnly` any Host is accepted. A server certificate or a token then defeats DNS rebinding. */
-  constructor(loopbackOnly: boolean, hostAdvice = GATEWAY_ADVICE) {
+  constructor(loopbackOnly: boolean, hostAdvice: string, proxy?: Pick<PublicUrl, 'isPublicHost'>) {
     this.#hostAdvice = hostAdvice
     this.#loopbackOnly = loopbackOnly
+    this.#proxy = proxy
   }
 
   /** Returns the reason to refuse a request, if there is one. */
-  check({ authority = '', headers }: Pick<HttpExchange, 'authority' | 'headers'>): MeshError | undefined {
+  check(request: GuardedRequest): MeshError | undefined {
+    const { authority = '', headers } = request
     if (this.#loopbackOnly && authority !== this.#lastAllowedHost) {
-      if (
-        !isLoopback(
-          authority
-            .toLowerCase()
-            .replace(/:\d+$/, '')
-            .replace(/^\[(.*)\]$/, '$1')
-        )
-      ) {
-        return new MeshError(
-          'ERR_FORBIDDEN',
-          `The Host ${JSON.stringify(authority)} is not allowed. ${this.#hostAdvice}`
-        )
+      if (isLoopback(hostnameOf(authority))) this.#lastAllowedHost = authority
+      else if (!this.#proxy?.isPublicHost(authority, request)) {
+        const message = `The Host ${JSON.stringify(authority)} is not allowed. ${this.#hostAdvice}`
+        return new MeshError('ERR_FORBIDDEN', message)
       }
-      this.#lastAllowedHost = authority
     }
-    const { origin, 'sec-fetch-site': site } = headers
+    const site = headers['sec-fetch-site']
     if (site === 'same-origin') return undefined
-    if ((site === undefined || site === 'none') && !isOtherPage(origin, authority)) return undefined
+    if ((site === undefined || site === 'none') && !this.#isOtherPage(request)) return undefined
     return new MeshError('ERR_FORBIDDEN', 'Requests from web pages of another origin are not allowed')
+  }
+
+  /** A browser sends a URL or `null`. A CloudEvents webhook sender may put its bare host name in the same header. */
+  #isOtherPage(request: GuardedRequest): boolean {
+    const { origin } = request.headers
+    if (origin === undefined) return false
+    if (!origin.includes(':')) return origin === 'null'
+    const host = URL.parse(origin)?.host
+    return host === undefined || (host !== request.authority && !this.#proxy?.isPublicHost(host, request))
   }
 }
 
-/** A browser sends a URL or `null`. A CloudEvents webhook sender may put its bare host name in the same header. */
-function isOtherPage(origin: string | undefined, authority: string): boolean {
-  if (origin === undefined) return false
-  return origin.includes(':') ? URL.parse(origin)?.host !== authority : origin === 'null'
+function hostnameOf(authority: string): string {
+  return authority
+    .toLowerCase()
+    .replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$/, '$1')
 }

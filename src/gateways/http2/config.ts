@@ -11,6 +11,11 @@ export interface Http2Options {
   listen?: string | undefined
   /** Serves plain HTTP under any address and host name, behind a proxy that terminates TLS. Requires `tokens`. */
   cleartext?: boolean | undefined
+  /**
+   * The URL at which clients reach the listener through a proxy, such as `https://api.example.com/mesh`. The proxy
+   * removes the path. Default: the request's `Host`, or its `X-Forwarded-*` headers on loopback with credentials.
+   */
+  publicUrl?: string | undefined
   /** The server's certificate, key and trusted authorities, as PEM strings or file paths. */
   cert?: string | undefined
   key?: string | undefined
@@ -55,6 +60,7 @@ export interface Http2PeerOptions {
 
 const PEM = 'must be a PEM string or the path of a PEM file'
 const PEER = 'must be named by its address, such as https://dc2.example:8443'
+const PUBLIC_URL = 'must be an http or https URL without a query or credentials, such as https://api.example.com/mesh'
 
 const pem = v.optional(v.pipe(v.string(PEM), v.minLength(1, PEM)))
 const label = v.optional(v.pipe(v.string('must be a string'), v.minLength(1, 'must not be empty')))
@@ -83,6 +89,7 @@ export const http2 = v.pipe(
   v.strictObject(
     {
       listen: v.optional(hostAndPort('127.0.0.1:8443')),
+      publicUrl: v.optional(v.pipe(v.string(PUBLIC_URL), v.check(isBaseUrl, PUBLIC_URL))),
       cert: pem,
       key: pem,
       ca: pem,
@@ -155,6 +162,16 @@ export const http2 = v.pipe(
 
 /** The validated options, with defaults. */
 export type Http2Config = v.InferOutput<typeof http2>
+
+/** Whether the listener authenticates its callers. */
+export function hasCredentials({ mutual, tokens }: Http2Config): boolean {
+  return mutual || Object.keys(tokens).length > 0
+}
+
+function isBaseUrl(text: string): boolean {
+  const url = URL.parse(text)
+  return url !== null && /^https?:$/.test(url.protocol) && url.href === url.origin + url.pathname
+}
 
 /** Requires the canonical form, because the origin identifies the peer in targets and receipts. */
 function isOrigin(text: string): boolean {

@@ -7,9 +7,10 @@ import type { Credentials } from '../../system/tls/credentials.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
 import { RefusalReporter } from '../refusal-reporter.ts'
 import { Http2Peer } from './client/peer.ts'
-import type { Http2Config } from './config.ts'
+import { type Http2Config, hasCredentials } from './config.ts'
 import { HttpHandler } from './http-handler.ts'
 import type { HttpMount } from './mount.ts'
+import { PublicUrl } from './public-url.ts'
 import { RemoteHostMonitor } from './remote-host-monitor.ts'
 import { HttpServer } from './server.ts'
 
@@ -105,8 +106,7 @@ export class Http2Gateway implements Gateway {
     certificates: TlsCertificates
   ): Promise<void> {
     const { config, messageBytes, handshakeTimeout, mounts = [] } = this.#options
-    const { mutual, tokens } = config
-    const open = !mutual && Object.keys(tokens).length === 0
+    const open = !hasCredentials(config)
     const refusals = new RefusalReporter(nodeComponents, 'http2')
     const plain = config.cert === undefined
     const loopbackOnly = plain && !config.cleartext
@@ -114,6 +114,7 @@ export class Http2Gateway implements Gateway {
     const handler = new HttpHandler(nodeComponents, refusals, {
       maxBytes: messageBytes,
       loopbackOnly,
+      publicUrl: new PublicUrl(config),
       mounts,
       authenticated: !open,
       workers

@@ -23,6 +23,7 @@ import { type HttpCaller, type HttpMount, isMountedAt, serveMount } from './moun
 import { openApiDocument } from './openapi.ts'
 import { targetOf } from './options.ts'
 import { ProxyAgents } from './proxy-agents.ts'
+import type { PublicUrl } from './public-url.ts'
 import { refuse, usageProblem } from './refuse.ts'
 import { JobRoutes } from './replicated/job-routes.ts'
 import { SseSubscription } from './sse-subscription.ts'
@@ -51,6 +52,7 @@ const METHODS: Record<Route['kind'], readonly string[]> = {
 }
 const JSON_BODY = { 'content-type': Media.json }
 const PLAIN = { 'accept-encoding': 'identity' }
+const HOST_ADVICE = 'Use 127.0.0.1 or localhost. Behind a proxy, set transports.http2.publicUrl and tokens.'
 /** Limits of the cache of parsed paths. */
 const MAX_CACHED_PATHS = 4_096
 const MAX_CACHED_PATH_LENGTH = 256
@@ -60,6 +62,7 @@ export interface HttpHandlerOptions {
   maxBytes: number
   /** Requires a loopback name in the Host header. */
   loopbackOnly: boolean
+  publicUrl: PublicUrl
   mounts: readonly HttpMount[]
   /** Whether callers need credentials. */
   authenticated: boolean
@@ -95,19 +98,21 @@ export class HttpHandler {
   readonly #jobs: JobRoutes
   readonly #authenticated: boolean
   readonly #guard: BrowserGuard
+  readonly #publicUrl: PublicUrl
   readonly #mounts: readonly HttpMount[]
 
   constructor(
     components: GatewayComponents,
     refusals: RefusalReporter,
-    { maxBytes, loopbackOnly, mounts, authenticated, workers }: HttpHandlerOptions
+    { maxBytes, loopbackOnly, publicUrl, mounts, authenticated, workers }: HttpHandlerOptions
   ) {
-    this.#guard = new BrowserGuard(loopbackOnly)
+    this.#guard = new BrowserGuard(loopbackOnly, HOST_ADVICE, publicUrl)
+    this.#publicUrl = publicUrl
     this.#mounts = mounts
     this.#authenticated = authenticated
     this.#reader = new CallReader(components.clock)
     this.#workers = new WorkerRoutes(components, this.#calls, workers)
-    this.#jobs = new JobRoutes(components, maxBytes)
+    this.#jobs = new JobRoutes(components, maxBytes, publicUrl)
     this.#components = components
     this.#refusals = refusals
     this.#proxies = new ProxyAgents(components)
@@ -179,7 +184,7 @@ export class HttpHandler {
       case 'agents':
         return void this.#listing.answer(exchange)
       case 'submit':
-        return this.#each(exchange, route, (call) => this.#submit(caller, route.agent, call), locationOf)
+        return this.#each(exchange, route, (call) => this.#submit(exchange, caller, route.agent, call), locationOf)
       default:
         if (exchange.method !== 'GET') this.#count(exchange)
         return this.#jobs.answer(exchange, caller, route)
@@ -199,11 +204,13 @@ export class HttpHandler {
 
   async #describe(exchange: HttpExchange, caller: string): Promise<void> {
     const agents = await this.#proxies.as(caller, '/openapi.json').discover()
-    exchange.answer(200, JSON_BODY, JSON.stringify(openApiDocument(this.#authenticated, agents)))
+    const document = openApiDocument(this.#authenticated, agents, this.#publicUrl.baseOf(exchange))
+    exchange.answer(200, { ...JSON_BODY, 'cache-control': 'no-store' }, JSON.stringify(document))
   }
 
-  #callerOf(name: string, { limit }: HttpExchange): HttpCaller {
-    return { name, limit, agent: (source) => this.#proxies.as(name, source) }
+  #callerOf(name: string, exchange: HttpExchange): HttpCaller {
+    const baseUrl = this.#publicUrl.baseOf(exchange)
+    return { name, baseUrl, limit: exchange.limit, agent: (source) => this.#proxies.as(name, source) }
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
@@ -276,10 +283,10 @@ export class HttpHandler {
     return result === undefined || result.duplicate ? { id, topic, status: 'duplicate' } : result
   }
 
-  async #submit(caller: string, agent: string, call: HttpCall): Promise<Submission> {
+  async #submit(exchange: HttpExchange, caller: string, agent: string, call: HttpCall): Promise<Submission> {
     const options = { ...call.options, durable: 'replicated' } as const
     const { id, status } = await this.#proxies.as(caller, call.source).send(targetOf(agent, call), call.data, options)
-    return { agent, id, status, location: jobPath(agent, id) }
+    return { agent, id, status, location: this.#publicUrl.prefixOf(exchange) + jobPath(agent, id) }
   }
 
   /** Responds 202 with a receipt per event, or 207 with each event's outcome if part of a batch failed. */

@@ -10,6 +10,11 @@ import type { HttpExchange } from './exchange.ts'
 export interface HttpCaller {
   /** The name of the token or certificate, or `anonymous` on a loopback listener without credentials. */
   readonly name: string
+  /**
+   * The URL at which this client reaches the listener, without a trailing slash. It includes a proxy's path prefix,
+   * which `request.url` does not. It may come from the request's headers, so do not store it or show it to others.
+   */
+  readonly baseUrl: string
   /** The limit for decoding the body of this request. */
   readonly limit: DecodeLimit
   /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
@@ -53,7 +58,7 @@ export async function serveMount(
   const gone = new AbortController()
   exchange.onGone = () => gone.abort()
   const body = exchange.method === 'GET' || exchange.method === 'HEAD' ? null : await exchange.body(maxBytes)
-  const request = toRequest(exchange, body)
+  const request = toRequest(exchange, caller.baseUrl, body)
   // A Request follows a given signal only until it is garbage collected, and a handler may keep just the signal.
   Object.defineProperty(request, 'signal', { value: gone.signal })
   const response = await mount.handle(request, caller)
@@ -85,13 +90,16 @@ async function reasonOf(response: Response): Promise<string> {
   return body.error?.message ?? 'The request is too large'
 }
 
-function toRequest({ method, path, authority, headers, session }: HttpExchange, body: Uint8Array | null): Request {
-  const scheme = 'encrypted' in session.socket || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http'
+function toRequest(
+  { method, path, authority, headers }: HttpExchange,
+  baseUrl: string,
+  body: Uint8Array | null
+): Request {
   const fields = Object.entries({ ...headers, host: authority })
     .filter(([name]) => !name.startsWith(':'))
     .map(([name, value]): [string, string] => [name, String(value)])
   try {
-    const { origin } = new URL(`${scheme}://${authority ?? ''}`)
+    const { origin } = new URL(baseUrl)
     return new Request(origin + path, { method, headers: fields, body: body as Uint8Array<ArrayBuffer> | null })
   } catch (cause) {
     throw new MeshError('ERR_MALFORMED', `The request is invalid: ${(cause as Error).message}`, { cause })

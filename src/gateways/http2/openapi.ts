@@ -56,7 +56,7 @@ const SCHEMAS = {
 const PREFER = header('prefer', 'wait=<seconds> bounds the wait. respond-async answers once a message is stored')
 
 /** Each operation of `agents` gets the path `/agents/{agent}/{route}/{type}`. */
-export function openApiDocument(authenticated: boolean, agents: readonly AgentDescription[]): object {
+export function openApiDocument(authenticated: boolean, agents: readonly AgentDescription[], baseUrl = '/'): object {
   const paths: Record<string, object> = { ...callerPaths(), ...workerPaths(), ...replicatedPaths() }
   const schemas: Record<string, object> = { ...SCHEMAS, ...REPLICATED_SCHEMAS }
   const operations = agents.flatMap(({ name, operations }) => operations.map((each) => ({ ...each, agent: name })))
@@ -79,6 +79,7 @@ export function openApiDocument(authenticated: boolean, agents: readonly AgentDe
   return {
     openapi: '3.1.0',
     info: { title: 'phoenix-mesh HTTP gateway', version: '1.2' },
+    servers: [{ url: baseUrl }],
     security: authenticated ? [{ token: [] }, { certificate: [] }] : [],
     paths,
     components: {

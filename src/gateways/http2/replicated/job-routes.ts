@@ -20,6 +20,7 @@ import type { JobRecord, JobState, Jobs, ScheduleOptions } from '../../../jobs/t
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { pollTimeOf } from '../options.ts'
+import type { PublicUrl } from '../public-url.ts'
 import { refuse } from '../refuse.ts'
 import { streamJobEvents } from './job-events.ts'
 
@@ -32,6 +33,8 @@ interface JobCall {
   readonly clock: Clock
   /** Acts for the authenticated caller. */
   readonly jobs: Jobs
+  /** The path under which a proxy serves the listener, or an empty string. */
+  readonly prefix: string
   /** Aborted when the client disconnects or the gateway stops. */
   readonly signal: AbortSignal
 }
@@ -44,9 +47,11 @@ const JSON_BODY = { 'content-type': Media.json, ...UNCACHED }
 export class JobRoutes {
   readonly #components: GatewayComponents
   readonly #maxBytes: number
+  readonly #publicUrl: PublicUrl
   readonly #inFlight = new Set<AbortController>()
 
-  constructor(components: GatewayComponents, maxBytes: number) {
+  constructor(components: GatewayComponents, maxBytes: number, publicUrl: PublicUrl) {
+    this.#publicUrl = publicUrl
     this.#components = components
     this.#maxBytes = maxBytes
   }
@@ -58,7 +63,8 @@ export class JobRoutes {
     try {
       const body = await exchange.body(this.#maxBytes)
       const { clock, jobs } = this.#components
-      await dispatch({ exchange, clock, jobs: jobs(caller), signal: abort.signal }, route, body)
+      const prefix = this.#publicUrl.prefixOf(exchange)
+      await dispatch({ exchange, clock, prefix, jobs: jobs(caller), signal: abort.signal }, route, body)
     } catch (error) {
       // If the signal is aborted and the client is still there, the gateway is stopping.
       throw abort.signal.aborted ? stoppedError() : error
@@ -106,14 +112,14 @@ async function events({ exchange, jobs, signal, clock }: JobCall, name: JobName)
   await streamJobEvents(exchange, updates, clock)
 }
 
-async function list({ exchange, jobs, signal }: JobCall): Promise<void> {
+async function list({ exchange, jobs, prefix, signal }: JobCall): Promise<void> {
   const query = parseQuery(exchange.path, PARAMETERS.list)
   const { agent, state, after, limit = DEFAULT_PAGE_SIZE } = query
   const page: JobRecord[] = []
   let next: string | undefined
   for await (const job of jobs.list({ agent, state: state as JobState | undefined, after, signal })) {
     if (page.length === limit) {
-      next = pathOfPage({ ...query, after: page.at(-1)!.cursor! })
+      next = prefix + pathOfPage({ ...query, after: page.at(-1)!.cursor! })
       break
     }
     page.push(job)
@@ -128,13 +134,14 @@ function pathOfPage(query: Record<string, string | number>): string {
 
 /** Answers 200 with the result, 409 if there will be none, or 202 with the record if the wait ends first. */
 async function result(call: JobCall, name: JobName): Promise<void> {
-  const { exchange } = call
+  const { exchange, prefix } = call
   const job = await waitForEnd(call, name)
   if (job.state === 'succeeded') {
     const { headers, body } = toPlain(job.result)
     exchange.answer(200, { ...headers, ...UNCACHED }, body)
   } else if (isFinished(job.state)) refuse(exchange, problemOfJob(job), UNCACHED)
-  else exchange.answer(202, { ...JSON_BODY, location: `${jobPath(job.agent, job.id)}/result` }, toPlainText(job))
+  else
+    exchange.answer(202, { ...JSON_BODY, location: `${prefix}${jobPath(job.agent, job.id)}/result` }, toPlainText(job))
 }
 
 /** Returns the latest record once the job has finished, the client's wait is over, or the node stops. */
