@@ -15,6 +15,7 @@ const NOT_ADVERTISED = [
   /^(tools-call-sampling|tools-call-elicitation|elicitation-|input-required-result-)/,
   /^server-stateless\/.*-(undeclared|missing)-capability/,
   /^http-custom-header-/,
+  /^server-stateless\/.*-no-independent-requests/,
   /^tasks-/
 ]
 
