@@ -42,6 +42,7 @@ const CODES = {
   ERR_WORKER_LOST: ['DeliveryError', true],
   ERR_HANDLER: ['HandlerError', false],
   ERR_INPUT_REQUIRED: ['HandlerError', false],
+  ERR_AUTH_REQUIRED: ['HandlerError', false],
   ERR_PIPELINE: ['PipelineError', false],
   ERR_NO_DATA_DIR: ['ConfigError', false],
   ERR_STORAGE: ['StorageError', true],
@@ -117,6 +118,8 @@ export interface RemoteErrorShape {
   retryable: boolean
   /** True if the handler started and threw. Otherwise the host rejected the message. */
   thrown?: boolean | undefined
+  /** The `details` of a handler's error, as JSON with tagged forms. */
+  detailsJson?: string | undefined
 }
 
 /** An error from a remote node, with its original class, code and message. */
@@ -127,8 +130,8 @@ export class RemoteError extends MeshError {
   /** True if a handler threw it. The code then describes the handler's failure, not a delivery failure. */
   readonly thrown: boolean
 
-  constructor(shape: RemoteErrorShape) {
-    super('ERR_HANDLER', shape.message)
+  constructor(shape: RemoteErrorShape, details?: Record<string, unknown>) {
+    super('ERR_HANDLER', shape.message, details && { details })
     this.name = shape.name
     this.code = shape.code
     this.retryable = shape.retryable
@@ -140,6 +143,12 @@ export class RemoteError extends MeshError {
 export function meshErrorOf(code: string, message: string): MeshError {
   if (Object.hasOwn(CODES, code)) return new MeshError(code as ErrorCode, message)
   return new RemoteError({ name: 'HandlerError', code, message, retryable: false })
+}
+
+/** Whether a handler threw the error to ask its caller for an answer or an authorization. It has not failed. */
+export function isQuestion(error: unknown): boolean {
+  const code = propertyOf(error, 'code')
+  return code === 'ERR_INPUT_REQUIRED' || code === 'ERR_AUTH_REQUIRED'
 }
 
 export function wasThrown(error: unknown): boolean {

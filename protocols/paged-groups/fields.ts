@@ -2,6 +2,7 @@
 
 import type { ByteReader } from '../envelope/bytes.ts'
 import { unpackControl } from '../envelope/messagepack.ts'
+import { isDetailsJson } from '../error-details.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
 import { MAX_ERROR_CHARS, MAX_TEXT_BYTES } from './constants.ts'
 import type { Check } from './messages.ts'
@@ -26,14 +27,22 @@ export function readMap(input: ByteReader): Record<string, unknown> | undefined 
 }
 
 /** Cuts an error's texts to their limit. */
-export function boundedError({ name, code, message, retryable, thrown }: RemoteErrorShape): RemoteErrorShape {
+export function boundedError({
+  name,
+  code,
+  message,
+  retryable,
+  thrown,
+  detailsJson
+}: RemoteErrorShape): RemoteErrorShape {
   const cut = (text: string): string => text.slice(0, MAX_ERROR_CHARS).toWellFormed()
   return {
     name: cut(name),
     code: cut(code),
     message: cut(message),
     retryable: retryable === true,
-    thrown: thrown === true
+    thrown: thrown === true,
+    ...(isDetailsJson(detailsJson) && { detailsJson })
   }
 }
 

@@ -136,9 +136,9 @@ export function arrayToShape([name, code, message, retryable, thrown]: unknown[]
   }
 }
 
-export function unpackArray(body: Uint8Array, length: number): unknown[] {
+export function unpackArray(body: Uint8Array, length: number, maxLength: number = length): unknown[] {
   const value = unpackControl(body)
-  if (!Array.isArray(value) || value.length !== length)
+  if (!Array.isArray(value) || value.length < length || value.length > maxLength)
     throw new MeshError('ERR_MALFORMED', `frame body must be an array of ${length} fields`)
   return value
 }

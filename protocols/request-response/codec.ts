@@ -2,17 +2,23 @@
 
 import { pack } from '../envelope/messagepack.ts'
 import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
+import { isDetailsJson } from '../error-details.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
 import { arrayToShape, shapeToArray, unpackArray } from '../point-to-point/codec.ts'
 
 export function encodeFail(call: number, error: RemoteErrorShape): Uint8Array {
-  return pack([call, ...shapeToArray(error)])
+  const fields = [call, ...shapeToArray(error)]
+  return pack(error.detailsJson === undefined ? fields : [...fields, error.detailsJson])
 }
 
 export function decodeFail(body: Uint8Array): { call: number; error: RemoteErrorShape } {
-  const [call, ...shape] = unpackArray(body, 6)
+  const [call, ...shape] = unpackArray(body, 6, 7)
   if (!Number.isSafeInteger(call)) throw new MeshError('ERR_MALFORMED', 'fail frame has no valid call number')
-  return { call: call as number, error: arrayToShape(shape) }
+  const error = arrayToShape(shape)
+  const detailsJson = shape[5]
+  if (detailsJson === undefined) return { call: call as number, error }
+  if (!isDetailsJson(detailsJson)) throw new MeshError('ERR_MALFORMED', 'fail frame has invalid details')
+  return { call: call as number, error: { ...error, detailsJson } }
 }
 
 export interface More {

@@ -2,7 +2,7 @@
 
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
-import { MeshError, propertyOf } from '../../protocols/errors.ts'
+import { isQuestion, MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { scopeOf } from '../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
@@ -257,8 +257,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   /** Reports what a handler threw, unless it only reacted to its aborted signal. */
   protected reportFailure(message: Message, attempt: number, error: unknown, signal: AbortSignal): void {
     const expected = signal.aborted && (error === signal.reason || isAbortError(error))
-    const isQuestion = propertyOf(error, 'code') === 'ERR_INPUT_REQUIRED'
-    if (!expected && !isQuestion) this.#host.handlerFailed(message, attempt, error)
+    if (!expected && !isQuestion(error)) this.#host.handlerFailed(message, attempt, error)
   }
 
   /** Watches a run whose signal was aborted. Returns the function to call when the handler returns. */

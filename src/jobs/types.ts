@@ -11,6 +11,8 @@ export interface JobError {
   readonly name: string
   readonly code: string
   readonly message: string
+  /** The `details` of a `MeshError` that the handler threw for its caller. */
+  readonly details?: Readonly<Record<string, unknown>> | undefined
 }
 
 /** What the control plane knows about a replicated job. Times are ms since 1970, on the clock of the group's leader. */

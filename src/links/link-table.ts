@@ -3,6 +3,7 @@
 import type { Compression, Format } from '../../protocols/envelope/message.ts'
 import { supportsTypedArrays } from '../../protocols/envelope/reader-support.ts'
 import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/typed-arrays.ts'
+import { ERROR_DETAILS_FEATURE } from '../../protocols/error-details.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
@@ -106,6 +107,7 @@ export class LinkTable implements Links, LinkOwner {
         EXPIRED_KEYS_FEATURE,
         JOBS_FEATURE,
         INTERRUPTIONS_FEATURE,
+        ERROR_DETAILS_FEATURE,
         TYPED_ARRAYS_FEATURE,
         RUNS_FEATURE,
         COMPACT_FEATURE,

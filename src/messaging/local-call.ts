@@ -2,7 +2,8 @@
 
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
-import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
+import { fromAnswerShape, toAnswerShape } from '../../protocols/error-details.ts'
+import { MeshError } from '../../protocols/errors.ts'
 import type { Due } from '../base/core/deadline-heap.ts'
 import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { Requester } from './client-call.ts'
@@ -132,13 +133,13 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.#bus.post(() => this.reader?.end())
   }
 
-  /** A handler's error is reduced to class, code and message, without a stack, as over a link. */
+  /** A handler's error is reduced to its wire form, without a stack, as over a link. */
   fail(error: unknown, thrown = false): void {
     if (this.finished) return
     this.#finish()
     // The node's own errors keep their details.
     const own = !thrown && error instanceof MeshError
-    const reported = own ? error : new RemoteError({ ...toRemoteShape(error), thrown })
+    const reported = own ? error : fromAnswerShape({ ...toAnswerShape(error), thrown })
     this.#bus.post(() => this.#reject(reported))
   }
 

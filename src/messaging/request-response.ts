@@ -3,7 +3,8 @@
 import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
-import { MeshError, RemoteError } from '../../protocols/errors.ts'
+import { fromAnswerShape } from '../../protocols/error-details.ts'
+import { MeshError } from '../../protocols/errors.ts'
 import { COUNTED, LANES } from '../../protocols/framing/constants.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { decodeNumber, encodeNumber } from '../../protocols/point-to-point/codec.ts'
@@ -164,7 +165,7 @@ export class RequestResponse implements LinkHandler {
         break
       case Kind.fail: {
         const { call, error } = decodeFail(body)
-        this.#end(calls, call, new RemoteError(error))
+        this.#end(calls, call, fromAnswerShape(error))
         break
       }
       case Kind.end: {

@@ -2,6 +2,7 @@ import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { supportsErrorDetails, toAnswerShape } from '../../protocols/error-details.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { COUNTED } from '../../protocols/framing/constants.ts'
 import { supportsInterruptions } from '../../protocols/jobs/outcomes.ts'
@@ -184,7 +185,7 @@ export class ServedRemoteCall implements ServedCall, MovingCall, Due, HasId {
 
   fail(error: unknown, thrown = false): void {
     if (this.finished) return
-    const shape = { ...toRemoteShape(error), thrown }
+    const shape = { ...(supportsErrorDetails(this.link.remote) ? toAnswerShape(error) : toRemoteShape(error)), thrown }
     this.#sendLast(Kind.fail, (call) => encodeFail(call, shape))
     this.finish()
   }

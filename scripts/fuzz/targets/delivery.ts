@@ -164,7 +164,10 @@ export const delivery: readonly Target[] = [
     name: 'request-response failure',
     read: requestResponse.decodeFail,
     write: ({ call, error }) => requestResponse.encodeFail(call, error),
-    values: [{ call: 4, error }]
+    values: [
+      { call: 4, error },
+      { call: 5, error: { ...error, detailsJson: '{"data":1}' } }
+    ]
   }),
   target({
     name: 'request-response room',

@@ -3,7 +3,7 @@
  * and queue group publications all use it, so that only a job's own failures count against it.
  */
 
-import { type ErrorCode, wasThrown } from '../../../protocols/errors.ts'
+import { type ErrorCode, isQuestion, wasThrown } from '../../../protocols/errors.ts'
 import type { RunState } from '../../../protocols/jobs/messages.ts'
 
 /** How an attempt ended, if it did not succeed. */
@@ -112,8 +112,7 @@ export function outcomeOfLoss(run: RunState): Outcome {
 
 /** Whether an answer counts against the health of the worker's handler. */
 export function isWorkerFault(error: unknown): boolean {
-  const code = codeOf(error)
-  return outcomeOfError(error) === 'failed' && code !== 'ERR_INPUT_REQUIRED' && code !== 'ERR_TTL'
+  return outcomeOfError(error) === 'failed' && !isQuestion(error) && codeOf(error) !== 'ERR_TTL'
 }
 
 /**

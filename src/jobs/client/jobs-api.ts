@@ -4,6 +4,7 @@ import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check
 import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import type { Payload, Priority } from '../../../protocols/envelope/message.ts'
 import { readDataWithin } from '../../../protocols/envelope/read-data.ts'
+import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import {
@@ -80,7 +81,7 @@ export class JobsApi implements Jobs {
     for (;;) {
       const { record } = await poll(undefined)
       if (record.state === 'succeeded') return record
-      if (record.state === 'failed') throw new RemoteError(record.error!)
+      if (record.state === 'failed') throw fromAnswerShape(record.error!)
       if (record.state === 'cancelled')
         throw new MeshError('ERR_ABORTED', `Job "${id}" was cancelled.`, { details: { agent, id } })
     }
@@ -238,12 +239,13 @@ export class JobsApi implements Jobs {
   }
 
   #recordOf({ data, truncated, progress, result, error, priority, ...record }: WireRecord): JobRecord {
+    const details = decodeDetails(error?.detailsJson)
     return {
       ...record,
       priority: priority as Priority,
       progress: this.#decode(progress),
       result: this.#decode(result),
-      error: error && { name: error.name, code: error.code, message: error.message },
+      error: error && { name: error.name, code: error.code, message: error.message, ...(details && { details }) },
       ...(data !== undefined && { data: this.#decode(data) }),
       ...(truncated && { truncated })
     }

@@ -1,5 +1,6 @@
 /** Runs the attempts of the jobs that the leader has loaded, and records what comes of them. */
 
+import { toAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -364,7 +365,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   givenUp(send: JobSend, error: unknown): void {
     if (this.#stopped) return
     const { proposer, emit } = this.#components
-    const shape = boundedError(toRemoteShape(finalError(send, error as MeshError)))
+    const shape = boundedError(toAnswerShape(finalError(send, error as MeshError)))
     const { template, id, attempts } = send
     this.#settle(send)
     send.error = shape

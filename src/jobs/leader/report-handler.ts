@@ -1,6 +1,6 @@
 /** Applies the reports of workers. */
 
-import { RemoteError } from '../../../protocols/errors.ts'
+import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { ReportHeader, ReportReply, RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
@@ -120,7 +120,7 @@ export class ReportHandler {
       dispatcher.succeeded(send, outcome.result)
       return
     }
-    const error = new RemoteError(outcome.error)
+    const error = fromAnswerShape(outcome.error)
     if (isConfirmedUnhandled(error)) send.bound = send.coordinated = undefined
     dispatcher.refused(send, error, outcome.delay)
   }

@@ -1,6 +1,7 @@
 /** One attempt of a replicated job on its worker. */
 
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { toAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
@@ -259,7 +260,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     const error = this.withdrawn ? RETURNED : reason
     if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
-      const shape = toRemoteShape(error === CANCELLED ? INTERRUPTED : error)
+      const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
       this.#end({ ok: false, error: boundedError({ ...shape, thrown }), delay })
       return
     }
