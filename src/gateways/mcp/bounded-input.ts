@@ -1,7 +1,6 @@
 /** Applies `limits.decodedBytes` to the messages of a hosted MCP server, before the SDK parses them. */
 
-import { deserializeMessage, type JSONRPCMessage, ProtocolError } from '@modelcontextprotocol/client'
-import type { StdioClientTransport } from '@modelcontextprotocol/client/stdio'
+import { ProtocolError } from '@modelcontextprotocol/client'
 import { checkData, type DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, meshErrorOf, propertyOf } from '../../../protocols/errors.ts'
 import { boundedBody, type JsonGuard } from '../bounded-body.ts'
@@ -62,56 +61,31 @@ export function guardedFetch(send: typeof fetch, maxBytes: number, limit: Decode
   }
 }
 
-/** The SDK has no hook between reading a line and parsing it, so its line buffer is replaced. */
-export function guardLines(transport: StdioClientTransport, maxBytes: number, guard: JsonGuard): void {
-  Object.assign(transport, { _readBuffer: new LineBuffer(maxBytes, guard) })
-}
-
-class LineBuffer {
+/** Splits a byte stream into lines of bounded length. */
+export class LineBuffer {
   readonly #maxBytes: number
-  readonly #guard: JsonGuard
-  #lines: Uint8Array[] = []
   /** Chunks of the incomplete line. */
   #pieces: Uint8Array[] = []
   #held = 0
 
-  constructor(maxBytes: number, guard: JsonGuard) {
+  constructor(maxBytes: number) {
     this.#maxBytes = maxBytes
-    this.#guard = guard
   }
 
-  /** Throws if a line is too long, which disconnects the child. */
-  append(chunk: Uint8Array): void {
+  /** Yields the lines that this chunk completes. Throws if a line is too long. */
+  *split(chunk: Uint8Array): Generator<Uint8Array> {
     for (let from = 0; from < chunk.length; ) {
       const end = chunk.indexOf(LF, from) + 1 || chunk.length
-      this.#pieces.push(chunk.subarray(from, end))
       this.#held += end - from
-      from = end
       if (this.#held > this.#maxBytes) {
-        this.clear()
+        this.#pieces = []
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', `A line from the server exceeds ${this.#maxBytes} bytes.`)
       }
+      this.#pieces.push(chunk.subarray(from, end))
+      from = end
       if (chunk[end - 1] !== LF) return
-      this.#lines.push(Buffer.concat(this.#pieces.splice(0)))
       this.#held = 0
+      yield Buffer.concat(this.#pieces.splice(0))
     }
-  }
-
-  /** Skips lines that are not JSON, because many servers also log to their standard output. */
-  readMessage(): JSONRPCMessage | null {
-    for (let line = this.#lines.shift(); line !== undefined; line = this.#lines.shift()) {
-      try {
-        return deserializeMessage(new TextDecoder().decode(this.#guard(line)))
-      } catch (error) {
-        if (!(error instanceof SyntaxError)) throw error
-      }
-    }
-    return null
-  }
-
-  clear(): void {
-    this.#lines = []
-    this.#pieces = []
-    this.#held = 0
   }
 }

@@ -4,6 +4,7 @@ import { ProtocolError, ProtocolErrorCode, Server, type ServerContext } from '@m
 import type { Catalog } from './catalog.ts'
 import { IMPLEMENTATION } from './conventions.ts'
 import { HostedContent } from './hosted-content.ts'
+import { HostedLists } from './hosted-lists.ts'
 import { ToolCall, type ToolCallSettings } from './tool-call.ts'
 
 /** Fixed, because a server with resources or prompts may join the mesh after the client has connected. */
@@ -28,11 +29,12 @@ export function createMeshServer(catalog: Catalog, settings: ToolCallSettings): 
     const result = await new ToolCall(catalog.agent(), tool, context, settings).run(params.arguments ?? {})
     return server.projectCallToolResult(result, tool.definition.outputSchema)
   })
+  const lists = (context: ServerContext): HostedLists => new HostedLists(catalog, context)
   const content = (context: ServerContext): HostedContent => new HostedContent(catalog, context)
-  server.setRequestHandler('resources/list', (_, context) => content(context).listResources())
-  server.setRequestHandler('resources/templates/list', (_, context) => content(context).listTemplates())
+  server.setRequestHandler('resources/list', (_, context) => lists(context).listResources())
+  server.setRequestHandler('resources/templates/list', (_, context) => lists(context).listTemplates())
   server.setRequestHandler('resources/read', ({ params }, context) => content(context).readResource(params.uri))
-  server.setRequestHandler('prompts/list', (_, context) => content(context).listPrompts())
+  server.setRequestHandler('prompts/list', (_, context) => lists(context).listPrompts())
   server.setRequestHandler('prompts/get', ({ params }, context) => content(context).getPrompt(params))
   server.setRequestHandler('completion/complete', ({ params }, context) => content(context).complete(params))
   return server

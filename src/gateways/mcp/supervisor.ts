@@ -37,6 +37,8 @@ export class Supervisor {
   readonly #components: GatewayComponents
   readonly #firstAttempt = Promise.withResolvers<void>()
   readonly #revisions = new Map<ListName, number>()
+  /** Lost connections that are finishing their calls or closing. */
+  readonly #retiring = new Set<Upstream>()
   #upstream: Upstream | undefined
   #agent: Agent | undefined
   #stale = false
@@ -67,7 +69,7 @@ export class Supervisor {
     this.#leaving = true
     this.#firstAttempt.resolve()
     this.#wake()
-    await this.#upstream?.close()
+    await Promise.all([this.#upstream, ...this.#retiring].map((upstream) => upstream?.close()))
   }
 
   async #supervise(): Promise<void> {
@@ -77,7 +79,7 @@ export class Supervisor {
       const upstream = this.#createUpstream()
       const error = await Promise.race([this.#serve(upstream), upstream.lost]).catch((reason: unknown) => reason)
       this.#wake()
-      await Promise.all([withdraw(this.#agent), upstream.close()])
+      await Promise.all([withdraw(this.#agent), this.#retire(upstream)])
       if (this.#leaving) return
       if (clock.monotonic() - began > BACKOFF_MAX_MS) failures = 0
       const ceiling = backoff(BACKOFF_BASE_MS, failures, BACKOFF_MAX_MS)
@@ -85,6 +87,13 @@ export class Supervisor {
       this.#reportDown(error, retryIn)
       await this.#sleep(retryIn)
     }
+  }
+
+  /** A command must end before it starts again, because it may hold a port or a lock. */
+  async #retire(upstream: Upstream): Promise<void> {
+    if (!('url' in this.#options.server)) return upstream.close()
+    this.#retiring.add(upstream)
+    void upstream.retire().then(() => this.#retiring.delete(upstream))
   }
 
   #createUpstream(): Upstream {
@@ -116,7 +125,21 @@ export class Supervisor {
     this.#firstAttempt.resolve()
     while (upstream.isOpen) {
       if (!this.#stale) await this.#sleep(PROBE_INTERVAL_MS)
-      await (this.#stale ? this.#register(upstream) : upstream.probe())
+      await (this.#stale ? this.#refresh(upstream) : upstream.probe())
+    }
+  }
+
+  /** If the list cannot be read, the previous tools stay in service until a later attempt succeeds. */
+  async #refresh(upstream: Upstream): Promise<void> {
+    try {
+      await this.#register(upstream)
+    } catch (error) {
+      await upstream.probe()
+      if (!upstream.isOpen) return
+      const message = `The list of tools could not be updated. ${toRemoteShape(error).message}`
+      this.#components.emit({ kind: 'mcp-server-output', agent: this.#options.name, message })
+      await this.#sleep(PROBE_INTERVAL_MS)
+      this.#stale = true
     }
   }
 
@@ -137,7 +160,7 @@ export class Supervisor {
 
   /** Withdraws the agent of a lost server before the call fails, so that a retry goes to another host. */
   async #rethrow(upstream: Upstream, cause: unknown): Promise<never> {
-    if (upstream.isOpen) throw cause
+    if (upstream.isOpen || typeof propertyOf(cause, 'code') === 'number') throw cause
     if (upstream === this.#upstream) await withdraw(this.#agent)
     const message = `The MCP server "${this.#options.name}" disconnected. The call may have run.`
     throw new MeshError('ERR_LINK_CLOSED', message, { cause })

@@ -1,0 +1,119 @@
+/** MCP's stdio transport, over a process group. */
+
+import {
+  type JSONRPCMessage,
+  ProtocolErrorCode,
+  parseJSONRPCMessage,
+  serializeMessage,
+  type Transport
+} from '@modelcontextprotocol/client'
+import { getDefaultEnvironment } from '@modelcontextprotocol/client/stdio'
+import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import { ProcessGroup } from '../../system/process-group.ts'
+import type { JsonGuard } from '../bounded-body.ts'
+import { LineBuffer } from './bounded-input.ts'
+import type { McpCommandServer } from './config.ts'
+
+const MAX_LOG_LINE = 1_000
+
+export interface ChildTransportOptions {
+  readonly server: McpCommandServer
+  /** A longer line ends the child. */
+  readonly maxLineBytes: number
+  readonly guard: JsonGuard
+  /** Receives standard error, and the lines of standard output that are not JSON-RPC. */
+  onOutput(line: string): void
+}
+
+/** Replaces the SDK's stdio transport, which signals only its direct child and has no hook before a line is parsed. */
+export class ChildTransport implements Transport {
+  onclose: Transport['onclose']
+  onerror: Transport['onerror']
+  onmessage: Transport['onmessage']
+  /** Why the child stopped serving, unless `close()` came first. */
+  failure: Error | undefined
+  readonly #options: ChildTransportOptions
+  #group: ProcessGroup | undefined
+  #closed = false
+
+  constructor(options: ChildTransportOptions) {
+    this.#options = options
+  }
+
+  /** The SDK recognises a stdio transport by `pid` and `stderr`. */
+  get pid(): number | undefined {
+    return this.#group?.child.pid
+  }
+
+  get stderr(): unknown {
+    return this.#group?.child.stderr
+  }
+
+  async start(): Promise<void> {
+    const { server, maxLineBytes } = this.#options
+    const env = { ...getDefaultEnvironment(), ...server.env }
+    const group = new ProcessGroup(server.command, server.args ?? [], { env, cwd: server.cwd })
+    this.#group = group
+    const lines = new LineBuffer(maxLineBytes)
+    group.child.stdout.on('data', (chunk: Buffer) => {
+      try {
+        for (const line of lines.split(chunk)) this.#receive(line)
+      } catch (error) {
+        this.#fail(error as Error)
+      }
+    })
+    group.child.stderr.setEncoding('utf8').on('data', (text: string) => this.#log(text))
+    await group.started
+    void group.disconnected.then((how) => this.#fail(new Error(`The connection closed: the process ${how}.`)))
+  }
+
+  async send(message: JSONRPCMessage): Promise<void> {
+    if (this.#closed || this.#group === undefined) throw new MeshError('ERR_LINK_CLOSED', 'The connection closed.')
+    // A failed write ends the connection, which fails the request.
+    await new Promise((resolve) => this.#group!.child.stdin.write(serializeMessage(message), resolve))
+  }
+
+  /** Fails the requests in flight at once, and resolves when the processes have ended. */
+  async close(): Promise<void> {
+    if (!this.#closed) {
+      this.#closed = true
+      this.onclose?.()
+    }
+    await this.#group?.end()
+  }
+
+  #fail(error: Error): void {
+    if (this.#closed) return
+    this.failure = error
+    void this.close()
+  }
+
+  #receive(line: Uint8Array): void {
+    if (this.#closed) return
+    const text = new TextDecoder().decode(this.#options.guard(line))
+    const message = messageIn(text)
+    if (message === undefined) this.#log(text)
+    else this.onmessage?.(message)
+  }
+
+  #log(text: string): void {
+    for (const line of text.split(/\r?\n/)) {
+      if (line !== '') this.#options.onOutput(line.slice(0, MAX_LOG_LINE).toWellFormed())
+    }
+  }
+}
+
+/** Many servers also log to their standard output. A malformed response becomes an error, so that its call ends. */
+export function messageIn(line: string): JSONRPCMessage | undefined {
+  let json: unknown
+  try {
+    json = JSON.parse(line)
+    return parseJSONRPCMessage(json)
+  } catch {
+    const id = propertyOf(json, 'id')
+    const isResponse = propertyOf(json, 'jsonrpc') !== undefined && propertyOf(json, 'method') === undefined
+    if (!isResponse || (typeof id !== 'string' && !Number.isSafeInteger(id))) return undefined
+    const message = `The MCP server sent an invalid JSON-RPC response: ${line.slice(0, 200).trim().toWellFormed()}`
+    return { jsonrpc: '2.0', id: id as string | number, error: { code: ProtocolErrorCode.InternalError, message } }
+  }
+}
