@@ -63,6 +63,8 @@ export interface DeliveryGuarantee {
         readonly source: string
         readonly zone?: string | undefined
         readonly role?: string | undefined
+        /** The job is one turn of an MCP or A2A task. */
+        readonly turn?: boolean | undefined
       }
     | undefined
 }

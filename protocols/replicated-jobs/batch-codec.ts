@@ -11,8 +11,8 @@ import { MAX_ITEMS } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
 import type { Batch, Submission } from './messages.ts'
 
-const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16 } as const
-const ALL_FLAGS = 31
+const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16, note: 32 } as const
+const ALL_FLAGS = 63
 /** The latest time, and the longest delay or ttl, in ms. */
 const MAX_TIME = 2 ** 48
 const MAX_DURATION = 2 ** 41
@@ -22,17 +22,24 @@ const attributeSets = new AttributeCache()
 export function writeBatch(out: ByteWriter, attributes: AttributeSet, jobs: readonly Submission[]): void {
   out.bytes(definitionOf(attributes)).number(jobs.length)
   for (const job of jobs) {
-    const { id, time, delay, at, ttl, key, extra } = job
+    const { id, time, delay, at, ttl, key, extra, note } = job
     const timing = (delay > 0 ? Flag.delay : 0) | (at > 0 ? Flag.at : 0) | (ttl === undefined ? 0 : Flag.ttl)
-    out.number(timing | (key === undefined ? 0 : Flag.key) | (extra === undefined ? 0 : Flag.extra))
+    const more = (extra === undefined ? 0 : Flag.extra) | (note === undefined ? 0 : Flag.note)
+    out.number(timing | (key === undefined ? 0 : Flag.key) | more)
     out.text(id).number(time)
     if (delay > 0) out.number(delay)
     if (at > 0) out.number(at)
     if (ttl !== undefined) out.number(ttl)
     if (key !== undefined) out.text(key)
     if (extra !== undefined) out.bytes(packMap(extra))
+    if (note !== undefined) out.bytes(note)
     writeValue(out, job)
   }
+}
+
+/** The bytes of a job that count towards the limits. */
+export function sizeOf({ data, note }: Pick<Submission, 'data' | 'note'>): number {
+  return data.length + (note?.length ?? 0)
 }
 
 /** The data of the jobs are views of `bytes`. Throws `ERR_MALFORMED`. */
@@ -55,8 +62,10 @@ function readSubmission(input: ByteReader): Submission {
   const ttl = flags & Flag.ttl ? input.number(MAX_DURATION) : undefined
   const key = flags & Flag.key ? input.text(MAX_ID_BYTES) : undefined
   const extra = flags & Flag.extra ? extraOf(readMap(input) ?? {}) : undefined
+  const note = flags & Flag.note ? input.bytes(input.left) : undefined
   const code = readCode(input)
-  return { id, time, delay, at, ttl, key, extra, code, data: readDataOf(input, code) }
+  const job = { id, time, delay, at, ttl, key, extra, code, data: readDataOf(input, code) }
+  return note === undefined ? job : { ...job, note }
 }
 
 /** Keeps only the members that a submitter may set. */

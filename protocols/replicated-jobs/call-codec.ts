@@ -17,11 +17,12 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   get: { ...ADDRESS, data: isFlag },
   cancel: ADDRESS,
   retry: ADDRESS,
-  poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText) },
+  poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: optional(isFlag) },
   list: {
     agent: optional(isText),
     state: optional((value) => JOB_STATES.some((state) => state === value)),
-    before: optional(counts(2, 2))
+    before: optional(counts(2, 2)),
+    turnsOf: optional(isText)
   },
   counts: {},
   schedule: { name: isText, cron: isText, timezone: isText, overlap: (value) => OVERLAPS.some((one) => one === value) },

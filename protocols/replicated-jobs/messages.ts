@@ -21,6 +21,8 @@ export interface Submission extends Value {
   readonly key: string | undefined
   /** The trace context, extensions and a time as the caller wrote it. */
   readonly extra: Extra | undefined
+  /** Makes the job a turn of a gateway's task. The gateways read the note, and the worker does not get it. */
+  readonly note?: Uint8Array | undefined
 }
 
 /** Jobs that share their attributes. */
@@ -202,12 +204,20 @@ export type Call = { readonly caller?: string | undefined } & (
   | ({ readonly op: 'get'; readonly data: boolean } & JobAddress)
   | ({ readonly op: 'cancel' | 'retry' } & JobAddress)
   /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
-  | ({ readonly op: 'poll'; readonly after?: number | undefined; readonly seen?: string | undefined } & JobAddress)
+  | ({
+      readonly op: 'poll'
+      readonly after?: number | undefined
+      readonly seen?: string | undefined
+      /** Asks for the note and subject of a turn, instead of its latest progress. */
+      readonly note?: boolean | undefined
+    } & JobAddress)
   | {
       readonly op: 'list'
       readonly agent?: string | undefined
       readonly state?: WireState | undefined
       readonly before?: readonly [row: number, sequence: number] | undefined
+      /** Lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
+      readonly turnsOf?: string | undefined
     }
   | { readonly op: 'counts' }
   /** The body is the schedule's job. */
@@ -236,6 +246,9 @@ export interface WireRecord extends JobAddress {
   readonly traceId: string | undefined
   readonly data: Value | undefined
   readonly truncated: boolean
+  /** Only for a turn, and only if the call asks for them. */
+  readonly subject?: string | undefined
+  readonly note?: Uint8Array | undefined
 }
 
 export interface PollReply {

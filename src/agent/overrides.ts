@@ -2,6 +2,7 @@
 
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import { checkMessage } from '../messaging/options.ts'
+import { TURN_NOTE, type TurnOptions } from '../messaging/replicated-options.ts'
 import type { Template } from '../messaging/templates.ts'
 import type { SendOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
@@ -9,7 +10,7 @@ import type { AgentNode } from './agent-port.ts'
 type Sender = Pick<AgentNode, 'parent' | 'wallClock'>
 
 /** Returns undefined if there are none, which is the common fast path. */
-export function overridesOf(node: Sender, template: Template, options: SendOptions): SendOverrides | undefined {
+export function overridesOf(node: Sender, template: Template, options: TurnOptions): SendOverrides | undefined {
   const parent = node.parent(options.trace)
   const { id, key, ttl, timeout, signal, time, extensions } = options
   const pinned = template.peer !== undefined || template.instance !== undefined
@@ -34,7 +35,9 @@ export function overridesOf(node: Sender, template: Template, options: SendOptio
   const extra = plain ? undefined : { key, deadline, extensions }
   const { peer, instance } = template
   const constraints = key === undefined && !pinned && !urgent ? undefined : { key, peer, instance, urgent }
-  return { id, time, parent, extra, key, constraints, ttl, timeout, signal, stamped: undefined }
+  const overrides = { id, time, parent, extra, key, constraints, ttl, timeout, signal, stamped: undefined }
+  const note = template.replicated ? options[TURN_NOTE] : undefined
+  return note === undefined ? overrides : { ...overrides, note }
 }
 
 /**

@@ -9,7 +9,7 @@ import type { Clock, Gatekeeper } from '../base/ports.ts'
 import type { AgentContract } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { IdempotentActions } from '../delivery/sender/idempotent-actions.ts'
-import type { Jobs } from '../jobs/types.ts'
+import type { TurnJobs } from '../jobs/turns.ts'
 import type { LinkEvent } from '../links/link-table.ts'
 import type { Departures } from '../membership/departures.ts'
 import type { Origin } from '../messaging/source.ts'
@@ -28,7 +28,7 @@ export type Readiness = 'starting' | 'joining' | 'ready' | 'draining'
 /** The node services that a gateway can use. */
 export interface GatewayComponents {
   /** The replicated jobs as the authenticated outside caller may use them. */
-  jobs(caller: string | undefined): Jobs
+  jobs(caller: string | undefined): TurnJobs
   /** The node's PeerId and label. */
   readonly peer: string
   readonly name: string

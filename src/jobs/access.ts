@@ -18,11 +18,12 @@ import type { ProtectionPolicy } from '../security/core/policy.ts'
 /** Whether a client may read and control the jobs and schedules of an owner. */
 export type MayRead = (owner: string) => boolean
 
-/** The reader of an admin, and of every client if there are no rules. */
+/** The reader of an admin, and of every node if there are no rules. */
 export const READS_ALL: MayRead = () => true
 
 /** The agent name in the source of scheduled jobs, if the declaring node has no suitable bound name. */
 export const SCHEDULE_AGENT = 'schedule'
+const TURN_OWNER = 'task/'
 /** Owners are kept in memory. */
 const MAX_NAME_BYTES = 1_024
 
@@ -37,7 +38,7 @@ export interface JobAccessComponents {
 /**
  * An owner is a name that a `host` rule binds to the submitter's node. Otherwise it is the node's role or peer ID, or
  * `<peer ID>/<name>` for an outside caller. The leader's own names need such a rule too, so that the owner does not
- * depend on which voter leads.
+ * depend on which voter leads. Without rules, the turn of a task belongs to `task/<name>`, whichever gateway submits it.
  */
 export class JobAccess {
   readonly #components: JobAccessComponents
@@ -47,7 +48,7 @@ export class JobAccess {
   }
 
   /** Judges a submission whose source belongs to the peer. Throws `ERR_FORBIDDEN` or `ERR_UNTRUSTED`. */
-  submitter(peer: string, attributes: AttributeSet): Submitter {
+  submitter(peer: string, attributes: AttributeSet, isTurn: boolean): Submitter {
     const { authority, zoneOf } = this.#components
     const from = principalOf({ source: attributes.source }, peer)
     if (Buffer.byteLength(from.certificate ?? from.agent!) > MAX_NAME_BYTES)
@@ -59,7 +60,8 @@ export class JobAccess {
       throw refusal
     }
     const zone = joinOrigin({ zone: zoneOf(peer), role: authority.roles?.roleOf(peer) })
-    return { owner: authority.policy.open ? peer : this.#ownerOf(from), zone }
+    if (this.hasRules) return { owner: this.#ownerOf(from), zone }
+    return { owner: isTurn ? TURN_OWNER + (from.certificate ?? from.agent) : peer, zone }
   }
 
   #checkUnprotected({ type, routing, security }: AttributeSet): void {
@@ -95,8 +97,11 @@ export class JobAccess {
   /** `caller` is the outside client for which the peer acts. The result is valid for one call. */
   reader(peer: string, caller: string | undefined): MayRead {
     const { authority, self } = this.#components
-    if (authority.open) return READS_ALL
-    if (authority.isRevoked(peer)) return () => false
+    if (!authority.open && authority.isRevoked(peer)) return () => false
+    if (!this.hasRules) {
+      const own = TURN_OWNER + caller
+      return caller === undefined ? READS_ALL : (owner) => owner === own || !owner.startsWith(TURN_OWNER)
+    }
     if (caller !== undefined) {
       const from = { peer, certificate: caller }
       const own = this.#ownerOf(from)
@@ -113,6 +118,11 @@ export class JobAccess {
       if (!known.has(owner)) known.set(owner, hostOf(owner) === peer || this.#isBound(owner, peer))
       return known.get(owner)!
     }
+  }
+
+  /** Narrows a reader to the owners that may have the turns of the submitter `name`. */
+  turnReader(mayRead: MayRead, name: string): MayRead {
+    return this.hasRules ? mayRead : (owner) => owner === TURN_OWNER + name && mayRead(owner)
   }
 
   /** Reports that a client tried to use another owner's job or schedule, and returns the error. */

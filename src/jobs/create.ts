@@ -25,7 +25,8 @@ import { JobsApi, type JobsApiComponents } from './client/jobs-api.ts'
 import { Submitter } from './client/submitter.ts'
 import type { JobEvent } from './events.ts'
 import type { JobReplica } from './replica/job-replica.ts'
-import type { JobCounts, Jobs } from './types.ts'
+import type { TurnJobs } from './turns.ts'
+import type { JobCounts } from './types.ts'
 import { JobWorker } from './worker/job-worker.ts'
 
 interface Components extends Omit<JobAccessComponents, 'self'> {
@@ -106,7 +107,7 @@ export class ReplicatedJobs implements JobSubmissions {
   }
 
   /** `caller` is the outside client for which a gateway acts. */
-  api(caller?: string): Jobs {
+  api(caller?: string): TurnJobs {
     return caller === undefined ? this.#api : new JobsApi(this.#apiComponents, caller)
   }
 

@@ -38,3 +38,10 @@ export function unsupportedForJobs(key: string, reason: string): MeshError {
     details: { key }
   })
 }
+
+/** An internal send option. Its bytes are stored with a replicated job, and make that job one turn of a task. */
+export const TURN_NOTE = Symbol('turn note')
+
+export interface TurnOptions extends SendOptions {
+  [TURN_NOTE]?: Uint8Array
+}

@@ -56,6 +56,8 @@ export interface SendOverrides extends MessageOverrides {
   ttl: number | undefined
   timeout: number | undefined
   signal: AbortSignal | undefined
+  /** See `TURN_NOTE`. */
+  note?: Uint8Array
 }
 
 /** Adds a preference for nodes that have neither paused the flow nor rejected the message. */

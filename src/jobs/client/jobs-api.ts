@@ -27,11 +27,11 @@ import type { ControlReply } from '../leader/leadership.ts'
 import { noJob } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
+import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
 import type {
   GetJobOptions,
   JobCounts,
   JobRecord,
-  Jobs,
   JobUpdate,
   ListJobsOptions,
   ScheduleOptions,
@@ -50,7 +50,11 @@ export interface JobsApiComponents {
 
 const FINAL_STATES: readonly string[] = ['succeeded', 'failed', 'cancelled']
 
-export class JobsApi implements Jobs {
+/** A node that has just started needs a moment to hear of the control plane. */
+const DISCOVERY_MS = 2_000
+const DISCOVERY_POLL_MS = 50
+
+export class JobsApi implements TurnJobs {
   readonly #components: JobsApiComponents
   readonly #caller: string | undefined
 
@@ -148,11 +152,35 @@ export class JobsApi implements Jobs {
     return this.#list({ ...options }, options.after === undefined ? undefined : positionOf(options.after))
   }
 
-  async *#list(options: ListJobsOptions, start: ListReply['before']): AsyncGenerator<JobRecord> {
+  listTurns(submitter: string, options: ListJobsOptions): AsyncIterable<TurnRecord> {
+    return this.#list(options, undefined, submitter)
+  }
+
+  async readTurn(agent: string, id: string, query: TurnQuery): Promise<TurnPage | undefined> {
+    const { after, seen, note, signal } = query
+    const timeout = seen === undefined ? undefined : Number.POSITIVE_INFINITY
+    const call = { op: 'poll', agent, id, after, seen, note } as const
+    const { record, parts, last } = (await this.#call(call, { timeout, signal })) as PollReply
+    if (record === undefined) return undefined
+    const decoded = parts.map((part) => ({ sequence: part.sequence, attempt: part.attempt, data: this.#decode(part) }))
+    const turn = { ...this.#recordOf(record), retryable: record.error?.retryable }
+    return { record: turn, parts: decoded, last }
+  }
+
+  async requireControlPlane(): Promise<void> {
+    const { clock, client } = this.#components
+    const deadline = clock.monotonic() + DISCOVERY_MS
+    while (!client.hasTarget && client.unavailable().code === 'ERR_NO_CONSENSUS') {
+      if (clock.monotonic() >= deadline) throw client.unavailable()
+      await new Promise<void>((resolve) => clock.after(DISCOVERY_POLL_MS, resolve))
+    }
+  }
+
+  async *#list(options: ListJobsOptions, start: ListReply['before'], turnsOf?: string): AsyncGenerator<JobRecord> {
     const { agent, state } = options
     let before = start
     do {
-      const page = (await this.#call({ op: 'list', agent, state, before }, options)) as ListReply
+      const page = (await this.#call({ op: 'list', agent, state, before, turnsOf }, options)) as ListReply
       for (const [i, record] of page.records.entries())
         yield { ...this.#recordOf(record), cursor: page.positions[i]!.join('.') }
       before = page.before

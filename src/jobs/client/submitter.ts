@@ -6,7 +6,7 @@ import { MAX_EXTRA_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import { msOf } from '../../../protocols/envelope/iso-time.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
-import { writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
+import { sizeOf, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { Admission, MAX_FLOWS, MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, Submission } from '../../../protocols/replicated-jobs/messages.ts'
 import { withDeadline } from '../../base/deadline.ts'
@@ -134,7 +134,11 @@ export class Submitter {
     const { code, data } = encodeValue(value, 'job', limits.messageBytes)
     messageBuilder.stamp(draft, attributes, overrides)
     const { trace, ms } = draft
-    const { time, ttl, key } = overrides ?? {}
+    const { time, ttl, key, note } = overrides ?? {}
+    if (note !== undefined && sizeOf({ data, note }) > limits.messageBytes) {
+      const summary = `The task's input and its record have ${sizeOf({ data, note })} bytes together.`
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Send less, or raise limits.messageBytes on all nodes.`)
+    }
     const extensions = overrides?.extra?.extensions
     const extra = (time ?? trace ?? extensions) && {
       time,
@@ -155,6 +159,7 @@ export class Submitter {
       ttl: ttl === undefined ? undefined : Math.ceil(ttl),
       key,
       extra: extra ? { ...extra, extensions: extensions && { ...extensions } } : undefined,
+      note,
       code,
       data
     }
@@ -180,7 +185,7 @@ export class Submitter {
       const pending = queue[this.#head]!
       if (pending.settled) continue
       const { job, attributes } = pending
-      bytes += job.data.length + JOB_BYTES + (attributes === jobs.at(-1)?.attributes ? 0 : BATCH_BYTES)
+      bytes += sizeOf(job) + JOB_BYTES + (attributes === jobs.at(-1)?.attributes ? 0 : BATCH_BYTES)
       if ((bytes > CALL_BYTES && jobs.length > 0) || (job.key !== undefined && (this.#keyedCall ?? jobs) !== jobs))
         break
       if (job.key !== undefined) this.#keyedCall = jobs
@@ -287,7 +292,7 @@ function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {
   const batches: PendingJob[][] = []
   let last: PendingJob | undefined
   for (const pending of jobs) {
-    const isAlone = Math.max(pending.job.data.length, last?.job.data.length ?? 0) > ALONE_BYTES
+    const isAlone = needsOwnBatch(pending) || (last !== undefined && needsOwnBatch(last))
     if (pending.attributes === last?.attributes && !isAlone) batches.at(-1)!.push(pending)
     else batches.push([pending])
     last = pending
@@ -295,10 +300,15 @@ function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {
   return batches
 }
 
+/** A batch has one owner, and a turn's differs from that of other jobs. */
+function needsOwnBatch({ job }: PendingJob): boolean {
+  return job.data.length > ALONE_BYTES || job.note !== undefined
+}
+
 function encodeBatches(batches: readonly PendingJob[][]): Uint8Array {
   const encoded = batches.map((batch) => {
     const jobs = batch.map(({ job }) => job)
-    const out = new ByteWriter(jobs.reduce((sum, { data }) => sum + data.length + JOB_BYTES, BATCH_BYTES))
+    const out = new ByteWriter(jobs.reduce((sum, job) => sum + sizeOf(job) + JOB_BYTES, BATCH_BYTES))
     writeBatch(out, batch[0]!.attributes, jobs)
     return out.view()
   })

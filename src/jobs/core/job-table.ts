@@ -171,7 +171,7 @@ export class JobTable {
     const agent = attributes.routing!.target!
     const hash = fingerprint(agent, job.id)
     if (this.ids.find(hash) !== NONE) return Admission.duplicate
-    const bytes = job.data.length + RECORD_OVERHEAD
+    const bytes = job.data.length + (job.note?.length ?? 0) + RECORD_OVERHEAD
     if (this.backlog >= limits.backlog || this.backlogBytes + bytes > limits.backlogBytes) return Admission.backlogFull
     const flow = this.#flowFor(attributes)
     if (flow === undefined) return Admission.tooManyFlows

@@ -6,11 +6,11 @@ import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { checkPayload } from '../../../protocols/envelope/read-data.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
-import { malformed } from '../../../protocols/paged-groups/fields.ts'
-import { decodeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
+import { EMPTY, malformed } from '../../../protocols/paged-groups/fields.ts'
+import { decodeBatch, sizeOf } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { Admission, MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Batch, Submission, Submitter, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Batch, Submission, Submitter } from '../../../protocols/replicated-jobs/messages.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
 import type { JobAccess } from '../access.ts'
 import { NONE } from '../core/rows.ts'
@@ -70,19 +70,25 @@ export class Intake {
   }
 
   /** Judges the jobs and their submitter. Malformed data would reset the link to every worker that is sent it. */
-  check(peer: string, attributes: AttributeSet, jobs: readonly Value[]): Submitter {
+  check(
+    peer: string,
+    attributes: AttributeSet,
+    jobs: readonly Pick<Submission, 'code' | 'data' | 'note'>[]
+  ): Submitter {
     const { access, decoding, messageBytes } = this.#components
     if (!attributes.source.startsWith(`phoenix://${peer}/`))
       throw new MeshError('ERR_UNTRUSTED', `The source ${attributes.source} does not belong to ${peer}.`)
     // Every replica keeps the agents and types of its jobs in memory.
     if ([attributes.routing!.target!, attributes.type].some((text) => Buffer.byteLength(text) > MAX_ID_BYTES))
       throw new MeshError('ERR_LIMIT', `The agent name and the type of a job may each have ${MAX_ID_BYTES} bytes.`)
-    const submitter = access.submitter(peer, attributes)
-    for (const { code, data } of jobs) {
-      if (data.length > messageBytes)
+    const submitter = access.submitter(peer, attributes, jobs[0]!.note !== undefined)
+    for (const job of jobs) {
+      const { code, data, note } = job
+      if (note !== undefined && jobs.length > 1) throw malformed('a turn in a batch of its own')
+      if (sizeOf(job) > messageBytes)
         throw new MeshError(
           'ERR_MESSAGE_TOO_LARGE',
-          `The job has ${data.length} bytes, more than the leader's limits.messageBytes.`
+          `The job has ${sizeOf(job)} bytes, more than the leader's limits.messageBytes.`
         )
       if (code > DataCode.bytes) checkPayload(data, code, decoding)
     }
@@ -97,6 +103,7 @@ export class Intake {
     const judge = (known: StoredJob): number => {
       if (known.job.id !== job.id || known.attributes.type !== attributes.type || !isEqualValue(known.job, job))
         return Admission.idReused
+      if (Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) !== 0) return Admission.idReused
       const isSame = known.attributes.source === attributes.source && known.job.time === job.time
       return isSame ? Admission.repeated : Admission.duplicate
     }

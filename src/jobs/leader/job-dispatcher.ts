@@ -29,9 +29,15 @@ export interface JobDispatcherComponents {
 
 const OLD_WORKER = new MeshError(
   'ERR_UNSUPPORTED',
-  'An exactly-once replicated job needs a worker in the mesh whose release has replicated jobs.'
+  'An exactly-once replicated job, or the turn of a task, needs a worker in the mesh whose release has replicated jobs.'
 )
 const LEASE_EXPIRED = new MeshError('ERR_WORKER_LOST', 'The worker stopped reporting the job.')
+/** After these outcomes, a job runs again whatever its `maxRetries`. */
+const REPEATED_OUTCOMES: readonly Outcome[] = ['interrupted', 'crashed', 'unreported', 'shed']
+const TURN_LOST = new MeshError(
+  'ERR_WORKER_LOST',
+  'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
+)
 
 /**
  * A job is loaded until it leaves its flow's queue. Its send is settled as soon as the leader has decided how, so that
@@ -68,7 +74,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   create(row: number, { attributes, owner, zone, job, update }: StoredJob): JobSend {
     const { state, templates } = this.#components
     const { sequence, endsAt } = state.table.rows
-    const template = templates.for(attributes, owner, zone)
+    const template = templates.for(attributes, owner, zone, job.note !== undefined)
     const draft = draftOf(template, job, job.ttl === undefined ? undefined : endsAt[row])
     const recorded = update && {
       kind: update.kind,
@@ -123,7 +129,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   expireLeases(now: number, lease: number): void {
     for (const send of this.#adopted) {
       if (now - send.adoptedAt! < lease) continue
-      this.#endAdopted(send, send.recorded.kind === 'running' ? 'crashed' : 'not-started', LEASE_EXPIRED, undefined)
+      if (send.startsOnce && send.bound !== undefined) this.fail(send, TURN_LOST)
+      else
+        this.#endAdopted(send, send.recorded.kind === 'running' ? 'crashed' : 'not-started', LEASE_EXPIRED, undefined)
     }
   }
 
@@ -169,7 +177,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const outcome = outcomeOfError(error)
     const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasStarted) send.closed = send.attempts
-    if (send.adoptedAt === undefined) this.failed(attempt!, error, delay)
+    if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) this.fail(send, TURN_LOST)
+    else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay)
     else this.#endAdopted(send, this.#note(send, error), error, delay)
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
@@ -267,6 +276,11 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   // ---- AttemptRunnerOwner ------------------------------------------------------------------------------------------
 
   ready(send: JobSend): void {
+    if (send.startsOnce && send.bound !== undefined) {
+      // Only the link may have failed, so the worker gets a lease in which to report the run.
+      this.adopt(send, send.recorded.worker, send.attempts)
+      return
+    }
     if (!this.#runner.begin(send)) return
     if (send.hasData) this.#runner.route(send)
     else void this.#reload(send)
@@ -311,7 +325,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   #transmit(attempt: Attempt<JobSend>, reports: boolean): void {
     const { send, peer } = attempt
-    if (reports || !attempt.exclusive) this.#runner.sender.transmit(attempt)
+    if (reports || !(attempt.exclusive || send.startsOnce)) this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
       send.avoid(peer)
       this.#runner.judge(send, 'not-started', OLD_WORKER)
@@ -394,7 +408,7 @@ function finalError({ answered, worker, history }: JobSend, error: MeshError): u
     const summary = `${history.charges.crashes} processes died while they ran this job (limits.maxCrashes).`
     return new MeshError('ERR_POISON', `${summary} Fix the handler, then retry the job.`)
   }
-  if (!hasCode(error, 'ERR_WORKER_LOST')) return error
+  if (error === TURN_LOST || !hasCode(error, 'ERR_WORKER_LOST')) return error
   const summary = `The exactly-once job may have taken effect on ${worker}, which has gone.`
   return new MeshError('ERR_WORKER_LOST', `${summary} Check whether it did. If not, retry the job.`)
 }

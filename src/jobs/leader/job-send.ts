@@ -79,6 +79,12 @@ export class JobSend extends PendingSend {
     this.setbacks.charges.failedOn = setbacks.failedOn ?? []
   }
 
+  /** The job is a turn that must not start a second time. Its claim shows that it may have started. */
+  get startsOnce(): boolean {
+    const { attributes, policy } = this.template
+    return attributes.guarantee!.job!.turn === true && policy.maxRetries === 0
+  }
+
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
@@ -166,11 +172,11 @@ export class JobTemplates {
     this.#defaults = defaults
   }
 
-  for(attributes: AttributeSet, owner: string, zone: string): Template {
+  for(attributes: AttributeSet, owner: string, zone: string, isTurn: boolean): Template {
     let template = this.#cache.get(attributes)
     const job = template?.attributes.guarantee?.job
-    if (template === undefined || job?.owner !== owner || joinOrigin(job) !== zone)
-      this.#cache.set(attributes, (template = this.#build(attributes, { owner, zone })))
+    if (template === undefined || job?.owner !== owner || joinOrigin(job) !== zone || (job.turn === true) !== isTurn)
+      this.#cache.set(attributes, (template = this.#build(attributes, { owner, zone }, isTurn)))
     return template
   }
 
@@ -179,7 +185,7 @@ export class JobTemplates {
    * releases judge the name in that source, so under access rules it is the owner, and never a name that was merely
    * claimed.
    */
-  #build(submitted: AttributeSet, { owner, zone }: Submitter): Template {
+  #build(submitted: AttributeSet, { owner, zone }: Submitter, isTurn: boolean): Template {
     const { source, type, subject, datacontenttype, dataschema, guarantee, routing, qos, lineage } = submitted
     const {
       timeout = this.#defaults.deliveryTimeout,
@@ -198,7 +204,7 @@ export class JobTemplates {
         ordering: 'none',
         acknowledgmentRequired: true,
         durable: true,
-        job: { epoch: this.#epoch, owner, source, ...splitOrigin(zone) }
+        job: { epoch: this.#epoch, owner, source, ...splitOrigin(zone), ...(isTurn && { turn: true }) }
       },
       routing: { pattern: 'point-to-point', target: routing!.target, priority: routing!.priority, hops: routing!.hops },
       qos: { consistency: qos?.consistency, latency: qos?.latency === 'realtime' ? undefined : qos?.latency }

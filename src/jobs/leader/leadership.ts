@@ -180,7 +180,7 @@ export class Leadership implements TableObserver {
     const send = this.#dispatcher.create(row, stored)
     const { sending, commandLimits } = this.#components
     const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true
-    if (send.bound === 'ephemeral' && !send.coordinated && isGone) send.bound = undefined
+    if (send.startsOnce || (send.bound === 'ephemeral' && !send.coordinated && isGone)) send.bound = undefined
     send.history.charges.retries = 0
     send.history.charges.clearCrashes()
     send.error = undefined

@@ -102,7 +102,7 @@ export class Queries {
     }
     if (!isWanted()) return { record: undefined, parts: [], last: 0 }
     return this.#reads.run(async () => {
-      const record = await this.#find(peer, call, false, after !== undefined)
+      const record = await this.#find(peer, call, false, after !== undefined && !call.note)
       const current = state.table.find(agent, id)
       if (record === undefined || current === NONE) return { record: undefined, parts: [], last: 0 }
       const last = this.#lastPart(current)
@@ -128,8 +128,11 @@ export class Queries {
   }
 
   /** Call within `scan`. */
-  async list({ agent, state: wanted, before }: CallOf<'list'>, mayRead: MayRead): Promise<ListReply> {
-    const { table } = this.#components.state
+  async list({ agent, state: wanted, before, turnsOf }: CallOf<'list'>, reader: MayRead): Promise<ListReply> {
+    const { state, access } = this.#components
+    const { table } = state
+    const mayRead = turnsOf === undefined ? reader : access.turnReader(reader, turnsOf)
+    const turn = turnsOf === undefined ? undefined : 'subject'
     const { rows } = table
     const found: [row: number, sequence: number][] = []
     let next = this.#olderThan(before)
@@ -149,7 +152,7 @@ export class Queries {
     const positions: typeof found = []
     for (const position of found) {
       const [row, sequence] = position
-      const record = rows.sequence[row] === sequence ? await this.#read(row, false, true, undefined) : undefined
+      const record = rows.sequence[row] === sequence ? await this.#read(row, false, !turn, undefined, turn) : undefined
       if (record === undefined || (wanted !== undefined && STATE_OF[rows.status[row]!] !== wanted)) continue
       positions.push(position)
       if (records.push(listed({ ...record, state: wanted ?? record.state })) === LIST_RECORDS)
@@ -202,17 +205,32 @@ export class Queries {
     progress = true
   ): Promise<WireRecord | undefined> {
     const row = this.ownRow(peer, call)
-    return row === NONE ? undefined : this.#read(row, data, progress, call.id)
+    const turn = call.op === 'poll' && call.note ? 'note' : undefined
+    return row === NONE ? undefined : this.#read(row, data, progress, call.id, turn)
   }
 
-  /** With an `id`, a job that merely has the same fingerprint is not found. */
-  async #read(row: number, data: boolean, progress: boolean, id: string | undefined): Promise<WireRecord | undefined> {
+  /**
+   * With an `id`, a job that merely has the same fingerprint is not found. With `turn`, only the turn of a task is
+   * found, and the record has its subject, or its subject and note.
+   */
+  async #read(
+    row: number,
+    data: boolean,
+    progress: boolean,
+    id: string | undefined,
+    turn: 'subject' | 'note' | undefined
+  ): Promise<WireRecord | undefined> {
     const { state } = this.#components
     const found = await state.read(row, (stored) => {
+      const { job, attributes } = stored
+      if ((id !== undefined && job.id !== id) || (turn && job.note === undefined)) return undefined
+      const record = this.#recordOf(row, stored, data)
       const lastPart = state.table.progress.get(row)?.parts.slice(-3) ?? []
-      return id === undefined || stored.job.id === id
-        ? { record: this.#recordOf(row, stored, data), lastPart }
-        : undefined
+      if (turn === undefined) return { record, lastPart }
+      return {
+        record: { ...record, subject: attributes.subject, ...(turn === 'note' && { note: job.note }) },
+        lastPart
+      }
     })
     if (found === undefined || !progress || found.lastPart.length === 0) return found?.record
     const [page, item] = found.lastPart

@@ -1,4 +1,4 @@
-/** Obtains the leader's permission to start exactly-once jobs. */
+/** Obtains the leader's permission to start exactly-once jobs, and turns that must not be repeated. */
 
 import type { Clock } from '../../base/ports.ts'
 import type { JobRun } from './job-run.ts'

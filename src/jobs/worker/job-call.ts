@@ -12,11 +12,11 @@ import type { JobRun } from './job-run.ts'
 /** The reply is the job's result, and the parts of a stream are its progress. */
 export class JobCall implements ServedCall {
   readonly instance = undefined
-  readonly stream = false
+  readonly stream: boolean
   readonly returnable = true
   /** A slow handler leaves its jobs with the leader, so that requests need not wait behind them. */
   readonly blocksLink = true
-  /** Set when the handler starts, if the submitter has bounded each attempt. */
+  /** Set when the handler starts, if the submitter has bounded each attempt or the job is a turn. */
   deadline: number | undefined
   finished = false
   onCancel: (() => void) | undefined
@@ -31,6 +31,7 @@ export class JobCall implements ServedCall {
   constructor(run: JobRun, clock: Clock) {
     this.#run = run
     this.#clock = clock
+    this.stream = run.isTurn
     run.onCancel = () => this.#abort(CANCELLED, new MeshError('ERR_ABORTED', 'The job was cancelled.'))
   }
 
@@ -58,10 +59,13 @@ export class JobCall implements ServedCall {
 
   start(): void {
     const run = this.#run
-    const limit = run.message.guarantee?.lease === true ? undefined : run.timeout
+    const leased = run.message.guarantee?.lease === true ? undefined : run.timeout
+    const expiry = run.isTurn ? run.message.qos?.deadline : undefined
+    const limit = expiry === undefined ? leased : Math.max(0, expiry - this.#clock.now())
     void run.start()
     if (limit === undefined) return
-    const message = `A handler of agent "${run.target}" took longer than the job's guarantee.timeout of ${limit} ms.`
+    const bound = expiry === undefined ? `job's guarantee.timeout of ${limit} ms` : "task's time to live"
+    const message = `A handler of agent "${run.target}" took longer than the ${bound}.`
     this.deadline = this.#clock.monotonic() + limit
     const timer = this.#clock.after(limit, () => this.abort(new MeshError('ERR_TIMEOUT', message)))
     this.#stopTimer = () => timer.cancel()
@@ -82,7 +86,7 @@ export class JobCall implements ServedCall {
   }
 
   part(_attributes: AttributeSet, data: unknown): void {
-    this.#run.progress(data)
+    this.#run.addPart(data)
   }
 
   end(): void {

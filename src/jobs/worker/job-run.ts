@@ -12,6 +12,7 @@ import { INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { CommitRetry, Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
+import { isQuestion } from '../turns.ts'
 import { encodeValue } from '../values.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
@@ -69,6 +70,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   readonly bytes: number
   readonly timeout: number | undefined
   readonly suspect: boolean
+  /** The job is one turn of a task. Its progress is what a stream request would receive, and nothing else. */
+  readonly isTurn: boolean
   readonly instance = undefined
   readonly position = undefined
   readonly bounded = true
@@ -115,6 +118,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     this.bytes = inbound.bytes
     this.timeout = inbound.timeout
     this.suspect = inbound.lease?.suspect === true
+    this.isTurn = inbound.message.guarantee!.job!.turn === true
   }
 
   get target(): string {
@@ -187,6 +191,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   // ---- JobOutput ---------------------------------------------------------------------------------------------------
 
   progress(value: unknown): void {
+    if (!this.isTurn) this.addPart(value)
+  }
+
+  addPart(value: unknown): void {
     if (this.phase === 'ended' || this.dropped) return
     const part = encodeValue(value, 'progress', this.#host.messageBytes)
     const bytes = this.#progressBytes + part.data.length + RECORD_OVERHEAD
@@ -258,15 +266,22 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   refuse(reason: unknown, delay?: number, thrown = false): void {
     if (this.phase === 'ended') return
     const error = this.withdrawn ? RETURNED : reason
-    if (this.started || this.reported || this.dropped) {
+    if (this.isTurn && thrown && isQuestion(error)) this.#ask(toRemoteShape(error))
+    else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
       this.#end({ ok: false, error: boundedError({ ...shape, thrown }), delay })
-      return
+    } else {
+      this.phase = 'ended'
+      this.#host.forget(this)
+      this.#current.refuse(error, delay, thrown)
     }
-    this.phase = 'ended'
-    this.#host.forget(this)
-    this.#current.refuse(error, delay, thrown)
+  }
+
+  /** A question is a normal end of a turn. A stored error is cut short, so the result has the whole text. */
+  #ask(question: RemoteErrorShape): void {
+    this.returned(question.message)
+    this.#end({ ok: true, result: this.#result.ok ? this.#result.result : NO_VALUE, error: boundedError(question) })
   }
 
   #end(outcome: RunOutcome): void {

@@ -123,7 +123,7 @@ export class JobWorker implements RunHost {
     this.#reporter.keepLeases()
     if (known !== undefined || ((isExclusive || run.attempt > 1) && this.#records.has(key))) void this.#repeat(run)
     else {
-      if (isExclusive) this.#claims.add(run)
+      if (isExclusive || (run.isTurn && message.guarantee!.maxRetries === 0)) this.#claims.add(run)
       this.#deliver(run)
     }
   }

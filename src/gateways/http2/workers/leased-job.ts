@@ -87,7 +87,7 @@ export class LeasedJob {
 
   /** Resolves when the caller's window has room for the part, or the job has ended. */
   part(data: unknown): Promise<void> {
-    if (this.#replicated !== undefined) return this.progress(data)
+    if (this.#replicated !== undefined && this.#kind !== 'stream') return this.progress(data)
     if (this.#outcome.part === undefined) {
       throw new MeshError('ERR_USAGE', `Only a stream has parts, and this job is a ${this.#kind}. Use reply.`)
     }

@@ -1,0 +1,211 @@
+import assert from 'node:assert/strict'
+import { ReplicatedTasks } from '../../../src/gateways/tasks/replicated-tasks.ts'
+import type { NewTurn, TaskName, Turn } from '../../../src/gateways/tasks/types.ts'
+import type { AgentHandlers } from '../../../src/index.ts'
+import type { TurnJobs } from '../../../src/jobs/turns.ts'
+import { createMesh, type Mesh } from '../../../src/testing/index.ts'
+import { collect, jobsMesh } from '../../jobs/kit.ts'
+
+const TASK = { agent: 'worker', id: 'one' }
+const SIMULATED_EPOCH = Date.UTC(2026, 0, 1)
+const TTL = 7_200_000
+const NEVER = new AbortController().signal
+
+function turn(data: unknown, more: Partial<NewTurn> = {}): NewTurn {
+  return { type: 'work', data, record: { about: data }, subject: 'context', ...more }
+}
+
+async function tasksOn(mesh: Mesh, index: number, owner = 'alice', ttl = TTL): Promise<ReplicatedTasks> {
+  const node = mesh.nodes[index]!
+  const after = (ms: number, run: () => void) => {
+    let isCancelled = false
+    void mesh.sleep(ms).then(() => isCancelled || run())
+    return { cancel: () => void (isCancelled = true) }
+  }
+  const clock = { now: () => SIMULATED_EPOCH + mesh.now, after }
+  const sender = await node.agent(owner)
+  return new ReplicatedTasks({ protocol: 'a2a', owner, sender, jobs: node.jobs as TurnJobs, clock, ttl })
+}
+
+/** The turns once the last one has stopped working. */
+async function ended(tasks: ReplicatedTasks, task: TaskName = TASK): Promise<Turn[]> {
+  const turns = await tasks.read(task)
+  if (turns.at(-1)!.state !== 'working') return turns
+  for await (const update of tasks.watch(task, turns, NEVER))
+    if (update.kind === 'turn' && update.turn.state !== 'working') break
+  return tasks.read(task)
+}
+
+const QUESTION = 'Which one? '.repeat(1_000)
+const asking: AgentHandlers = {
+  handle: {
+    work: async function* ({ data }, ctx) {
+      ctx.progress('not a part')
+      yield `saw ${data}`
+      if (data === 'ask') throw Object.assign(new Error(QUESTION), { code: 'ERR_INPUT_REQUIRED' })
+      yield 'done'
+    }
+  }
+}
+
+describe('replicated tasks', () => {
+  it('continue on another gateway, and accept one of two answers', async () => {
+    await using kit = await jobsMesh()
+    const { mesh } = kit
+    await mesh.nodes[4]!.agent('worker', asking)
+    const [first, second] = [await tasksOn(mesh, 3), await tasksOn(mesh, 0)]
+    assert.equal(await first.submit(TASK, 1, turn('ask')), 'stored')
+    assert.equal(await second.submit(TASK, 1, turn('ask')), 'duplicate')
+    assert.equal(await second.submit(TASK, 1, turn('ask', { record: 'other' })), 'conflict')
+    const asked = await ended(second)
+    assert.partialDeepStrictEqual(asked, [
+      { state: 'input-required', parts: ['saw ask'], subject: 'context', error: { message: QUESTION } }
+    ])
+    const updates = collect(second.watch(TASK, asked, NEVER))
+    const answers = await Promise.all([first.submit(TASK, 2, turn('a')), second.submit(TASK, 2, turn('b'))])
+    assert.deepEqual(answers.toSorted(), ['conflict', 'stored'])
+    const winner = answers[0] === 'stored' ? 'a' : 'b'
+    assert.deepEqual(
+      (await updates).map((update) => (update.kind === 'part' ? update.data : update.turn.state)),
+      ['working', `saw ${winner}`, 'done', 'completed']
+    )
+    assert.deepEqual(
+      (await first.read(TASK)).map(({ record, parts }) => [record, parts.length]),
+      [
+        [{ about: 'ask' }, 1],
+        [{ about: winner }, 2]
+      ]
+    )
+    const listed = await collect(first.list('worker'))
+    assert.partialDeepStrictEqual(listed, [{ ...TASK, state: 'completed', subject: 'context' }])
+    assert.equal(listed.length, 1)
+  })
+
+  it('are visible only to their caller, and only for their time to live', async () => {
+    await using kit = await jobsMesh()
+    const { mesh } = kit
+    await mesh.nodes[4]!.agent('worker', { handle: { work: () => 'secret' } })
+    const [alice, bob] = [await tasksOn(mesh, 3), await tasksOn(mesh, 3, 'bob')]
+    await alice.submit(TASK, 1, turn(1))
+    assert.deepEqual((await ended(alice))[0]!.parts, ['secret'])
+    assert.deepEqual([await bob.read(TASK), await collect(bob.list()), await bob.cancel(TASK)], [[], [], false])
+    const brief = await tasksOn(mesh, 0, 'alice', 1_000)
+    await mesh.advance(1_000)
+    assert.deepEqual([await brief.read(TASK), await collect(brief.list())], [[], []])
+  })
+
+  it('are cancelled while they work or wait for input', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, until } = kit
+    const signals: AbortSignal[] = []
+    const hang = (_: unknown, { signal }: { signal: AbortSignal }) => new Promise(() => signals.push(signal))
+    await mesh.nodes[4]!.agent('worker', { handle: { ...asking.handle, hang } })
+    const tasks = await tasksOn(mesh, 3)
+    const running = { ...TASK, id: 'two' }
+    await tasks.submit(TASK, 1, turn('ask'))
+    await tasks.submit(running, 1, turn(1, { type: 'hang' }))
+    const updates = collect(tasks.watch(TASK, await ended(tasks), NEVER))
+    await until(() => signals.length === 1)
+    assert.deepEqual([await tasks.cancel(TASK), await tasks.cancel(running)], [true, true])
+    await until(() => signals[0]!.aborted)
+    assert.partialDeepStrictEqual(await updates, [{ turn: { number: 1, state: 'cancelled' } }])
+    assert.equal(await tasks.submit(TASK, 2, turn('late')), 'conflict')
+    assert.deepEqual(
+      (await tasks.read(TASK)).map(({ state }) => state),
+      ['cancelled']
+    )
+    assert.deepEqual(
+      (await collect(tasks.list())).map(({ state }) => state),
+      ['cancelled', 'cancelled']
+    )
+  })
+
+  it('replace a working turn with the next one', async () => {
+    await using kit = await jobsMesh()
+    const signals: AbortSignal[] = []
+    await kit.mesh.nodes[4]!.agent('worker', {
+      handle: { work: ({ data }, { signal }) => (data === 2 ? 'second' : new Promise(() => signals.push(signal))) }
+    })
+    const tasks = await tasksOn(kit.mesh, 3)
+    await tasks.submit(TASK, 1, turn(1))
+    await kit.until(() => signals.length === 1)
+    const updates = collect(tasks.watch(TASK, await tasks.read(TASK), NEVER))
+    await tasks.submit(TASK, 2, turn(2))
+    assert.deepEqual(
+      (await updates).map((update) => (update.kind === 'part' ? update.data : update.turn.state)),
+      ['working', 'second', 'completed']
+    )
+    await kit.until(() => signals[0]!.aborted)
+  })
+
+  for (const kind of ['handle', 'receive'] as const) {
+    for (const fault of ['dies', 'stops', 'dies with the leader'] as const) {
+      it(`do not repeat a turn whose ${kind} worker ${fault}`, async () => {
+        await using kit = await jobsMesh({ workers: 2 })
+        const { mesh, until } = kit
+        const leader = await kit.leader()
+        const starts: number[] = []
+        for (const index of [4, 5])
+          await mesh.nodes[index]!.agent('worker', { [kind]: { work: () => new Promise(() => starts.push(index)) } })
+        const tasks = await tasksOn(mesh, 3)
+        await tasks.submit(TASK, 1, turn(1))
+        await until(() => starts.length === 1)
+        if (fault === 'stops') await mesh.nodes[starts[0]!]!.stop({ drain: false })
+        else await Promise.all([mesh.crash(starts[0]!), fault === 'dies' || mesh.crash(leader)])
+        assert.partialDeepStrictEqual(await ended(tasks), [{ state: 'failed', error: { code: 'ERR_WORKER_LOST' } }])
+        assert.equal(starts.length, 1)
+      })
+    }
+  }
+
+  it('keep a running turn through the death of the leader', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const { mesh, until } = kit
+    const leader = await kit.leader()
+    const result = Promise.withResolvers<string>()
+    let starts = 0
+    const work = (): Promise<string> => {
+      starts++
+      return result.promise
+    }
+    for (const index of [4, 5]) await mesh.nodes[index]!.agent('worker', { handle: { work } })
+    const tasks = await tasksOn(mesh, 3)
+    await tasks.submit(TASK, 1, turn(1))
+    await until(() => starts === 1)
+    await mesh.crash(leader)
+    await mesh.advance(20_000)
+    result.resolve('survived')
+    assert.partialDeepStrictEqual(await ended(tasks), [{ state: 'completed', parts: ['survived'] }])
+    assert.equal(starts, 1)
+  })
+
+  it('repeat a turn with retries, and keep the parts of its last attempt', async () => {
+    await using kit = await jobsMesh()
+    await kit.mesh.nodes[4]!.agent('worker', {
+      handle: {
+        work: async function* (_, { attempt }) {
+          yield attempt
+          if (attempt === 1) throw new Error('once')
+        }
+      }
+    })
+    const tasks = await tasksOn(kit.mesh, 3)
+    await tasks.submit(TASK, 1, turn(1, { retries: 1 }))
+    const [{ state, parts }] = (await ended(tasks)) as [Turn]
+    assert.deepEqual([state, parts], ['completed', [2]])
+  })
+
+  it('end a turn at its time to live', async () => {
+    await using kit = await jobsMesh()
+    await kit.mesh.nodes[4]!.agent('worker', { handle: { work: () => new Promise(() => {}) } })
+    const tasks = await tasksOn(kit.mesh, 3, 'alice', 15_000)
+    await tasks.submit(TASK, 1, turn(1))
+    assert.match((await ended(tasks))[0]!.error!.message, /time to live/)
+  })
+
+  it('say that they need a control plane', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const message = /a2a.tasks is 'replicated'/
+    await assert.rejects((await tasksOn(mesh, 0)).submit(TASK, 1, turn(1)), { code: 'ERR_NO_CONSENSUS', message })
+  })
+})
