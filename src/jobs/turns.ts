@@ -1,6 +1,5 @@
 /** The internal interface of the jobs that are turns of a gateway's tasks. */
 
-import { propertyOf } from '../../protocols/errors.ts'
 import type { JobRecord, JobState, Jobs, ListJobsOptions } from './types.ts'
 
 export interface TurnRecord extends JobRecord {
@@ -34,10 +33,4 @@ export interface TurnJobs extends Jobs {
   listTurns(submitter: string, options: ListJobsOptions): AsyncIterable<TurnRecord>
   /** Rejects with `ERR_NO_CONSENSUS` within 2 s if the mesh has no control plane. */
   requireControlPlane(): Promise<void>
-}
-
-/** Whether a handler's error asks the task's client for something. */
-export function isQuestion(error: unknown): boolean {
-  const code = propertyOf(error, 'code')
-  return code === 'ERR_INPUT_REQUIRED' || code === 'ERR_AUTH_REQUIRED'
 }

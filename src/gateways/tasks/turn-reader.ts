@@ -1,8 +1,8 @@
 /** Reads the job of one turn. */
 
-import { MeshError } from '../../../protocols/errors.ts'
+import { isQuestion, MeshError } from '../../../protocols/errors.ts'
 import { isFinished, SKIP_PROGRESS } from '../../jobs/records.ts'
-import { isQuestion, type TurnJobs, type TurnPage, type TurnRecord } from '../../jobs/turns.ts'
+import type { TurnJobs, TurnPage, TurnRecord } from '../../jobs/turns.ts'
 import type { JobState } from '../../jobs/types.ts'
 import type { TaskUpdate, Turn, TurnState, TurnSummary } from './types.ts'
 

@@ -2,7 +2,7 @@
 
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { toAnswerShape } from '../../../protocols/error-details.ts'
-import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { isQuestion, MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -12,7 +12,6 @@ import { INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { CommitRetry, Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
-import { isQuestion } from '../turns.ts'
 import { encodeValue } from '../values.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
@@ -266,7 +265,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   refuse(reason: unknown, delay?: number, thrown = false): void {
     if (this.phase === 'ended') return
     const error = this.withdrawn ? RETURNED : reason
-    if (this.isTurn && thrown && isQuestion(error)) this.#ask(toRemoteShape(error))
+    if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
     else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
