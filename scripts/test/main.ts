@@ -12,7 +12,7 @@
  */
 import { globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { RestrictedPath } from '../../test/kit/search-path.ts'
+import { PATH_VARIABLES, RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
 import { headlineOf } from './report.ts'
@@ -45,7 +45,7 @@ if (files.length === 0) {
 process.env['TEST_BUNDLES'] = await bundle()
 if (hidesPrograms) {
   process.env['PATH'] = new RestrictedPath().path
-  delete process.env['CHROMIUM']
+  for (const variable of Object.values(PATH_VARIABLES)) delete process.env[variable]
   // The other tests are not repeated, because every run hides all programs from them.
   process.env['TEST_ONLY_MISSING_PROGRAMS'] = '1'
 }

@@ -22,9 +22,13 @@ const FOLDERS = FULL_PATH.split(delimiter).filter((folder) => folder !== '')
 /** Besides Node.js, every machine that can run `npm test` has these. */
 const ALWAYS_PRESENT = ['npm', 'npx', 'sh']
 
-/** Returns the path of an installed program. `CHROMIUM` overrides the path of `chromium`. */
+/** The variables that override the path of a program. `mcp-python` is a Python that has the package `mcp`. */
+export const PATH_VARIABLES: Readonly<Record<string, string>> = { chromium: 'CHROMIUM', 'mcp-python': 'MCP_PYTHON' }
+
+/** Returns the path of an installed program. */
 export function findProgram(name: string): string | undefined {
-  const override = name === 'chromium' ? process.env['CHROMIUM'] : undefined
+  const variable = PATH_VARIABLES[name]
+  const override = variable === undefined ? undefined : process.env[variable]
   const candidates = override === undefined ? FOLDERS.map((folder) => resolve(folder, name)) : [resolve(override)]
   return candidates.find(isExecutable)
 }
