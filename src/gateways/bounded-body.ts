@@ -13,12 +13,12 @@ const DATA_LINE = /^data(?::|$)/
 
 /**
  * Passes a body on in units that `guard` has seen: event by event for an event stream, and otherwise as a whole. A unit
- * of more than `maxBytes` fails the body with `ERR_MESSAGE_TOO_LARGE`.
+ * of more than `maxBytes` fails the body with `ERR_MESSAGE_TOO_LARGE`. Events too short to exceed `limit` skip the guard.
  */
 export function boundedBody(
   { headers }: Response,
   maxBytes: number,
-  limit: DecodeLimit,
+  limit: DecodeLimit | undefined,
   guard: JsonGuard
 ): TransformStream<Uint8Array, Uint8Array> {
   const events = headers.get('content-type')?.toLowerCase().includes(Media.events) ? new EventEnds() : undefined
@@ -37,7 +37,7 @@ export function boundedBody(
     // An SDK that expects JSON ignores the media type.
     if (/^\ufeff?\s*[[{]/.test(unit.toString('utf8')))
       throw new MeshError('ERR_MALFORMED', 'The response is not an event stream.')
-    return mayExceed(unit.length, limit) ? guardEvent(unit, guard) : unit
+    return limit === undefined || mayExceed(unit.length, limit) ? guardEvent(unit, guard) : unit
   }
   return new TransformStream({
     transform(chunk, controller) {

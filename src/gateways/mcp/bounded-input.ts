@@ -49,7 +49,12 @@ export function refusalIn(error: unknown): MeshError | undefined {
   return meshErrorOf(code, (error as Error).message)
 }
 
-export function guardedFetch(send: typeof fetch, maxBytes: number, limit: DecodeLimit, guard: JsonGuard): typeof fetch {
+export function guardedFetch(
+  send: typeof fetch,
+  maxBytes: number,
+  limit: DecodeLimit | undefined,
+  guard: JsonGuard
+): typeof fetch {
   return async (input, init) => {
     const response = await send(input, init)
     if (response.body === null) return response

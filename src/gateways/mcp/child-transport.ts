@@ -1,18 +1,13 @@
 /** MCP's stdio transport, over a process group. */
 
-import {
-  type JSONRPCMessage,
-  ProtocolErrorCode,
-  parseJSONRPCMessage,
-  serializeMessage,
-  type Transport
-} from '@modelcontextprotocol/client'
+import { type JSONRPCMessage, serializeMessage, type Transport } from '@modelcontextprotocol/client'
 import { getDefaultEnvironment } from '@modelcontextprotocol/client/stdio'
-import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { ProcessGroup } from '../../system/process-group.ts'
 import type { JsonGuard } from '../bounded-body.ts'
 import { LineBuffer } from './bounded-input.ts'
 import type { McpCommandServer } from './config.ts'
+import { messageIn } from './exact-messages.ts'
 
 const MAX_LOG_LINE = 1_000
 
@@ -100,20 +95,5 @@ export class ChildTransport implements Transport {
     for (const line of text.split(/\r?\n/)) {
       if (line !== '') this.#options.onOutput(line.slice(0, MAX_LOG_LINE).toWellFormed())
     }
-  }
-}
-
-/** Many servers also log to their standard output. A malformed response becomes an error, so that its call ends. */
-export function messageIn(line: string): JSONRPCMessage | undefined {
-  let json: unknown
-  try {
-    json = JSON.parse(line)
-    return parseJSONRPCMessage(json)
-  } catch {
-    const id = propertyOf(json, 'id')
-    const isResponse = propertyOf(json, 'jsonrpc') !== undefined && propertyOf(json, 'method') === undefined
-    if (!isResponse || (typeof id !== 'string' && !Number.isSafeInteger(id))) return undefined
-    const message = `The MCP server sent an invalid JSON-RPC response: ${line.slice(0, 200).trim().toWellFormed()}`
-    return { jsonrpc: '2.0', id: id as string | number, error: { code: ProtocolErrorCode.InternalError, message } }
   }
 }

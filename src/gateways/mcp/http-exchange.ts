@@ -9,6 +9,7 @@ import {
 } from '@modelcontextprotocol/client'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
+import { withExactMessages } from './exact-messages.ts'
 import { isTransient } from './http-errors.ts'
 
 /** The delays apply unless the server sets its own with `retry`. */
@@ -33,17 +34,17 @@ export interface SessionHeaders {
 }
 
 export function sdkTransport(
-  { url, headers, fetch }: HttpEndpoint,
+  { url, headers, fetch: send }: HttpEndpoint,
   { id, protocolVersion }: SessionHeaders,
   maxRetries = 0
 ): StreamableHTTPClientTransport {
-  return new StreamableHTTPClientTransport(url, {
+  const options = {
     requestInit: { headers },
-    fetch,
     reconnectionOptions: { ...RECONNECTION, maxRetries },
     ...(id !== undefined && { sessionId: id }),
     ...(protocolVersion !== undefined && { protocolVersion })
-  })
+  }
+  return withExactMessages(send, (fetch) => new StreamableHTTPClientTransport(url, { ...options, fetch }))
 }
 
 /**

@@ -13,6 +13,7 @@ import {
 } from '@modelcontextprotocol/client'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
+import { withExactMessages } from './exact-messages.ts'
 import { isTransient, isUnknownSession, statusOf } from './http-errors.ts'
 import { type HttpEndpoint, HttpExchange, type SendOptions, sdkTransport } from './http-exchange.ts'
 
@@ -254,7 +255,10 @@ export function sseTransport({ url, headers, fetch: send }: HttpEndpoint): Trans
     const data = { status, text: await response.text(), retryAfter: response.headers.get('retry-after') }
     throw new SdkHttpError(SdkErrorCode.ClientHttpNotImplemented, `The server answered with HTTP ${status}.`, data)
   }
-  const transport = new SSEClientTransport(url, { requestInit: { headers }, fetch })
+  const transport = withExactMessages(
+    fetch,
+    (tapped) => new SSEClientTransport(url, { requestInit: { headers }, fetch: tapped })
+  )
   transport.onerror = (error) => {
     // The event source schedules its reconnection after it reports the error.
     if (error instanceof SseError) queueMicrotask(() => void transport.close())

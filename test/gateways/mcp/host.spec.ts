@@ -62,7 +62,7 @@ describe('a hosted MCP server', () => {
     })
   })
 
-  it('gets and returns large integers exactly, or says that they may be rounded', async () => {
+  it('gets and returns large integers exactly', async () => {
     // The SDK's server would round the integers itself, so this one copies them as text.
     const program = `require('readline').createInterface(process.stdin).on('line', (line) => {
       const { id, method, params } = JSON.parse(line)
@@ -85,9 +85,8 @@ describe('a hosted MCP server', () => {
       const body = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":${params}}`
       return (await fetch(urlOf(gateway), { method: 'POST', headers, body })).text()
     }
-    for (const form of ['json', 'scalar'])
+    for (const form of ['json', 'scalar', 'prose'])
       assert.match(await call(form), /"structuredContent":\{"result":9007199254740993\}/)
-    assert.match(await call('prose'), /may have been rounded/)
   })
 
   it('passes progress and cancellation through', async () => {
