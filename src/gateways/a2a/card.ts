@@ -3,23 +3,26 @@
 import { AgentCard } from '@a2a-js/sdk'
 import { fingerprint } from '../../base/core/fingerprint.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
+import { RELAY_TAG } from './conventions.ts'
 
 /** How the listener authenticates its clients. */
 export interface ListenerSecurity {
   readonly bearer: boolean
   readonly mutual: boolean
+  /** The OAuth issuer whose JWTs are accepted as bearer tokens. */
+  readonly issuer?: string | undefined
 }
 
-const MODES = ['text/plain', 'application/json', 'application/octet-stream']
+const MODES = ['text/plain', 'application/json', 'application/octet-stream', '*/*']
 
 /** Builds an agent's card, with one skill per operation. Skills have no schemas, so an extension carries them. */
 export function cardOf(agent: AgentDescription, url: string, security?: ListenerSecurity): AgentCard {
-  const { name, description = `The agent "${name}"`, tags, operations } = agent
-  const securitySchemes = {
-    ...(security?.bearer && { bearer: { httpAuthSecurityScheme: { scheme: 'Bearer' } } }),
-    ...(security?.mutual && { mutual: { mtlsSecurityScheme: {} } })
-  }
-  const required = Object.keys(securitySchemes).map((scheme) => [scheme, { list: [] }])
+  const { name, description = `The agent "${name}"` } = agent
+  const isRelay = agent.tags.includes(RELAY_TAG)
+  const tags = agent.tags.filter((tag) => tag !== RELAY_TAG)
+  // A relay's catch-all handler and stream type are not skills of the remote agent.
+  const skills = agent.operations.filter(({ type, kind }) => !isRelay || (kind === 'request' && type !== '*'))
+  const operations = skills.length > 0 ? skills : agent.operations
   return AgentCard.fromJSON({
     name,
     description,
@@ -38,8 +41,7 @@ export function cardOf(agent: AgentDescription, url: string, security?: Listener
         }
       ]
     },
-    securitySchemes,
-    securityRequirements: required.length === 0 ? [] : [{ schemes: Object.fromEntries(required) }],
+    ...securityOf(security),
     defaultInputModes: MODES,
     defaultOutputModes: MODES,
     skills: operations.map(({ type, kind, description, input }) => ({
@@ -50,4 +52,21 @@ export function cardOf(agent: AgentDescription, url: string, security?: Listener
       inputModes: input?.type === 'object' ? ['application/json'] : []
     }))
   })
+}
+
+/** The token schemes are alternatives. A listener with mutual TLS needs the certificate with each of them. */
+function securityOf({ bearer, mutual, issuer }: ListenerSecurity = { bearer: false, mutual: false }): object {
+  const openIdConnectUrl = `${issuer?.replace(/\/$/, '')}/.well-known/openid-configuration`
+  const tokens = {
+    ...(bearer && { bearer: { httpAuthSecurityScheme: { scheme: 'Bearer', ...(issuer && { bearerFormat: 'JWT' }) } } }),
+    ...(bearer && issuer && { oauth: { openIdConnectSecurityScheme: { openIdConnectUrl } } })
+  }
+  const certificate = mutual ? ['mutual'] : []
+  const alternatives = bearer ? Object.keys(tokens).map((name) => [name, ...certificate]) : mutual ? [certificate] : []
+  return {
+    securitySchemes: { ...tokens, ...(mutual && { mutual: { mtlsSecurityScheme: {} } }) },
+    securityRequirements: alternatives.map((names) => ({
+      schemes: Object.fromEntries(names.map((name) => [name, { list: [] }]))
+    }))
+  }
 }

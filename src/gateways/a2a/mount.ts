@@ -1,16 +1,8 @@
 /** Serves mesh agents over A2A on the node's HTTP listener. */
 
-import {
-  A2A_VERSION_HEADER,
-  AGENT_CARD_PATH,
-  AgentCard,
-  formatSSEErrorEvent,
-  formatSSEEvent,
-  SSE_HEADERS
-} from '@a2a-js/sdk'
-import { LegacyJsonRpcTransportHandler } from '@a2a-js/sdk/compat/v0_3/server'
-import { A2A_ERROR_CODE, RequestMalformedError, toRestErrorBody } from '@a2a-js/sdk/errors'
-import { JsonRpcTransportHandler, ServerCallContext, validateVersion } from '@a2a-js/sdk/server'
+import { A2A_VERSION_HEADER, AGENT_CARD_PATH, AgentCard } from '@a2a-js/sdk'
+import { toLegacyHTTPError } from '@a2a-js/sdk/compat/v0_3/server'
+import { A2AError, ContentTypeNotSupportedError, RequestMalformedError, toRestErrorBody } from '@a2a-js/sdk/errors'
 import { agentCardHandler, restHandler } from '@a2a-js/sdk/server/express'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
@@ -21,24 +13,28 @@ import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { cardOf, type ListenerSecurity } from './card.ts'
 import type { A2aConfig } from './config.ts'
-import { MeshRequestHandler, type Session } from './request-handler.ts'
+import { LEGACY_VERSION, serveJsonRpc } from './json-rpc.ts'
+import { LocalTasks } from './local-tasks.ts'
+import { MeshRequestHandler } from './request-handler.ts'
 import { ResponseWriter } from './response-writer.ts'
+import type { Session } from './task-store.ts'
 import { TaskTable } from './task-table.ts'
 import { checkParts, parseBody } from './wire-json.ts'
 
 /** An Express router. The SDK offers its REST binding and 0.3 cards in no other form. */
 type Router = (request: object, response: ResponseWriter, next: (error?: unknown) => void) => void
 
-const LEGACY_VERSION = '0.3'
+const ROOT_CARD_PATH = `/${AGENT_CARD_PATH}`
+const JSON_TYPE = /^application\/(a2a\+)?json\s*(;|$)/i
 const legacyCompat = { enabled: true }
 
 /** Serves each exposed agent under `/a2a/<name>`: JSON-RPC at that path, and the card and REST below it. */
 export class A2aMount implements HttpMount {
-  readonly paths = ['/a2a/']
+  readonly paths = ['/a2a/', ROOT_CARD_PATH]
   readonly #config: A2aConfig
   readonly #security: ListenerSecurity
   readonly #messageBytes: number
-  #started: { handler: MeshRequestHandler; rest: Router; clock: Clock } | undefined
+  #started: { handler: MeshRequestHandler; local: LocalTasks; rest: Router; clock: Clock } | undefined
 
   constructor(config: A2aConfig, security: ListenerSecurity, messageBytes: number) {
     this.#config = config
@@ -46,37 +42,42 @@ export class A2aMount implements HttpMount {
     this.#messageBytes = messageBytes
   }
 
-  async start({ store, clock, decoding }: GatewayComponents): Promise<void> {
+  async start(components: GatewayComponents): Promise<void> {
+    const { store, clock, decoding } = components
     // A task holds both its request and its reply.
     const table = new TaskTable(store, clock, {
       ...this.#config,
       taskBytes: 2 * this.#messageBytes,
       decodedBytes: decoding.capacity
     })
-    const handler = new MeshRequestHandler(table)
+    const local = new LocalTasks(table, clock)
+    const handler = new MeshRequestHandler(local, undefined, (event) => components.emit(event))
     const userBuilder = async (request: unknown): Promise<Session> => (request as { session: Session }).session
-    this.#started = { handler, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
+    this.#started = { handler, local, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
     await table.open()
   }
 
   async drain(): Promise<void> {
-    await this.#started?.handler.drain()
+    await this.#started?.local.drain()
   }
 
   async stop(): Promise<void> {
-    await this.#started?.handler.stop()
+    await this.#started?.local.stop()
   }
 
   async handle(request: Request, caller: HttpCaller): Promise<Response> {
-    const { rest, clock } = this.#started!
+    const { handler, rest, clock } = this.#started!
     const { method, headers, signal } = request
     const { pathname, searchParams } = new URL(request.url)
-    const [, , segment = '', ...segments] = pathname.split('/')
+    const target = pathname === ROOT_CARD_PATH ? `/a2a/${await this.#onlyAgent(caller)}${pathname}` : pathname
+    const [, , segment = '', ...segments] = target.split('/')
     const path = segments.join('/')
     const agent = decodeName(segment)
     const missing = (): MeshError => new MeshError('ERR_NO_RESPONDERS', `No A2A resource for ${method} ${pathname}.`)
     if (!isExposed(this.#config.expose, agent)) throw missing()
-    const version = headers.get(A2A_VERSION_HEADER) || searchParams.get(A2A_VERSION_HEADER) || LEGACY_VERSION
+    const requested = headers.get(A2A_VERSION_HEADER) || searchParams.get(A2A_VERSION_HEADER) || LEGACY_VERSION
+    // The specification excludes patch numbers from the negotiation.
+    const version = requested.replace(/^(\d+\.\d+)\.\d+$/, '$1')
     const writer = new ResponseWriter(clock)
     const session: Session = {
       isAuthenticated: true,
@@ -84,12 +85,14 @@ export class A2aMount implements HttpMount {
       agent,
       proxy: caller.agent('/a2a'),
       trace: traceOf(headers),
+      extensions: headers.get('a2a-extensions') ?? headers.get('x-a2a-extensions') ?? undefined,
       signal,
       whenWritable: () => writer.whenWritable()
     }
     const route = (router: Router, url: string, body?: unknown): Promise<Response> => {
+      // The content type has been checked.
       const header = (name: string): unknown =>
-        name === A2A_VERSION_HEADER ? version : (headers.get(name) ?? undefined)
+        name === A2A_VERSION_HEADER ? version : name === 'content-type' ? undefined : (headers.get(name) ?? undefined)
       // Without a content-length header, the router's body parser and its 100 kB limit are skipped.
       const incoming = { method, url, header, headers: {}, query: Object.fromEntries(searchParams), body, session }
       router(incoming, writer, () => writer.fail(missing()))
@@ -107,53 +110,32 @@ export class A2aMount implements HttpMount {
     }
     const body = await readBody(request, caller.limit)
     if (path === '' && method === 'POST') {
-      this.#serveJsonRpc(body, version, session, writer).catch((error: unknown) => writer.fail(error))
+      serveJsonRpc(handler, { body, version, session }, writer).catch((error: unknown) => writer.fail(error))
       return writer.response
     }
     try {
-      if (body instanceof RequestMalformedError) throw body
+      if (body instanceof A2AError) throw body
       checkParts(body, version === LEGACY_VERSION)
     } catch (error) {
-      return Response.json(toRestErrorBody(error, 400), { status: 400 })
+      return Response.json(version === LEGACY_VERSION ? toLegacyHTTPError(error) : toRestErrorBody(error, 400), {
+        status: 400
+      })
     }
     return route(rest, `/${path}`, body)
   }
 
-  /** Uses the SDK's transport handlers directly, because its router prints clients' mistakes to the console. */
-  async #serveJsonRpc(body: unknown, version: string, user: Session, writer: ResponseWriter): Promise<void> {
-    const { handler } = this.#started!
-    const failure = (error: object): object => ({ jsonrpc: '2.0', id: propertyOf(body, 'id') ?? null, error })
-    if (body instanceof RequestMalformedError) {
-      return writer.json(failure({ code: A2A_ERROR_CODE.PARSE_ERROR, message: body.message }))
+  /** The path segment of the only exposed agent. A pattern counts as the running agents that the caller can see. */
+  async #onlyAgent(caller: HttpCaller): Promise<string> {
+    const { expose } = this.#config
+    const names = new Set(expose.filter((pattern) => !/[*>]/.test(pattern)))
+    const hasPatterns = expose.some((pattern) => !names.has(pattern))
+    for (const { name, operations } of hasPatterns ? await caller.agent('/a2a').discover() : []) {
+      if (operations.length > 0 && isExposed(expose, name)) names.add(name)
     }
-    const [Transport, toError] =
-      version === LEGACY_VERSION
-        ? [LegacyJsonRpcTransportHandler, LegacyJsonRpcTransportHandler.mapToLegacyJSONRPCError]
-        : [JsonRpcTransportHandler, JsonRpcTransportHandler.mapToJSONRPCError]
-    try {
-      validateVersion(version, await handler.getAgentCard(), 'JSONRPC')
-      checkParts(body, version === LEGACY_VERSION)
-      const context = new ServerCallContext({ user, requestedVersion: version })
-      const result = await new Transport(handler).handle(body as Record<string, unknown>, context)
-      if (!(Symbol.asyncIterator in result)) return writer.json(result)
-      // Clients of 0.3 expect even an immediate error as an event.
-      if (version === LEGACY_VERSION) openEvents(writer)
-      for await (const event of result) {
-        openEvents(writer)
-        writer.write(formatSSEEvent(event))
-      }
-    } catch (error) {
-      if (writer.headersSent) writer.write(formatSSEErrorEvent(failure(toError(error))))
-      else writer.json(failure(toError(error)))
-    }
-    writer.end()
+    if (names.size === 1) return encodeURIComponent([...names][0]!)
+    const advice = `Get /a2a/<name>${ROOT_CARD_PATH} instead.`
+    throw new MeshError('ERR_NO_RESPONDERS', `The root has a card only if exactly one agent is exposed. ${advice}`)
   }
-}
-
-function openEvents(writer: ResponseWriter): void {
-  if (writer.headersSent) return
-  for (const [name, value] of Object.entries(SSE_HEADERS)) writer.setHeader(name, value)
-  writer.flushHeaders()
 }
 
 function decodeName(segment: string): string {
@@ -170,8 +152,12 @@ function decodeName(segment: string): string {
  */
 async function readBody(request: Request, limit: DecodeLimit): Promise<unknown> {
   const bytes = new Uint8Array(await request.arrayBuffer())
+  const type = request.headers.get('content-type') ?? ''
+  if (bytes.length > 0 && type !== '' && !JSON_TYPE.test(type)) {
+    return new ContentTypeNotSupportedError(`Content-Type "${type}" is not supported. Send application/json.`)
+  }
   try {
-    return parseBody(request.headers.get('content-type') ?? '', bytes, limit)
+    return parseBody(type, bytes, limit)
   } catch (error) {
     if (propertyOf(error, 'code') !== 'ERR_MALFORMED' && error instanceof MeshError) throw error
     return new RequestMalformedError(`The body cannot be read: ${(error as Error).message}`)

@@ -1,14 +1,33 @@
 /** Maps A2A parts to and from message data. */
 
-import { Part } from '@a2a-js/sdk'
+import type { Part } from '@a2a-js/sdk'
+import { isFile } from '../files.ts'
 import { fromJsonValue, mayHaveTags, toJsonValue } from '../json-values.ts'
 
-/** Null and undefined give no part, because the SDK reads a null data part as one without content. */
+/**
+ * A list that contains a file gives one part for each item. Null and undefined give no part, because the SDK reads a
+ * null data part as one without content.
+ */
 export function toParts(data: unknown): Part[] {
-  if (data === undefined || data === null) return []
-  if (typeof data === 'string') return [Part.fromJSON({ text: data })]
-  if (data instanceof Uint8Array) return [Part.fromJSON({ raw: Buffer.from(data).toString('base64') })]
-  return [Part.fromJSON({ data: toJsonValue(data) })]
+  const values = Array.isArray(data) && data.some(isFile) ? data : [data]
+  return values.filter((value) => value !== undefined && value !== null).map(toPart)
+}
+
+export function toPart(value: unknown): Part {
+  if (typeof value === 'string') return partOf({ $case: 'text', value })
+  if (value instanceof Uint8Array) return partOf({ $case: 'raw', value: Buffer.from(value) })
+  if (!isFile(value)) return toDataPart(value)
+  const { bytes, url, filename = '', mediaType = '' } = value as typeof value & { bytes?: Uint8Array; url: string }
+  return { ...(bytes ? toPart(bytes) : partOf({ $case: 'url', value: url })), filename, mediaType }
+}
+
+export function toDataPart(value: unknown): Part {
+  return partOf({ $case: 'data', value: toJsonValue(value) })
+}
+
+/** Restores the null data parts that the SDK has read as parts without content, which version 0.3 cannot write. */
+export function withContent(parts: readonly Part[]): Part[] {
+  return parts.map((part) => (part.content ? part : { ...part, content: { $case: 'data', value: null } }))
 }
 
 /** One part gives its value, and several give an array. Throws `ERR_MALFORMED` for an invalid tagged form. */
@@ -35,6 +54,14 @@ export function fromPart({ content, filename, mediaType }: Part): unknown {
   }
 }
 
+export function isText({ content }: Part): boolean {
+  return content?.$case === 'text'
+}
+
 export function textOf(parts: readonly Part[]): string {
   return parts.map(({ content }) => (content?.$case === 'text' ? content.value : '')).join('')
+}
+
+function partOf(content: Part['content']): Part {
+  return { content, metadata: undefined, filename: '', mediaType: '' }
 }

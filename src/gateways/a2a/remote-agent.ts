@@ -1,23 +1,20 @@
-import { randomUUID } from 'node:crypto'
-import { type AgentCard, Part, SendMessageRequest } from '@a2a-js/sdk'
+import type { AgentCard } from '@a2a-js/sdk'
 import type { Client } from '@a2a-js/sdk/client'
-import { A2AError, RequestMalformedError } from '@a2a-js/sdk/errors'
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { describeThrown, MeshError, propertyOf } from '../../../protocols/errors.ts'
+import { describeThrown, MeshError, propertyOf, RemoteError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { Context } from '../../agent/types.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Gatekeeper, Timer } from '../../base/ports.ts'
 import type { AgentContract } from '../../contracts/types.ts'
-import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
 import { connect, type RemoteEndpoint } from './connect.ts'
-import { fromPart, toParts } from './parts.ts'
-import { RemoteTask } from './remote-task.ts'
+import { Extension, RELAY_TAG } from './conventions.ts'
+import { refusalOf } from './refusal.ts'
+import { RemoteCalls } from './remote-calls.ts'
+import { cancelTask } from './remote-task.ts'
 
 const CARD_TIMEOUT_MS = 5_000
 const CARD_REFRESH_MS = 60_000
-const MAX_CONVERSATIONS = 10_000
 const STREAM_SUFFIX = /(^|\.)stream$/
 
 /** Registers a mesh agent that forwards its calls to a remote A2A agent. The remote card supplies its contract. */
@@ -25,8 +22,7 @@ export class RemoteA2aAgent implements Gateway {
   readonly #name: string
   readonly #endpoint: RemoteEndpoint
   readonly #leaving = new AbortController()
-  /** By sender and subject. `taskId` is set while the task waits for input. */
-  readonly #conversations = new BoundedMap<string, { contextId: string; taskId: string }>(MAX_CONVERSATIONS)
+  readonly #calls = new RemoteCalls()
   #connection: { client: Client; card: AgentCard } | undefined
   #registered: { agent: Agent; contract: string } | undefined
   #gate: Gatekeeper | undefined
@@ -77,7 +73,8 @@ export class RemoteA2aAgent implements Gateway {
     const previous = this.#registered
     if (this.#leaving.signal.aborted || previous?.contract === JSON.stringify(contract)) return
     const handle = (message: Message, context: Context): unknown => {
-      const { type } = message
+      const { type, extensions } = message
+      if (extensions?.[Extension.events] === true) return this.#call(type, message, context)
       if (!STREAM_SUFFIX.test(type) || Object.hasOwn(contract.requests!, type)) return this.#request(message, context)
       return this.#call(type.replace(STREAM_SUFFIX, ''), message, context)
     }
@@ -94,48 +91,26 @@ export class RemoteA2aAgent implements Gateway {
     }
   }
 
-  /** Yields each part's value, and returns the whole result. */
-  async *#call(skill: string, { data, source, subject, trace }: Message, { signal }: Context): AsyncGenerator<unknown> {
-    const key = `${source}\n${subject ?? ''}`
-    const conversation = this.#conversations.get(key)
-    let task: RemoteTask | undefined
+  async *#call(skill: string, message: Message, context: Context): AsyncGenerator<unknown> {
     try {
-      task = new RemoteTask((this.#connection ?? (await this.#connect(signal))).client)
-      const message = {
-        ...conversation,
-        messageId: randomUUID(),
-        role: 'ROLE_USER',
-        parts: toParts(data).map(Part.toJSON),
-        metadata: skill === '' || skill === DEFAULT_TYPE ? undefined : { skill }
-      }
-      // An agent that cannot stream might answer a continued task with its previous state, unless the call blocks.
-      const request = SendMessageRequest.fromJSON({
-        message,
-        configuration: { returnImmediately: !conversation?.taskId }
-      })
-      const serviceParameters: Record<string, string> = {}
-      if (trace?.traceparent) serviceParameters.traceparent = trace.traceparent
-      if (trace?.tracestate) serviceParameters.tracestate = trace.tracestate
-      for await (const part of task.run(request, { signal, serviceParameters })) yield fromPart(part)
-      return task.result
+      const { client } = this.#connection ?? (await this.#connect(context.signal))
+      const cancelled = message.extensions?.[Extension.cancel]
+      if (typeof cancelled === 'string') return await cancelTask(client, cancelled)
+      return yield* this.#calls.call(client, skill, message, context)
     } catch (error) {
-      // The remote task may be gone. Continuing it would then fail forever.
-      if (conversation !== undefined && error instanceof A2AError) conversation.taskId = ''
       throw this.#toMeshError(error)
-    } finally {
-      if (subject && task?.contextId) {
-        this.#conversations.set(key, { contextId: task.contextId, taskId: task.needsInput ? task.id : '' })
-      }
     }
   }
 
+  /** The agent's own error is in `details.a2a.error`. */
   #toMeshError(error: unknown): MeshError {
     if (error instanceof MeshError) return error
-    const code = error instanceof RequestMalformedError ? 'ERR_INVALID_MESSAGE' : 'ERR_HTTP'
     const reason = describeThrown(propertyOf(error, 'cause') ?? error)
-    return new MeshError(code, `A2A agent "${this.#name}" at ${new URL(this.#endpoint.url).origin} failed: ${reason}`, {
-      cause: error
-    })
+    const message = `A2A agent "${this.#name}" at ${new URL(this.#endpoint.url).origin} failed: ${reason}`
+    const refusal = refusalOf(error)
+    const isInvalid = refusal?.name === 'RequestMalformedError' || refusal?.name === 'ContentTypeNotSupportedError'
+    const failure = new MeshError(isInvalid ? 'ERR_INVALID_MESSAGE' : 'ERR_HTTP', message, { cause: error })
+    return refusal === undefined ? failure : new RemoteError(failure, { a2a: { error: refusal } })
   }
 }
 
@@ -145,7 +120,7 @@ function contractOf(name: string, card: AgentCard | undefined): AgentContract {
   return {
     name,
     description: card?.description,
-    tags: [...new Set(['a2a', ...skills.flatMap(({ tags }) => tags ?? [])])],
+    tags: [...new Set(['a2a', RELAY_TAG, ...skills.flatMap(({ tags }) => tags ?? [])])],
     requests,
     streams: 'stream' in requests ? {} : { stream: { description: 'Sends a message and streams the result' } }
   }

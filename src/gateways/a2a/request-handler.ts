@@ -1,14 +1,12 @@
-/** Implements the A2A server operations with mesh calls. */
+/** Implements the A2A server operations on a task store. */
 
-import { randomUUID } from 'node:crypto'
 import {
   type AgentCard,
   type CancelTaskRequest,
   type GetTaskRequest,
   type ListTasksRequest,
   type ListTasksResponse,
-  Message,
-  Role,
+  type Message,
   type SendMessageRequest,
   type StreamResponse,
   type SubscribeToTaskRequest,
@@ -22,58 +20,56 @@ import {
   TaskNotFoundError,
   UnsupportedOperationError
 } from '@a2a-js/sdk/errors'
-import type { A2ARequestHandler, ServerCallContext, User } from '@a2a-js/sdk/server'
-import { describeThrown, MeshError } from '../../../protocols/errors.ts'
-import type { Agent } from '../../agent/agent.ts'
-import type { OperationDescription } from '../../contracts/types.ts'
-import { DEFAULT_TYPE } from '../../messaging/templates.ts'
-import type { MessageOptions } from '../../messaging/types.ts'
+import type { A2ARequestHandler, ServerCallContext } from '@a2a-js/sdk/server'
 import { cardOf } from './card.ts'
-import { fromParts } from './parts.ts'
-import { needsInput, type TaskRecord, type TaskTable, timestampOf } from './task-table.ts'
-import { Turn } from './turn.ts'
-
-/** One HTTP request. The SDK passes it through as the call's user. */
-export interface Session extends User {
-  /** The exposed agent that the path names. */
-  readonly agent: string
-  readonly proxy: Agent
-  readonly trace: MessageOptions['trace']
-  /** Aborted when the client disconnects. */
-  readonly signal: AbortSignal
-  /** Resolves when the response can take another event. */
-  whenWritable(): Promise<void> | undefined
-}
+import { Extension } from './conventions.ts'
+import type { A2aEvent } from './events.ts'
+import type { LocalTasks } from './local-tasks.ts'
+import { derivedId, digestOf, hasMessage } from './message-identity.ts'
+import { withContent } from './parts.ts'
+import { errorOf } from './refusal.ts'
+import { listPage } from './task-list.ts'
+import { isInterrupted, isTerminal, needsAuthorization, snapshot } from './task-model.ts'
+import type { Feed, Session, Step, TaskRecord, TaskStore } from './task-store.ts'
+import { wasNotTaken } from './turn.ts'
+import { callOf, isRelay } from './turn-call.ts'
 
 /** The SDK's transports read only the versions and capabilities of this card, which all agents share. */
 const SHARED_CARD = cardOf({ name: '', tags: [], operations: [], instances: 1 }, '')
-const MAX_PAGE_SIZE = 100
+/** How often a message that does not get through starts a new task. After that it gets the last failed one. */
+const MAX_ATTEMPTS = 32
+/** How often a message is tried while other messages keep changing its task. */
+const MAX_CONFLICTS = 8
+/** Later references are passed to a remote agent untranslated, because each one takes a read. */
+const MAX_REFERENCES = 100
+const CANCEL_TIMEOUT_MS = 5_000
+
+/** The turn that a message has started, now or when it was first sent. */
+interface Accepted {
+  readonly feed: Feed
+  /** Whether a remote agent has yet to choose between a task, a message and an error. */
+  readonly isUndecided: boolean
+}
 
 /**
  * Runs A2A operations as mesh calls. The SDK's default handler is not used because it copies and stores the whole task
  * for every streamed part, and queues events without a bound.
  */
 export class MeshRequestHandler implements A2ARequestHandler {
-  readonly #table: TaskTable
-  readonly #turns = new Map<TaskRecord, Turn>()
+  readonly #local: LocalTasks
+  readonly #replicated: TaskStore | undefined
+  readonly #emit: (event: A2aEvent) => void
 
   readonly createTaskPushNotificationConfig = refusePush
   readonly getTaskPushNotificationConfig = refusePush
   readonly listTaskPushNotificationConfigs = refusePush
   readonly deleteTaskPushNotificationConfig = refusePush
 
-  constructor(table: TaskTable) {
-    this.#table = table
-  }
-
-  async drain(): Promise<void> {
-    while (this.#turns.size > 0) await Promise.all(Array.from(this.#turns.values(), ({ done }) => done))
-  }
-
-  async stop(): Promise<void> {
-    this.#table.stop()
-    const reason = new MeshError('ERR_STOPPED', 'The node stopped before the task finished.')
-    await Promise.all(Array.from(this.#turns.values(), (turn) => turn.abort(reason)))
+  /** With `replicated`, new tasks go there, and the tasks that `local` already has stay in it. */
+  constructor(local: LocalTasks, replicated: TaskStore | undefined, emit: (event: A2aEvent) => void) {
+    this.#local = local
+    this.#replicated = replicated
+    this.#emit = emit
   }
 
   async getAgentCard(): Promise<AgentCard> {
@@ -84,11 +80,16 @@ export class MeshRequestHandler implements A2ARequestHandler {
     throw new UnsupportedOperationError('This agent has no extended card.')
   }
 
-  async sendMessage(request: SendMessageRequest, context: ServerCallContext): Promise<Task> {
-    const { configuration } = request
-    const { record, turn } = await this.#start(request, context.user as Session)
-    await (configuration?.returnImmediately ? turn.stored : turn.done)
-    return snapshot(record.task, configuration?.historyLength)
+  async sendMessage(request: SendMessageRequest, context: ServerCallContext): Promise<Task | Message> {
+    const session = context.user as Session
+    const { returnImmediately, historyLength } = request.configuration ?? {}
+    const { feed, isUndecided } = await this.#accept(request, session)
+    if (feed.isRunning && !needsAuthorization(feed.task.status) && (isUndecided || !returnImmediately)) {
+      for await (const step of feed.steps(session.signal)) {
+        if (returnImmediately || step.endsResponse || asksForAuthorization(step)) break
+      }
+    }
+    return replyOf(feed.record, session) ?? snapshot(feed.record.task, historyLength)
   }
 
   async *sendMessageStream(
@@ -96,158 +97,159 @@ export class MeshRequestHandler implements A2ARequestHandler {
     context: ServerCallContext
   ): AsyncGenerator<StreamResponse, void> {
     const session = context.user as Session
-    const { events } = await this.#start(request, session)
-    yield* events
+    const { feed, isUndecided } = await this.#accept(request, session)
+    const first = (): StreamResponse => {
+      const reply = replyOf(feed.record, session)
+      if (reply !== undefined) return { payload: { $case: 'message', value: reply } }
+      const task = snapshot({ ...feed.task, metadata: feed.record.task.metadata }, request.configuration?.historyLength)
+      return { payload: { $case: 'task', value: task } }
+    }
+    if (!feed.isRunning) return yield first()
+    let hasBegun = !isUndecided
+    if (hasBegun) yield first()
+    for await (const { event, endsResponse } of feed.steps(session.signal)) {
+      if (!hasBegun) {
+        hasBegun = true
+        yield first()
+        if (feed.record.isReply) return
+      }
+      await session.whenWritable()
+      if (event !== undefined) yield event
+      if (endsResponse) return
+    }
   }
 
   async *resubscribe({ id }: SubscribeToTaskRequest, context: ServerCallContext): AsyncGenerator<StreamResponse, void> {
     const session = context.user as Session
-    const record = this.#find(id, session)
-    const turn = this.#turns.get(record)
-    if (turn !== undefined) yield* follow(snapshot(record.task), turn, session)
-    else if (needsInput(record)) yield { payload: { $case: 'task', value: snapshot(record.task) } }
-    else throw new UnsupportedOperationError('The task has ended. Get it instead of subscribing.')
+    const { task, steps } = await this.#open(session, id)
+    if (isTerminal(task.status))
+      throw new UnsupportedOperationError('The task has ended. Get it instead of subscribing.')
+    yield { payload: { $case: 'task', value: task } }
+    for await (const { event } of steps(session.signal)) {
+      await session.whenWritable()
+      if (event !== undefined) yield event
+    }
   }
 
   async getTask({ id, historyLength }: GetTaskRequest, context: ServerCallContext): Promise<Task> {
-    return snapshot(this.#find(id, context.user as Session).task, historyLength)
+    return snapshot((await this.#open(context.user as Session, id)).task, historyLength)
   }
 
   async cancelTask({ id }: CancelTaskRequest, context: ServerCallContext): Promise<Task> {
-    const record = this.#find(id, context.user as Session)
-    await this.#turns.get(record)?.abort()
-    if (needsInput(record)) {
-      record.task.status = this.#table.status(record, TaskState.TASK_STATE_CANCELED)
-      await this.#table.save(record)
-    }
-    if (record.task.status?.state === TaskState.TASK_STATE_CANCELED) return snapshot(record.task)
-    throw new TaskNotCancelableError('The task has already ended.')
+    const session = context.user as Session
+    const before = await this.#open(session, id)
+    await this.#storeOf(session, id).cancel(session, id)
+    const { task, record } = await this.#open(session, id)
+    if (task.status?.state !== TaskState.TASK_STATE_CANCELED)
+      throw new TaskNotCancelableError('The task has already ended.')
+    if (isInterrupted(before.task.status)) await cancelRemote(record, session)
+    return task
   }
 
-  /** Newest first. The page token is a sort key, so it stays valid if its task is evicted. */
   async listTasks(request: ListTasksRequest, context: ServerCallContext): Promise<ListTasksResponse> {
-    const { userName, agent } = context.user as Session
-    const { contextId, status, pageSize = 50, pageToken, statusTimestampAfter, includeArtifacts } = request
-    const after = statusTimestampAfter ? Date.parse(statusTimestampAfter) : 0
-    if (!Number.isInteger(pageSize) || pageSize < 1 || pageSize > MAX_PAGE_SIZE) {
-      throw new RequestMalformedError(`pageSize must be from 1 to ${MAX_PAGE_SIZE}.`)
-    }
-    if (Number.isNaN(after)) throw new RequestMalformedError('statusTimestampAfter must be an ISO 8601 time.')
-    if (status === TaskState.UNRECOGNIZED) throw new RequestMalformedError('status must be a task state.')
-    if (pageToken && !/^\d.+Z_/.test(pageToken)) throw new RequestMalformedError('pageToken is invalid.')
-    const keyOf = (task: Task): string => `${timestampOf(task)}_${task.id}`
-    const matching = this.#table
-      .list(userName, agent)
-      .filter((task) => (!contextId || task.contextId === contextId) && (!status || task.status?.state === status))
-      .filter((task) => Date.parse(timestampOf(task)) >= after)
-      .sort((a, b) => (keyOf(a) < keyOf(b) ? 1 : -1))
-    const rest = matching.filter((task) => !pageToken || keyOf(task) < pageToken)
-    const tasks = rest
-      .slice(0, pageSize)
-      .map((task) => snapshot(includeArtifacts ? task : { ...task, artifacts: [] }, request.historyLength))
-    const nextPageToken = rest.length > pageSize ? keyOf(tasks.at(-1)!) : ''
-    return { tasks, nextPageToken, pageSize, totalSize: matching.length }
+    const session = context.user as Session
+    const summaries = [...(await this.#local.list(session)), ...((await this.#replicated?.list(session)) ?? [])]
+    return listPage(request, summaries, async (id) => (await this.#find(session, id))?.task)
   }
 
-  #find(id: string, { userName, agent }: Session): TaskRecord {
-    const record = this.#table.get(userName, agent, id)
-    if (record === undefined) throw new TaskNotFoundError('Task not found. It may have expired.')
-    return record
+  #storeOf(session: Session, id: string): TaskStore {
+    return this.#replicated === undefined || this.#local.has(session, id) ? this.#local : this.#replicated
   }
 
-  /** Returns the task that a message continues, or a new one that is not in the table yet. */
-  #taskFor({ taskId, contextId }: Message, session: Session): TaskRecord {
-    if (!taskId) {
-      const task = Task.fromJSON({ id: randomUUID(), contextId: contextId || randomUUID() })
-      return { owner: session.userName, agent: session.agent, skill: '', task, bytes: 0 }
+  #find(session: Session, id: string): Promise<Feed | undefined> {
+    return this.#storeOf(session, id).open(session, id)
+  }
+
+  async #open(session: Session, id: string): Promise<Feed> {
+    const feed = await this.#find(session, id)
+    if (feed === undefined) throw new TaskNotFoundError('Task not found. It may have expired.')
+    return feed
+  }
+
+  /** Starts the message's turn, unless an earlier copy of the message has done so. */
+  async #accept(given: SendMessageRequest, session: Session): Promise<Accepted> {
+    if (!given.message?.messageId) throw new RequestMalformedError('message.messageId is required.')
+    if (given.configuration?.taskPushNotificationConfig) await refusePush()
+    const message = { ...given.message, parts: withContent(given.message.parts) }
+    const request = { ...given, message }
+    for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
+      const found = await (message.taskId ? this.#continued(message, session) : this.#created(request, session))
+      if ('steps' in found) return { feed: found, isUndecided: false }
+      const accepted = await this.#start(request, found, session)
+      if (accepted !== undefined) return accepted
     }
-    const record = this.#find(taskId, session)
-    if (contextId && contextId !== record.task.contextId)
+    throw new UnsupportedOperationError('Other messages keep changing the task. Get it, and then try again.')
+  }
+
+  /** Returns a new task, or the feed of the one that this message has already created. */
+  async #created({ message, metadata }: SendMessageRequest, session: Session): Promise<TaskRecord | Feed> {
+    const { userName: owner, agent } = session
+    const identity = [owner, agent, message!.contextId, digestOf(message!), metadata]
+    for (let attempt = 1; ; attempt++) {
+      const id = derivedId(...identity, attempt)
+      const feed = await this.#find(session, id)
+      if (feed === undefined) {
+        const task = Task.fromJSON({ id, contextId: message!.contextId || derivedId(id) })
+        return { owner, agent, skill: '', task }
+      }
+      if (attempt === MAX_ATTEMPTS || !wasNotTaken(feed.record)) return feed
+    }
+  }
+
+  /** Returns the task that waits for this message, or its feed if it already has the message. */
+  async #continued(message: Message, session: Session): Promise<TaskRecord | Feed> {
+    const feed = await this.#open(session, message.taskId)
+    const { task, record } = feed
+    if (message.contextId && message.contextId !== task.contextId) {
       throw new RequestMalformedError("contextId is not the task's.")
-    if (needsInput(record) && !this.#turns.has(record)) return record
+    }
+    // A refusal belongs to a later message than any in the history.
+    if (hasMessage(task, message)) return record.refusal ? { ...feed, record: { ...record, refusal: undefined } } : feed
+    if (isInterrupted(task.status)) return record
     throw new UnsupportedOperationError('The task is not waiting for input. Omit taskId to start a new one.')
   }
 
-  async #start(
-    { message, metadata, configuration }: SendMessageRequest,
-    session: Session
-  ): Promise<{ record: TaskRecord; turn: Turn; events: AsyncIterable<StreamResponse> }> {
-    if (!message?.messageId) throw new RequestMalformedError('message.messageId is required.')
-    if (configuration?.taskPushNotificationConfig) await refusePush()
-    const { agent, proxy, trace } = session
-    const data = dataOf(message)
-    const found = (await proxy.discover({ name: agent })).find(({ name }) => name === agent)
-    if (found === undefined) {
-      throw new UnsupportedOperationError(`ERR_NO_RESPONDERS: Agent "${agent}" is not running, or you may not call it.`)
+  async #start(request: SendMessageRequest, record: TaskRecord, session: Session): Promise<Accepted | undefined> {
+    const name = session.agent
+    const agent = (await session.proxy.discover({ name })).find((each) => each.name === name)
+    if (agent === undefined) {
+      throw new UnsupportedOperationError(`ERR_NO_RESPONDERS: Agent "${name}" is not running, or you may not call it.`)
     }
-    // Nothing below awaits, so two messages cannot both continue one task.
-    const record = this.#taskFor(message, session)
-    const { task } = record
-    const { type, kind } = selectSkill(found.operations, message.metadata?.skill || metadata?.skill || record.skill)
-    const received = { ...message, role: Role.ROLE_USER, taskId: task.id, contextId: task.contextId }
-    this.#table.reserve(record, Message.toJSON(received))
-    task.history.push(received)
-    record.skill = type
-    const extensions = { a2atask: task.id, a2aturn: task.history.filter(({ role }) => role === Role.ROLE_USER).length }
-    const options = { type, trace, extensions, subject: task.contextId, timeout: this.#table.limits.taskTtl }
-    const turn = new Turn(record, this.#table, async function* (signal) {
-      // A request handler answers a stream call with one part.
-      if (kind !== 'message') return yield* proxy.stream(agent, data, { ...options, signal })
-      const id = randomUUID()
-      try {
-        await proxy.send(agent, data, { ...options, id, signal, delivery: 'at-least-once' })
-      } catch (error) {
-        await proxy.cancel(id)
-        throw error
-      }
-    })
-    this.#turns.set(record, turn)
-    void turn.done.then(() => this.#turns.delete(record))
-    return { record, turn, events: follow(snapshot(task, configuration?.historyLength), turn, session) }
+    const referenceTaskIds = [...request.message!.referenceTaskIds]
+    for (const [index, id] of isRelay(agent) ? referenceTaskIds.slice(0, MAX_REFERENCES).entries() : []) {
+      referenceTaskIds[index] = (await this.#find(session, id))?.record.remote?.taskId || id
+    }
+    const isUndecided = isRelay(agent) && record.task.status === undefined
+    const call = callOf(request, { agent, record, referenceTaskIds, extensions: session.extensions })
+    const feed = await this.#storeOf(session, record.task.id).start(session, record, call)
+    if (feed === undefined) return undefined
+    const omitted = call.extensions[Extension.omitted]
+    if (omitted) this.#emit({ kind: 'a2a-fields-omitted', agent: name, task: record.task.id, fields: String(omitted) })
+    return { feed, isUndecided }
   }
 }
 
-/** Yields `task`, which must be current, and then every later update. */
-function follow(task: Task, turn: Turn, session: Session): AsyncIterable<StreamResponse> {
-  const updates = turn.updates(session.signal)
-  async function* events(): AsyncGenerator<StreamResponse> {
-    await turn.stored
-    yield { payload: { $case: 'task', value: task } }
-    for await (const update of updates) {
-      await session.whenWritable()
-      yield update
-    }
-  }
-  return events()
+/** The message with which the agent answered instead of a task. Throws the error of a remote agent that refused. */
+function replyOf({ task, isReply, refusal }: TaskRecord, session: Session): Message | undefined {
+  if (refusal === undefined) return isReply ? { ...task.status!.message!, taskId: '' } : undefined
+  session.refusal = refusal
+  throw errorOf(refusal)
 }
 
-function selectSkill(operations: readonly OperationDescription[], named: unknown): OperationDescription {
-  const wanted = named || defaultSkill(operations)
-  const type = wanted === '*' ? DEFAULT_TYPE : wanted
-  const operation = operations.find((each) => each.type === type) ?? operations.find((each) => each.type === '*')
-  if (operation !== undefined && typeof type === 'string') return { type, kind: operation.kind }
-  const skills = operations.map((each) => `"${each.type}"`).join(', ')
-  throw new RequestMalformedError(`Set "skill" in the message metadata to one of ${skills}.`)
+function asksForAuthorization({ event }: Step): boolean {
+  return event?.payload?.$case === 'statusUpdate' && needsAuthorization(event.payload.value.status)
 }
 
-/** An A2A client expects an answer, so the only handler that gives one is preferred to `receive` handlers. */
-function defaultSkill(operations: readonly OperationDescription[]): string {
-  const answering = operations.filter(({ kind }) => kind !== 'message')
-  const candidates = answering.length > 0 ? answering : operations
-  return candidates.length === 1 ? candidates[0]!.type : '*'
-}
-
-function dataOf({ parts }: Message): unknown {
+/** A waiting task has no call to abort. The task is cancelled here even if the remote agent cannot be told. */
+async function cancelRemote({ agent, skill, task, remote }: TaskRecord, { proxy, trace }: Session): Promise<void> {
+  if (!remote?.taskId) return
+  const options = { type: skill, trace, key: task.contextId, timeout: CANCEL_TIMEOUT_MS }
   try {
-    return fromParts(parts)
-  } catch (error) {
-    throw new RequestMalformedError(describeThrown(error))
+    if (!(await proxy.discover({ name: agent })).some((each) => each.name === agent && isRelay(each))) return
+    await proxy.request(agent, undefined, { ...options, extensions: { [Extension.cancel]: remote.taskId } })
+  } catch {
+    // The relay's node reports a failure as that of a handler.
   }
-}
-
-function snapshot(task: Task, historyLength: number = task.history.length): Task {
-  const history = historyLength > 0 ? task.history.slice(-historyLength) : []
-  return { ...task, history, artifacts: task.artifacts.map((each) => ({ ...each, parts: [...each.parts] })) }
 }
 
 async function refusePush(): Promise<never> {

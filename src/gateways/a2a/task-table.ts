@@ -1,11 +1,14 @@
 /** Stores a node's A2A tasks and evicts old ones. */
 
-import { randomUUID } from 'node:crypto'
-import { Task, TaskState, TaskStatus } from '@a2a-js/sdk'
+import { Task, TaskState } from '@a2a-js/sdk'
 import { estimateSize } from '../../../protocols/envelope/decoded-size/check.ts'
-import { describeThrown, MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store, WriteKind } from '../../storage/types.ts'
+import { StepLog } from './step-log.ts'
+import { isInterrupted, timestampOf } from './task-model.ts'
+import type { TaskRecord } from './task-store.ts'
+import { messageOf, statusOf } from './turn.ts'
 
 const PREFIX = 'a2a-task/'
 const SWEEP_MS = 60_000
@@ -16,15 +19,16 @@ const OVERHEAD_BYTES = 128
 /** Shorter content is bounded well enough by its bytes and the number of tasks. */
 const MIN_MEASURED_BYTES = 1_024
 
-export interface TaskRecord {
-  /** The authenticated caller that created the task. */
-  readonly owner: string
-  readonly agent: string
-  skill: string
-  readonly task: Task
+/** Only the record and the sizes are stored. */
+export interface TableEntry {
+  readonly record: TaskRecord
+  readonly log: StepLog
   bytes: number
-  /** The estimated memory of its values. Absent in a task that an older node stored. */
-  decodedBytes?: number
+  /** The estimated memory of the task's values. */
+  decodedBytes: number
+  isRunning: boolean
+  /** Set while the record has a change that is not stored yet. Never rejects. */
+  saving?: Promise<void> | undefined
 }
 
 export interface TaskLimits {
@@ -36,12 +40,12 @@ export interface TaskLimits {
   readonly decodedBytes: number
 }
 
-/** The tasks of a node, bounded in number, size and age, and backed by its store. A working task is never evicted. */
+/** The tasks of a node, bounded in number, size and age, and backed by its store. A running task is never evicted. */
 export class TaskTable {
   readonly limits: TaskLimits
   readonly #store: Store
   readonly #clock: Clock
-  readonly #records = new Map<string, TaskRecord>()
+  readonly #entries = new Map<string, TableEntry>()
   #bytes = 0
   #decodedBytes = 0
   #timer: Timer | undefined
@@ -52,19 +56,24 @@ export class TaskTable {
     this.limits = limits
   }
 
-  /** A task that was running fails. Running it again could repeat its side effects. */
+  /** A task that was working fails. Running it again could repeat its side effects. */
   async open(): Promise<void> {
     for await (const [, value] of this.#store.entries(PREFIX)) {
-      const stored = JSON.parse(new TextDecoder().decode(value))
-      const record: TaskRecord = { ...stored, task: Task.fromJSON(stored.task) }
-      this.#records.set(record.task.id, record)
-      this.#bytes += record.bytes
-      this.#decodedBytes += record.decodedBytes ?? 0
-      if (!isWorking(record)) continue
+      const { bytes, decodedBytes = 0, ...stored } = JSON.parse(new TextDecoder().decode(value))
+      const task = Task.fromJSON(stored.task)
+      const entry = { ...this.entryOf({ ...stored, task }), bytes, decodedBytes }
+      this.#entries.set(task.id, entry)
+      this.#bytes += bytes
+      this.#decodedBytes += decodedBytes
+      if (task.status?.state !== TaskState.TASK_STATE_WORKING) continue
       const error = new MeshError('ERR_STOPPED', 'The node stopped before the task finished.')
-      record.task.status = this.status(record, TaskState.TASK_STATE_FAILED, error)
+      task.status = statusOf(
+        TaskState.TASK_STATE_FAILED,
+        this.#clock.now(),
+        messageOf(error, task, `${task.id}-stopped`)
+      )
       // On a full disk, the next start does this again.
-      await this.save(record).catch(() => {})
+      await this.save(entry).catch(() => {})
     }
     this.#sweep()
   }
@@ -73,108 +82,94 @@ export class TaskTable {
     this.#timer?.cancel()
   }
 
-  get(owner: string, agent: string, id: string): TaskRecord | undefined {
-    const record = this.#records.get(id)
-    return record?.owner === owner && record.agent === agent && !this.#isExpired(record) ? record : undefined
+  endSubscriptions(): void {
+    for (const { log } of this.#entries.values()) log.close()
+  }
+
+  /** The first `reserve` adds the entry to the table. */
+  entryOf(record: TaskRecord): TableEntry {
+    return { record, log: new StepLog(), bytes: 0, decodedBytes: 0, isRunning: false }
+  }
+
+  get(owner: string, agent: string, id: string): TableEntry | undefined {
+    const entry = this.#entries.get(id)
+    if (entry?.record.owner !== owner || entry.record.agent !== agent) return undefined
+    if (!this.#isExpired(entry)) return entry
+    this.#delete(entry)
+    return undefined
   }
 
   list(owner: string, agent: string): Task[] {
-    return [...this.#records.keys()].flatMap((id) => this.get(owner, agent, id)?.task ?? [])
+    return [...this.#entries.keys()].flatMap((id) => this.get(owner, agent, id)?.record.task ?? [])
   }
 
-  /** Accounts for new content, and adds the record if it is new. Throws `ERR_LIMIT` if there is no room. */
-  reserve(record: TaskRecord, json: unknown): void {
+  /** Accounts for new content, and adds the entry if it is new. Throws `ERR_LIMIT` if there is no room. */
+  reserve(entry: TableEntry, json: unknown): void {
     const { maxTasks, taskBytes } = this.limits
+    const { id } = entry.record.task
     const text = Buffer.from(JSON.stringify(json))
     const bytes = text.length + OVERHEAD_BYTES
-    if (record.bytes + bytes > taskBytes) {
+    if (entry.bytes + bytes > taskBytes) {
       throw new MeshError('ERR_LIMIT', `The task exceeds ${taskBytes} bytes. Raise limits.messageBytes.`)
     }
-    while (!this.#records.has(record.task.id) && this.#records.size >= maxTasks) this.#evict(record, 'a2a.maxTasks')
-    while (this.#bytes + bytes > MAX_FULL_TASKS * taskBytes) this.#evict(record, 'limits.messageBytes')
+    while (!this.#entries.has(id) && this.#entries.size >= maxTasks) this.#evict(entry, 'a2a.maxTasks')
+    while (this.#bytes + bytes > MAX_FULL_TASKS * taskBytes) this.#evict(entry, 'limits.messageBytes')
     const size = text.length < MIN_MEASURED_BYTES ? 0 : estimateSize(text, 'json')
-    if (size > 0 && !isWorking(record)) this.#checkRoomToRun(size)
-    while (this.#decodedBytes + size > this.limits.decodedBytes) this.#evict(record, 'limits.decodedBytes')
-    this.#records.set(record.task.id, record)
-    record.decodedBytes = (record.decodedBytes ?? 0) + size
+    if (size > 0 && !entry.isRunning) this.#checkRoomToRun(size)
+    while (this.#decodedBytes + size > this.limits.decodedBytes) this.#evict(entry, 'limits.decodedBytes')
+    this.#entries.set(id, entry)
+    entry.decodedBytes += size
     this.#decodedBytes += size
-    record.bytes += bytes
+    entry.bytes += bytes
     this.#bytes += bytes
   }
 
   /** A running task holds several copies of its request, so running tasks may fill only half of the table. */
   #checkRoomToRun(size: number): void {
     let running = 0
-    for (const record of this.#records.values()) if (isWorking(record)) running += record.decodedBytes ?? 0
+    for (const entry of this.#entries.values()) if (entry.isRunning) running += entry.decodedBytes
     if (running === 0 || running + size <= this.limits.decodedBytes / 2) return
     const advice = 'Retry later, or raise the heap (--max-old-space-size), and with it the default limits.decodedBytes.'
     throw new MeshError('ERR_LIMIT', `Running tasks hold too much data. ${advice}`)
   }
 
-  async save(record: TaskRecord, kind?: WriteKind): Promise<void> {
-    const value = Buffer.from(JSON.stringify({ ...record, task: Task.toJSON(record.task) }))
+  async save({ record, bytes, decodedBytes }: TableEntry, kind?: WriteKind): Promise<void> {
+    const value = Buffer.from(JSON.stringify({ ...record, task: Task.toJSON(record.task), bytes, decodedBytes }))
     if (kind === 'intake' && this.#store.full) await this.#store.reclaimSpace?.(value.length)
     await this.#store.write([{ key: PREFIX + record.task.id, value }], kind)
   }
 
-  /** Builds a status with the current time. An error becomes its message, with the code in the metadata. */
-  status({ task }: TaskRecord, state: TaskState, error?: unknown): TaskStatus {
-    const timestamp = new Date(this.#clock.now()).toISOString()
-    if (error === undefined) return TaskStatus.fromJSON({ state, timestamp })
-    const { code, retryable, message: text } = toRemoteShape(error)
-    const message = {
-      messageId: randomUUID(),
-      taskId: task.id,
-      contextId: task.contextId,
-      role: 'ROLE_AGENT',
-      parts: [{ text: state === TaskState.TASK_STATE_INPUT_REQUIRED ? text : describeThrown(error) }],
-      metadata: { code, retryable }
-    }
-    return TaskStatus.fromJSON({ state, timestamp, message })
-  }
-
   /** Evicts from the caller that uses the most, so that a busy caller cannot displace the tasks of a quiet one. */
-  #evict(except: TaskRecord, limit: 'a2a.maxTasks' | 'limits.messageBytes' | 'limits.decodedBytes'): void {
-    const idle = [...this.#records.values()].filter((record) => record !== except && !isWorking(record))
+  #evict(except: TableEntry, limit: 'a2a.maxTasks' | 'limits.messageBytes' | 'limits.decodedBytes'): void {
+    const idle = [...this.#entries.values()].filter((entry) => entry !== except && !entry.isRunning)
     if (idle.length === 0) {
       throw new MeshError('ERR_LIMIT', `Running tasks fill the node's task table. Retry later, or raise ${limit}.`)
     }
     const field = limit === 'limits.decodedBytes' ? 'decodedBytes' : 'bytes'
-    const usage = (own: TaskRecord[]): number =>
-      limit === 'a2a.maxTasks' ? own.length : own.reduce((sum, record) => sum + (record[field] ?? 0), 0)
-    const largest = [...Map.groupBy(idle, ({ owner }) => owner).values()].reduce((a, b) =>
+    const usage = (own: TableEntry[]): number =>
+      limit === 'a2a.maxTasks' ? own.length : own.reduce((sum, entry) => sum + entry[field], 0)
+    const largest = [...Map.groupBy(idle, ({ record }) => record.owner).values()].reduce((a, b) =>
       usage(b) > usage(a) ? b : a
     )
-    const finished = largest.filter((record) => !needsInput(record))
+    const finished = largest.filter(({ record }) => !isInterrupted(record.task.status))
     const candidates = finished.length > 0 ? finished : largest
-    this.#delete(candidates.reduce((a, b) => (timestampOf(b.task) < timestampOf(a.task) ? b : a)))
+    this.#delete(candidates.reduce((a, b) => (timestampOf(b.record.task) < timestampOf(a.record.task) ? b : a)))
   }
 
-  #delete({ task, bytes, decodedBytes = 0 }: TaskRecord): void {
-    this.#records.delete(task.id)
+  #delete({ record: { task }, log, bytes, decodedBytes }: TableEntry): void {
+    this.#entries.delete(task.id)
     this.#bytes -= bytes
     this.#decodedBytes -= decodedBytes
+    log.close()
     this.#store.writeLater([{ key: PREFIX + task.id, value: undefined }], 'drain')
   }
 
-  #isExpired(record: TaskRecord): boolean {
-    return !isWorking(record) && Date.parse(timestampOf(record.task)) + this.limits.taskTtl <= this.#clock.now()
+  #isExpired({ record, isRunning }: TableEntry): boolean {
+    return !isRunning && Date.parse(timestampOf(record.task)) + this.limits.taskTtl <= this.#clock.now()
   }
 
   #sweep(): void {
-    for (const record of this.#records.values()) if (this.#isExpired(record)) this.#delete(record)
+    for (const entry of this.#entries.values()) if (this.#isExpired(entry)) this.#delete(entry)
     this.#timer = this.#clock.after(SWEEP_MS, () => this.#sweep())
   }
-}
-
-export function timestampOf(task: Task): string {
-  return task.status?.timestamp ?? ''
-}
-
-export function needsInput({ task }: TaskRecord): boolean {
-  return task.status?.state === TaskState.TASK_STATE_INPUT_REQUIRED
-}
-
-function isWorking({ task }: TaskRecord): boolean {
-  return task.status?.state === TaskState.TASK_STATE_WORKING
 }

@@ -1,113 +1,234 @@
-/** Runs one turn of an A2A task as a mesh call. */
+/** Turns the output of one mesh call into changes of an A2A task. */
 
-import { randomUUID } from 'node:crypto'
-import { Artifact, Part, type StreamResponse, TaskState, type TaskStatus } from '@a2a-js/sdk'
-import { propertyOf } from '../../../protocols/errors.ts'
-import { toParts } from './parts.ts'
-import type { TaskRecord, TaskTable } from './task-table.ts'
-
-type Call = (signal: AbortSignal) => AsyncIterable<{ data: unknown }>
+import {
+  Artifact,
+  Message,
+  Role,
+  StreamResponse,
+  type Task,
+  type TaskArtifactUpdateEvent,
+  TaskState,
+  type TaskStatus
+} from '@a2a-js/sdk'
+import { describeThrown, isQuestion, propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
+import { isJsonObject, toJsonValue } from '../json-values.ts'
+import { unwrapEvent } from './conventions.ts'
+import { toPart, toParts, withContent } from './parts.ts'
+import { endsTask, refusalIn } from './refusal.ts'
+import { applyArtifact, isInterrupted, isTerminal, needsAuthorization, partsAfter, statusEvent } from './task-model.ts'
+import type { Step, TaskRecord } from './task-store.ts'
 
 /** The task state for an error code. Any other error fails the task. */
 const STATES = new Map<unknown, TaskState>([
   ['ERR_INPUT_REQUIRED', TaskState.TASK_STATE_INPUT_REQUIRED],
+  ['ERR_AUTH_REQUIRED', TaskState.TASK_STATE_AUTH_REQUIRED],
   ['ERR_VALIDATION', TaskState.TASK_STATE_REJECTED],
   ['ERR_FORBIDDEN', TaskState.TASK_STATE_REJECTED]
 ])
 
+/** The codes which say that a message was not taken, so that the client may send it again. */
+const NOT_TAKEN: readonly unknown[] = [
+  'ERR_NO_RESPONDERS',
+  'ERR_OVERLOADED',
+  'ERR_QUEUE_FULL',
+  'ERR_BACKPRESSURE',
+  'ERR_CIRCUIT_OPEN',
+  'ERR_HTTP'
+]
+
+export type Outcome = 'completed' | 'cancelled' | { readonly error: unknown }
+
 /**
- * One mesh call on behalf of a task. Its replies form one artifact. Subscribers read that artifact at their own pace,
- * so they need no queues, and the call does not depend on any of them.
+ * One message and its answer. The task depends only on the inputs and their times, so every gateway that replays a
+ * stored turn gets the same task. Plain values form one artifact.
  */
 export class Turn {
-  /** Resolves once the task is on disk, or the write has failed. */
-  readonly stored: Promise<void>
-  /** Never rejects. */
-  readonly done: Promise<void>
   readonly #record: TaskRecord
-  readonly #table: TaskTable
+  readonly #message: Message
+  readonly #number: number
   readonly #artifact: Artifact
-  readonly #abort = new AbortController()
-  readonly #waiting = new Set<() => void>()
-  #cancelled = false
-  #outcome: TaskStatus | undefined
+  /** The status before this turn. */
+  readonly #question: TaskStatus | undefined
+  /** Called with new content before it is added. It throws if there is no room. */
+  readonly #reserve: (json: unknown) => void
+  /** A final status that the handler has announced. It takes effect when the call ends. */
+  #announced: { status: TaskStatus; metadata: Task['metadata']; isReply: boolean } | undefined
+  #hasOutput = false
+  #hasArtifact = false
 
-  constructor(record: TaskRecord, table: TaskTable, call: Call) {
+  constructor(record: TaskRecord, message: Message, reserve: (json: unknown) => void = () => {}) {
     this.#record = record
-    this.#table = table
-    this.#artifact = Artifact.fromJSON({ artifactId: randomUUID(), name: record.skill })
-    record.task.status = table.status(record, TaskState.TASK_STATE_WORKING)
-    const saved = table.save(record, 'intake')
-    this.stored = saved.catch(() => {})
-    this.done = saved
-      .then(() => this.#run(call))
-      .then(
-        () => this.#finish(TaskState.TASK_STATE_COMPLETED),
-        (error: unknown) => this.#fail(this.#abort.signal.reason ?? error)
-      )
+    this.#message = message
+    this.#number = nextTurnOf(record.task)
+    this.#artifact = Artifact.fromJSON({ artifactId: `${record.task.id}-${this.#number}`, name: record.skill })
+    this.#question = record.task.status
+    this.#reserve = reserve
   }
 
-  /** Without a reason the task ends as cancelled, and with one as failed. */
-  abort(reason?: Error): Promise<void> {
-    this.#cancelled ||= reason === undefined
-    this.#abort.abort(reason)
-    return this.done
+  begin(time: number): Step {
+    this.#record.task.history.push(this.#message)
+    this.#record.refusal = undefined
+    return this.#setStatus(statusOf(TaskState.TASK_STATE_WORKING, time))
   }
 
-  /** The updates from the time of this call, ending with the final status or when `signal` aborts. */
-  updates(signal: AbortSignal): AsyncIterable<StreamResponse> {
-    return this.#updates(this.#artifact.parts.length, signal)
+  /** Applies one reply or stream value. */
+  add(value: unknown, time: number): Step[] {
+    this.#hasOutput = true
+    const event = unwrapEvent(value)
+    if (event !== undefined) return this.#addEvent(event, time)
+    const parts = toParts(value)
+    if (parts.length === 0) return []
+    const append = this.#hasArtifact
+    this.#hasArtifact = true
+    return this.#addArtifact({ artifact: { ...this.#artifact, parts }, append }, time)
   }
 
-  async *#updates(from: number, signal: AbortSignal): AsyncGenerator<StreamResponse> {
-    const { id: taskId, contextId } = this.#record.task
-    const ids = { taskId, contextId, metadata: undefined }
-    for (let next = from; !signal.aborted; ) {
-      const part = this.#artifact.parts[next]
-      if (part !== undefined) {
-        const artifact = { ...this.#artifact, parts: [part] }
-        yield { payload: { $case: 'artifactUpdate', value: { ...ids, artifact, append: next > 0, lastChunk: false } } }
-        next++
-      } else if (this.#outcome === undefined) await this.#changed(signal)
-      else return yield { payload: { $case: 'statusUpdate', value: { ...ids, status: this.#outcome } } }
+  end(outcome: Outcome, time: number): Step {
+    const step = this.#end(outcome, time)
+    return { ...step, endsResponse: true }
+  }
+
+  #end(outcome: Outcome, time: number): Step {
+    const { task } = this.#record
+    if (outcome === 'cancelled') return this.#setStatus(statusOf(TaskState.TASK_STATE_CANCELED, time))
+    if (this.#announced !== undefined) {
+      const { status, metadata, isReply } = this.#announced
+      if (isReply) this.#record.isReply = true
+      return this.#setStatus({ ...status, timestamp: timeOf(time) }, metadata)
+    }
+    if (outcome === 'completed') return this.#setStatus(statusOf(TaskState.TASK_STATE_COMPLETED, time))
+    const { error } = outcome
+    const code = propertyOf(error, 'code')
+    // A relay ends its call after it has announced this state, and so does a node that stops.
+    if (needsAuthorization(task.status) && (code === 'ERR_AUTH_REQUIRED' || code === 'ERR_STOPPED')) return {}
+    if (!this.#hasOutput) this.#record.refusal = refusalIn(error)
+    const explanation = messageOf(error, task, `${task.id}-${this.#number}`)
+    if (this.#hasOutput || !isInterrupted(this.#question) || !isRefusedAnswer(error)) {
+      return this.#setStatus(statusOf(STATES.get(code) ?? TaskState.TASK_STATE_FAILED, time, explanation))
+    }
+    // The answer leaves the history, so it does not count as a turn, and its id is free again.
+    task.history.pop()
+    const question = task.history.at(-1)?.role === Role.ROLE_AGENT ? task.history.at(-1)!.parts : []
+    const message = { ...explanation, messageId: `${this.#message.messageId}-refused` }
+    task.status = statusOf(this.#question!.state, time, { ...message, parts: [...message.parts, ...question] })
+    return { event: statusEvent(task, task.status) }
+  }
+
+  #addEvent({ payload }: StreamResponse, time: number): Step[] {
+    if (payload === undefined) return needsAuthorization(this.#record.task.status) ? [{ endsResponse: true }] : []
+    const { value } = payload
+    const taskId = payload.$case === 'task' ? payload.value.id : payload.value.taskId
+    if (value.contextId) this.#record.remote = { taskId, contextId: value.contextId }
+    switch (payload.$case) {
+      case 'task':
+        return [{}, ...this.#addSnapshot(payload.value, time)]
+      case 'artifactUpdate':
+        return this.#addArtifact(payload.value, time)
+      case 'statusUpdate':
+        return payload.value.status ? this.#addStatus(payload.value.status, payload.value.metadata, time) : []
+      case 'message': {
+        this.#reserve(Message.toJSON(payload.value))
+        const status = statusOf(TaskState.TASK_STATE_COMPLETED, time, this.#adopt(payload.value))
+        this.#announced = { status, metadata: undefined, isReply: !taskId && this.#number === 1 }
+        return []
+      }
     }
   }
 
-  #changed(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        this.#waiting.delete(wake)
-        signal.removeEventListener('abort', wake)
-        resolve()
-      }
-      this.#waiting.add(wake)
-      signal.addEventListener('abort', wake)
+  /** Applies the metadata of a task, and the artifacts in which it differs. */
+  #addSnapshot({ metadata, artifacts }: Task, time: number): Step[] {
+    const { task } = this.#record
+    if (metadata !== undefined) {
+      this.#reserve(metadata)
+      task.metadata = { ...task.metadata, ...metadata }
+    }
+    return artifacts.flatMap((artifact) => {
+      const known = task.artifacts.find(({ artifactId }) => artifactId === artifact.artifactId)
+      const parts = known && partsAfter(known.parts, withContent(artifact.parts))
+      if (parts === undefined) return this.#addArtifact({ artifact, append: false }, time)
+      return parts.length === 0 ? [] : this.#addArtifact({ artifact: { ...artifact, parts }, append: true }, time)
     })
   }
 
-  async #run(call: Call): Promise<void> {
-    for await (const { data } of call(this.#abort.signal)) {
-      for (const part of toParts(data)) {
-        this.#table.reserve(this.#record, Part.toJSON(part))
-        if (this.#artifact.parts.push(part) === 1) this.#record.task.artifacts.push(this.#artifact)
-        for (const wake of this.#waiting) wake()
-      }
-    }
-  }
-
-  #fail(error: unknown): Promise<void> {
-    if (this.#cancelled) return this.#finish(TaskState.TASK_STATE_CANCELED)
-    return this.#finish(STATES.get(propertyOf(error, 'code')) ?? TaskState.TASK_STATE_FAILED, error)
-  }
-
-  /** The outcome is stored before any client sees it. If the disk refuses it, it is still served from memory. */
-  async #finish(state: TaskState, error?: unknown): Promise<void> {
+  #addArtifact(update: Partial<TaskArtifactUpdateEvent>, time: number): Step[] {
     const { task } = this.#record
-    const status = this.#table.status(this.#record, state, error)
-    if (status.message !== undefined) task.history.push(status.message)
-    await this.#table.save({ ...this.#record, task: { ...task, status } }).catch(() => {})
-    task.status = status
-    this.#outcome = status
-    for (const wake of this.#waiting) wake()
+    const { append = false, lastChunk = false, metadata } = update
+    if (update.artifact === undefined) return []
+    const { artifactId, parts } = update.artifact
+    const artifact = {
+      ...update.artifact,
+      artifactId: artifactId || this.#artifact.artifactId,
+      parts: withContent(parts)
+    }
+    const isChunk = append && this.#hasArtifact && metadata === undefined && artifact.metadata === undefined
+    this.#reserve(isChunk ? Artifact.toJSON({ ...artifact, artifactId: '' }) : [Artifact.toJSON(artifact), metadata])
+    const steps = needsAuthorization(task.status) ? [this.#setStatus(statusOf(TaskState.TASK_STATE_WORKING, time))] : []
+    applyArtifact(task.artifacts, artifact, append)
+    const value = { taskId: task.id, contextId: task.contextId, artifact, append, lastChunk, metadata }
+    return [...steps, { event: { payload: { $case: 'artifactUpdate', value } } }]
   }
+
+  #addStatus(given: TaskStatus, metadata: Task['metadata'], time: number): Step[] {
+    const state = isTerminal(given) || isInterrupted(given) ? given.state : TaskState.TASK_STATE_WORKING
+    const status = statusOf(state, time, given.message && this.#adopt(given.message))
+    this.#reserve(StreamResponse.toJSON(statusEvent(this.#record.task, status, metadata)))
+    const isFinal = isTerminal(status) || state === TaskState.TASK_STATE_INPUT_REQUIRED
+    this.#announced = isFinal ? { status, metadata, isReply: false } : undefined
+    return isFinal ? [] : [this.#setStatus(status, metadata)]
+  }
+
+  #setStatus(status: TaskStatus, metadata?: Task['metadata']): Step {
+    const { task } = this.#record
+    task.status = status
+    if (metadata !== undefined) task.metadata = { ...task.metadata, ...metadata }
+    const { message } = status
+    if (message !== undefined && task.history.at(-1)?.messageId !== message.messageId) task.history.push(message)
+    return { event: statusEvent(task, status, metadata) }
+  }
+
+  /** Gives an agent's message the ids of this task. */
+  #adopt(message: Message): Message {
+    const { id, contextId, history } = this.#record.task
+    const messageId = message.messageId || `${id}-${this.#number}-${history.length}`
+    return { ...message, messageId, taskId: id, contextId, role: Role.ROLE_AGENT, parts: withContent(message.parts) }
+  }
+}
+
+/** The value of `extensions.a2aturn` for the task's next message. */
+export function nextTurnOf({ history }: Task): number {
+  return history.filter(({ role }) => role === Role.ROLE_USER).length + 1
+}
+
+/** Whether a task that got this error for an answer keeps waiting for another one. */
+export function isRefusedAnswer(error: unknown): boolean {
+  const refusal = refusalIn(error)
+  const code = propertyOf(error, 'code')
+  return refusal === undefined ? code === 'ERR_VALIDATION' || NOT_TAKEN.includes(code) : !endsTask(refusal)
+}
+
+/** Whether the task failed because its only message did not get through. */
+export function wasNotTaken({ task }: TaskRecord): boolean {
+  const { state, message } = task.status!
+  const isUntouched = task.artifacts.length === 0 && nextTurnOf(task) === 2
+  return state === TaskState.TASK_STATE_FAILED && isUntouched && NOT_TAKEN.includes(message?.metadata?.code)
+}
+
+export function statusOf(state: TaskState, time: number, message?: Message): TaskStatus {
+  return { state, timestamp: timeOf(time), message }
+}
+
+export function timeOf(time: number): string {
+  return new Date(time).toISOString()
+}
+
+/** An error as a status message. `details.data` and any other details become parts, and the code is in the metadata. */
+export function messageOf(error: unknown, task: Task, messageId: string): Message {
+  const { code, retryable, message } = toRemoteShape(error)
+  const details = propertyOf(error, 'details')
+  const { data, metadata, a2a: _, ...others } = isJsonObject(details) ? details : {}
+  const parts = [toPart(isQuestion(error) ? message : describeThrown(error)), ...toParts(data)]
+  if (Object.keys(others).length > 0) parts.push(toPart(others))
+  const given = isJsonObject(metadata) ? (toJsonValue(metadata) as object) : {}
+  const fields = { messageId, taskId: task.id, contextId: task.contextId, metadata: { ...given, code, retryable } }
+  return { ...Message.fromJSON(fields), role: Role.ROLE_AGENT, parts }
 }

@@ -258,7 +258,8 @@ describe('the A2A bridge', () => {
     assert.equal((await alice(cardUrl.replace('helper', 'hidden'))).status, 404)
     assert.equal((await alice(`${urlOf(gateway)}nothing`)).status, 404)
     assert.equal((await alice(`${urlOf(gateway)}message:send`, { method: 'POST', body: '{' })).status, 400)
-    assert.match(await (await alice(urlOf(gateway), { method: 'POST', body: '{' })).text(), /-32700/)
+    const headers = { 'content-type': 'application/json' }
+    assert.match(await (await alice(urlOf(gateway), { method: 'POST', headers, body: '{' })).text(), /-32700/)
     const listed = await alice(`${urlOf(gateway)}tasks`, { headers: { 'a2a-version': '1.0' } })
     assert.equal(listed.headers.get('content-type'), 'application/a2a+json')
     const bob = await connect(gateway, 'bob')
