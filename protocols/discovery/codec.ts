@@ -18,7 +18,8 @@ const QUERY = v.object({
   external: v.exactOptional(v.boolean()),
   names: v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(MAX_PATTERNS))),
   tag: text,
-  type: text
+  type: text,
+  digests: v.exactOptional(v.array(v.string()))
 })
 
 const DESCRIPTION = v.object({
@@ -32,7 +33,8 @@ const DESCRIPTION = v.object({
       description: text,
       input: document,
       output: document,
-      metadata: document
+      metadata: document,
+      digest: text
     })
   ),
   instances: v.pipe(v.number(), v.safeInteger(), v.minValue(1))

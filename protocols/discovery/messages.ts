@@ -15,6 +15,8 @@ export interface OperationDescription {
   readonly output?: JsonSchema
   /** Application-defined JSON from the contract. */
   readonly metadata?: Readonly<Record<string, unknown>>
+  /** Present if this is only a summary. Name the type in the query's `details` to get the whole description. */
+  readonly digest?: string
 }
 
 /** An agent as `discover()` reports it. Treat it as read-only, because results share cached objects. */
@@ -36,4 +38,6 @@ export interface Query {
   readonly names?: readonly string[] | undefined
   readonly tag?: string | undefined
   readonly type?: string | undefined
+  /** Asks for the operations behind these summaries. */
+  readonly digests?: readonly string[] | undefined
 }

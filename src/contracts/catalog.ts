@@ -5,6 +5,7 @@ import type { Directory } from '../directory/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import { merge, providedKeys, satisfies } from './core/descriptions.ts'
+import { detailsIn } from './summaries.ts'
 
 export interface CatalogComponents {
   membership: Membership
@@ -55,6 +56,11 @@ export class Catalog {
 
   /** The matching agents, reduced to the operations that the query's caller on `peer` may use. */
   answer(query: Query, peer: string): AgentDescription[] {
+    const agents = this.#permitted(query, peer)
+    return query.digests === undefined ? agents : detailsIn(agents, query.digests)
+  }
+
+  #permitted(query: Query, peer: string): AgentDescription[] {
     const { authority } = this.#components
     const matching = this.#instances.values().filter((agent) => satisfies(agent, query))
     if (authority.open) return merge(matching)

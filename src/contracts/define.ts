@@ -91,6 +91,13 @@ export function defineTopic<Input, Output>(
   return { ...topic, at }
 }
 
+/** The contract of a description that has no validators and has been through the codec. Its size is not limited. */
+export function contractOf(description: AgentDescription): AgentContract {
+  const contract = { name: description.name }
+  compiled.set(contract, { description, handle: new Map(), receive: new Map() })
+  return contract
+}
+
 /** Whether the value has been through `defineAgent()`. */
 export function isAgentContract(value: unknown): value is AgentContract {
   return compiled.has(value as AgentContract)

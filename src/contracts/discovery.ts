@@ -2,7 +2,7 @@
 
 import { decodeAnswer } from '../../protocols/discovery/codec.ts'
 import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
-import type { Query } from '../../protocols/discovery/messages.ts'
+import type { OperationDescription, Query } from '../../protocols/discovery/messages.ts'
 import { describeThrown, MeshError } from '../../protocols/errors.ts'
 import { GenerationalCache } from '../base/core/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
@@ -17,6 +17,7 @@ import { hasWildcard } from '../security/authorization/core/pattern.ts'
 import { Catalog, type CatalogComponents } from './catalog.ts'
 import { lookupKeys, merge, satisfies } from './core/descriptions.ts'
 import { DiscoveryLinks } from './discovery-links.ts'
+import { digestOf, originalOf } from './summaries.ts'
 import type { AgentDescription, ContractEvent, DiscoveryQuery } from './types.ts'
 
 export interface DiscoveryComponents extends CatalogComponents {
@@ -32,6 +33,7 @@ const CONCURRENCY = 16
 const CACHE_PERIOD_MS = 600_000
 /** How long to keep a failure, or an answer from outside the view, which no digest invalidates. */
 const UNVERIFIED_TTL_MS = 5_000
+const DIGESTS_PER_QUERY = 1_000
 const LOOKUP_TIMEOUT_MS = 5_000
 const COALESCE_MS = 50
 /** Changes outside a partial view are not announced, so listeners are prompted at this interval. */
@@ -50,6 +52,8 @@ export class Discovery {
   readonly #components: DiscoveryComponents
   readonly #links: DiscoveryLinks
   readonly #cache = new GenerationalCache<CachedAnswer>(CACHE_PERIOD_MS, 2 * MAX_ANSWER_BYTES)
+  /** Whole operations by digest. A caller gets one only if a host has shown it the summary. */
+  readonly #details = new GenerationalCache<OperationDescription>(CACHE_PERIOD_MS, 4 * MAX_ANSWER_BYTES)
   readonly #listeners = new Set<() => void>()
   #notice: { timer: Timer; at: number } | undefined
   #stopped = false
@@ -72,7 +76,7 @@ export class Discovery {
   async discover(source: string | undefined, given: DiscoveryQuery, options: WaitOptions): Promise<AgentDescription[]> {
     checkWait(options)
     checkWaitKeys(options)
-    return withDeadline(this.#collect(toQuery(source, given)), this.#components.clock, options)
+    return withDeadline(this.#collect(toQuery(source, given), new Set(given.details)), this.#components.clock, options)
   }
 
   onChange(listener: () => void): () => void {
@@ -97,7 +101,7 @@ export class Discovery {
     this.#notice = { timer, at }
   }
 
-  async #collect(query: Query): Promise<AgentDescription[]> {
+  async #collect(query: Query, details: ReadonlySet<string>): Promise<AgentDescription[]> {
     const { host, membership, authority } = this.#components
     const outside = membership.crowded ? await Promise.all(lookupKeys(query).map((key) => this.#providers(key))) : []
     const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
@@ -110,7 +114,48 @@ export class Discovery {
     }
     await Promise.all(peers.slice(0, CONCURRENCY).map(work))
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
-    return merge([...this.catalog.answer(query, host.peer), ...answers.flat()])
+    const agents = merge([...this.catalog.answer(query, host.peer), ...answers.flat()])
+    if (details.size === 0) return agents
+    const isWanted = ({ type, digest }: OperationDescription): boolean => digest !== undefined && details.has(type)
+    const found = new Map<string | undefined, OperationDescription | undefined>()
+    for (const summary of agents.flatMap(({ operations }) => operations.filter(isWanted))) {
+      found.set(summary.digest, originalOf(summary) ?? this.#details.get(summary.digest!))
+    }
+    for (const [i, peer] of peers.entries()) {
+      const offered = answers[i]!.flatMap(({ operations }) => operations.filter(isWanted).map(({ digest }) => digest!))
+      await this.#fetchDetails(peer, query, offered, found)
+    }
+    return agents.map((agent) => ({
+      ...agent,
+      operations: agent.operations.map((operation) => found.get(operation.digest) ?? operation)
+    }))
+  }
+
+  /** Fills the empty entries of `found` that the peer offers. The others stay summaries. */
+  async #fetchDetails(
+    peer: string,
+    query: Query,
+    offered: readonly string[],
+    found: Map<string | undefined, OperationDescription | undefined>
+  ): Promise<void> {
+    const { clock, emit } = this.#components
+    try {
+      for (let before = Infinity; ; ) {
+        const missing = offered.filter((digest) => found.has(digest) && found.get(digest) === undefined)
+        if (missing.length === 0 || missing.length === before) return
+        before = missing.length
+        const bytes = await this.#links.ask(peer, { ...query, digests: missing.slice(0, DIGESTS_PER_QUERY) })
+        for (const operation of decodeAnswer(bytes).flatMap(({ operations }) => operations)) {
+          const json = JSON.stringify(operation)
+          const digest = digestOf(json)
+          if (!found.has(digest)) continue
+          found.set(digest, operation)
+          this.#details.set(digest, operation, json.length, clock.monotonic())
+        }
+      }
+    } catch (error) {
+      if (!this.#stopped) emit({ kind: 'discovery-failed', peer, message: describeThrown(error) })
+    }
   }
 
   #hostsInView({ names }: Query): string[] {
@@ -176,9 +221,9 @@ export class Discovery {
 
 function toQuery(source: string | undefined, query: DiscoveryQuery): Query {
   if (typeof query !== 'object' || query === null) throw invalidOption('query', 'an object, such as { tag: "demo" }')
-  const { name, tag, type, ...rest } = query
+  const { name, tag, type, details = [], ...rest } = query
   const [unknown] = Object.keys(rest)
-  if (unknown !== undefined) throw invalidOption(unknown, 'omitted: a query has only name, tag and type')
+  if (unknown !== undefined) throw invalidOption(unknown, 'omitted: a query has only name, tag, type and details')
   const isLabel = (value: unknown): boolean => typeof value === 'string' && value !== '' && value.length <= 255
   const names = name === undefined ? undefined : [name].flat()
   if (names !== undefined && (names.length > MAX_PATTERNS || !names.every(isLabel))) {
@@ -186,5 +231,6 @@ function toQuery(source: string | undefined, query: DiscoveryQuery): Query {
   }
   if (tag !== undefined && !isLabel(tag)) throw invalidOption('tag', 'a string of 1 to 255 characters')
   if (type !== undefined && !isLabel(type)) throw invalidOption('type', 'a string of 1 to 255 characters')
+  if (!Array.isArray(details)) throw invalidOption('details', 'a list of message types')
   return { caller: source && agentOf(source), external: source !== undefined && isForeign(source), names, tag, type }
 }

@@ -76,6 +76,8 @@ export interface DiscoveryQuery {
   tag?: string | undefined
   /** A message type that the agent handles by name. */
   type?: string | undefined
+  /** Types to describe in full, for a large hosted MCP server whose operations are otherwise summaries. */
+  details?: readonly string[] | undefined
 }
 
 /** A node did not answer a discovery query, or a typed subscription skipped `count` invalid messages. */

@@ -41,6 +41,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'certificate-reloaded': 'info',
   'authority-changed': 'info',
   'key-revoked': 'info',
+  'mcp-list-problem': 'warn',
   'mcp-server-up': 'info',
   'mcp-server-output': 'info',
 

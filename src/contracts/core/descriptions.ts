@@ -36,7 +36,8 @@ export function merge(descriptions: Iterable<AgentDescription>): AgentDescriptio
 
 /** The directory keys that a host of this agent provides, besides its name. */
 export function providedKeys({ tags, operations }: AgentDescription): string[] {
-  return [ANY_KEY, ...tags.map((tag) => keyOf('tag', tag)), ...operations.map(({ type }) => keyOf('type', type))]
+  const described = operations.filter(({ digest }) => digest === undefined)
+  return [ANY_KEY, ...tags.map((tag) => keyOf('tag', tag)), ...described.map(({ type }) => keyOf('type', type))]
 }
 
 /** The most selective directory keys that cover a query. */

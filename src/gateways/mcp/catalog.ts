@@ -1,14 +1,22 @@
 /** Lists the agents that an MCP client may call. */
 
+import type { Tool } from '@modelcontextprotocol/server'
+import * as v from 'valibot'
 import type { Agent } from '../../agent/agent.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
 import { isExposed } from '../expose.ts'
 import { type ForwardedMethod, LISTS, type ListName, REVISION_METADATA } from './conventions.ts'
-import { type MeshTool, toolsOf } from './tool-definitions.ts'
+import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
+import { type MeshTool, toolsOf, withDetails } from './tool-definitions.ts'
+
+const DETAILS_PER_QUERY = 1_000
+/** The name and the index of the next tool. The index serves if that tool has gone. */
+const CURSOR = v.tuple([v.string(), v.pipe(v.number(), v.safeInteger(), v.minValue(0))])
 
 interface Snapshot {
   readonly agents: readonly AgentDescription[]
-  readonly tools: ReadonlyMap<string, MeshTool>
+  /** A summary is replaced by its whole definition when the tool is first called. */
+  readonly tools: Map<string, MeshTool>
   /** Text that changes whenever the list does. */
   readonly versions: Readonly<Record<ListName, string>>
 }
@@ -36,12 +44,33 @@ export class Catalog {
     refresh()
   }
 
-  async tools(): Promise<MeshTool[]> {
-    return [...(await this.#refresh()).tools.values()]
+  /** One page of `tools/list`. */
+  async listTools(cursor?: string): Promise<{ tools: Tool[]; nextCursor?: string }> {
+    const [name, index] = cursor === undefined ? [undefined, 0] : decodeCursor(CURSOR, cursor)
+    const all = [...(await this.#refresh()).tools.values()]
+    const named = all.findIndex(({ definition }) => definition.name === name)
+    const tools: Tool[] = []
+    const schemaIds = new Map<string, string>()
+    let bytes = 0
+    for (let at = named < 0 ? index : named; at < all.length; ) {
+      for (const { definition, digest } of await this.#detailed(all.slice(at, at + DETAILS_PER_QUERY))) {
+        bytes += Buffer.byteLength(JSON.stringify(definition))
+        if (bytes > PAGE_BYTES && tools.length > 0) return { tools, nextCursor: encodeCursor([definition.name, at]) }
+        // A summary remains only if its host has failed, which discovery reports, or the tool has just changed.
+        if (digest === undefined) tools.push(withoutReusedId(definition, schemaIds))
+        at++
+      }
+    }
+    return { tools }
   }
 
   async tool(name: string): Promise<MeshTool | undefined> {
-    return this.#snapshot?.tools.get(name) ?? (await this.#refresh()).tools.get(name)
+    const { tools } = this.#snapshot?.tools.has(name) ? this.#snapshot : await this.#refresh()
+    const tool = tools.get(name)
+    if (tool?.digest === undefined) return tool
+    const [whole] = await this.#detailed([tool])
+    tools.set(name, whole!)
+    return whole
   }
 
   /** The names of the hosted servers that support a method, sorted. */
@@ -60,6 +89,12 @@ export class Catalog {
     this.#listeners.clear()
   }
 
+  async #detailed(tools: MeshTool[]): Promise<MeshTool[]> {
+    const details = tools.filter(({ digest }) => digest !== undefined).map(({ type }) => type)
+    if (details.length === 0) return tools
+    return withDetails(tools, await this.agent().discover({ name: [...this.#expose], details }))
+  }
+
   async #refresh(): Promise<Snapshot> {
     const sequence = ++this.#started
     const found = await this.agent().discover({ name: [...this.#expose] })
@@ -74,6 +109,15 @@ export class Catalog {
     }
     return next
   }
+}
+
+/** A client keeps one schema per `$id`, and would check this tool's results against another tool's schema. */
+function withoutReusedId(tool: Tool, schemas: Map<string, string>): Tool {
+  const { outputSchema, ...rest } = tool
+  if (typeof outputSchema?.$id !== 'string') return tool
+  const json = JSON.stringify(outputSchema)
+  if (!schemas.has(outputSchema.$id)) schemas.set(outputSchema.$id, json)
+  return schemas.get(outputSchema.$id) === json ? tool : rest
 }
 
 function snapshotOf(agents: readonly AgentDescription[]): Snapshot {

@@ -2,6 +2,7 @@
 
 import { createRequire } from 'node:module'
 import type { Progress } from '@modelcontextprotocol/server'
+import * as v from 'valibot'
 
 const { version } = createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }
 
@@ -18,6 +19,26 @@ export const FORWARDED_METHODS = {
 } as const
 
 export type ForwardedMethod = keyof typeof FORWARDED_METHODS
+
+/** For each list: the field of its result, the field that identifies an entry, and the entry's type in the SDK. */
+export const LIST_FIELDS = {
+  'tools/list': { field: 'tools', key: 'name', type: 'Tool' },
+  'resources/list': { field: 'resources', key: 'uri', type: 'Resource' },
+  'resources/templates/list': { field: 'resourceTemplates', key: 'uriTemplate', type: 'ResourceTemplate' },
+  'prompts/list': { field: 'prompts', key: 'name', type: 'Prompt' }
+} as const
+
+export type ListMethod = keyof typeof LIST_FIELDS
+
+const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0))
+
+/** An entry of a server's list: the cursor of its page, its index in that page, and its index in the list. */
+export const POSITION = v.object({ cursor: v.optional(v.string()), skip: count, offset: count })
+
+export type ListPosition = v.InferOutput<typeof POSITION>
+
+/** The message extension that asks for the `part` of a list that the data describes as `{ from, bytes }`. */
+export const PAGE_EXTENSION = 'mcppage'
 
 export const LISTS = ['tools', 'resources', 'prompts'] as const
 

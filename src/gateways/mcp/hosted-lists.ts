@@ -2,17 +2,39 @@
 
 import {
   type Prompt,
-  type ProtocolError,
   ProtocolErrorCode,
   type Resource,
   type ResourceTemplateType,
   type ServerContext
 } from '@modelcontextprotocol/server'
+import * as v from 'valibot'
 import type { Catalog } from './catalog.ts'
-import type { ForwardedMethod } from './conventions.ts'
+import {
+  type ForwardedMethod,
+  LIST_FIELDS,
+  type ListMethod,
+  type ListPosition,
+  PAGE_EXTENSION,
+  POSITION
+} from './conventions.ts'
+import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
 import { requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
 
-const LIST_TIMEOUT_MS = 10_000
+/** For a server that would otherwise hold up the lists of other servers. */
+const LIST_TIMEOUT_MS = 15_000
+/** A page is filled for this long, so that a client does not time out on a slow server with many pages. */
+const PAGE_MS = 10_000
+const MAX_PART_BYTES = 2 ** 20
+
+/** The servers that have more entries, each with the position of its next one. */
+const CURSOR = v.array(v.tuple([v.string(), POSITION]))
+
+type ContentList = ListMethod & ForwardedMethod
+
+interface MergedPage<T> {
+  readonly listed: Listed<T>[]
+  readonly more: { nextCursor?: string }
+}
 
 export interface Listed<T> {
   readonly server: string
@@ -29,53 +51,106 @@ export class HostedLists {
     this.#context = context
   }
 
-  async listResources(): Promise<{ resources: Resource[] }> {
-    const byUri = Map.groupBy(await this.resources(), ({ item }) => item.uri)
-    return { resources: Array.from(byUri.values(), ([first]) => first!.item) }
+  async listResources(cursor?: string): Promise<{ resources: Resource[] }> {
+    const { listed, more } = await this.#page<Resource>('resources/list', cursor)
+    const byUri = Map.groupBy(listed, ({ item }) => item.uri)
+    return { resources: Array.from(byUri.values(), ([first]) => first!.item), ...more }
   }
 
-  async listTemplates(): Promise<{ resourceTemplates: ResourceTemplateType[] }> {
-    return { resourceTemplates: (await this.templates()).map(({ item }) => item) }
+  async listTemplates(cursor?: string): Promise<{ resourceTemplates: ResourceTemplateType[] }> {
+    const { listed, more } = await this.#page<ResourceTemplateType>('resources/templates/list', cursor)
+    return { resourceTemplates: listed.map(({ item }) => item), ...more }
   }
 
-  async listPrompts(): Promise<{ prompts: Prompt[] }> {
-    const prompts = await this.prompts()
-    return { prompts: prompts.map(({ server, item }) => ({ ...item, name: `${server}_${item.name}` })) }
+  async listPrompts(cursor?: string): Promise<{ prompts: Prompt[] }> {
+    const { listed, more } = await this.#page<Prompt>('prompts/list', cursor)
+    return { prompts: listed.map(({ server, item }) => ({ ...item, name: `${server}_${item.name}` })), ...more }
   }
 
   resources(): Promise<Listed<Resource>[]> {
-    return this.#list('resources/list', 'resources')
+    return this.#all('resources/list')
   }
 
   templates(): Promise<Listed<ResourceTemplateType>[]> {
-    return this.#list('resources/templates/list', 'resourceTemplates')
+    return this.#all('resources/templates/list')
   }
 
   prompts(): Promise<Listed<Prompt>[]> {
-    return this.#list('prompts/list', 'prompts')
+    return this.#all('prompts/list')
   }
 
-  /** One failing server must not hide the others, so this fails only if all do. */
-  async #list<T>(method: ForwardedMethod, field: string): Promise<Listed<T>[]> {
-    const lists = (await this.#catalog.serversWith(method)).map(async (server) => {
+  async #all<T>(method: ContentList): Promise<Listed<T>[]> {
+    const pages = [await this.#page<T>(method, undefined)]
+    for (let cursor = pages[0]!.more.nextCursor; cursor !== undefined; cursor = pages.at(-1)!.more.nextCursor) {
+      pages.push(await this.#page<T>(method, cursor))
+    }
+    return pages.flatMap(({ listed }) => listed).sort(byServer)
+  }
+
+  /**
+   * Asks all servers for a part in each round, so that every server is on the first page. One failing server must not
+   * hide the others, so this fails only if all do. A server that fails after its first part stays in the cursor.
+   */
+  async #page<T>(method: ContentList, cursor: string | undefined): Promise<MergedPage<T>> {
+    const servers = await this.#catalog.serversWith(method)
+    const open = new Map<string, ListPosition | undefined>(
+      cursor === undefined
+        ? servers.map((server) => [server, undefined])
+        : decodeCursor(CURSOR, cursor).filter(([server]) => servers.includes(server))
+    )
+    const timeout = open.size > 1 ? LIST_TIMEOUT_MS : Infinity
+    const end = performance.now() + PAGE_MS
+    const listed: Listed<T>[] = []
+    const failures = new Map<string, unknown>()
+    let answers = 0
+    let room = PAGE_BYTES
+    const read = async (server: string, bytes: number): Promise<void> => {
+      const from = open.get(server)
       try {
-        const result = await this.#request<Record<string, T[]>>(server, method, {})
-        return result[field]!.map((item) => ({ server, item }))
+        const { items, next } = await this.#part<T>(server, method, { from, bytes }, timeout)
+        answers++
+        room -= Buffer.byteLength(JSON.stringify(items))
+        for (const item of items) listed.push({ server, item })
+        if (next === undefined) open.delete(server)
+        else open.set(server, next)
       } catch (error) {
-        if ((error as ProtocolError).code === ProtocolErrorCode.MethodNotFound) return []
-        throw error
+        failures.set(server, error)
+        if (from === undefined) open.delete(server)
       }
-    })
-    const answered = (await Promise.allSettled(lists)).filter((outcome) => outcome.status === 'fulfilled')
-    return answered.length > 0 ? answered.flatMap(({ value }) => value) : (lists[0] ?? [])
+    }
+    for (
+      let asked = [...open.keys()];
+      asked.length > 0;
+      asked = [...open.keys()].filter((each) => !failures.has(each))
+    ) {
+      const bytes = Math.min(MAX_PART_BYTES, Math.floor(room / asked.length))
+      await Promise.all(asked.map((server) => read(server, bytes)))
+      if (room < MAX_PART_BYTES || performance.now() > end) break
+    }
+    if (answers === 0 && failures.size > 0) throw failures.values().next().value
+    return { listed: listed.sort(byServer), more: open.size === 0 ? {} : { nextCursor: encodeCursor([...open]) } }
   }
 
-  async #request<T>(server: string, method: ForwardedMethod, params: object): Promise<T> {
-    const options = { ...requestOptionsOf(this.#context, method), idempotent: true, timeout: LIST_TIMEOUT_MS }
+  /** A host that does not know the extension returns its whole list. */
+  async #part<T>(
+    server: string,
+    method: ContentList,
+    part: { from: ListPosition | undefined; bytes: number },
+    timeout: number
+  ): Promise<{ items: T[]; next?: ListPosition }> {
+    const extensions = { [PAGE_EXTENSION]: true }
+    const options = { ...requestOptionsOf(this.#context, method), idempotent: true, timeout, extensions }
     try {
-      return (await withFailover(() => this.#catalog.agent().request(server, params, options))).data
-    } catch (error) {
-      throw toProtocolError(error)
+      const { data } = await withFailover(() => this.#catalog.agent().request(server, { part }, options))
+      return { items: [...data[LIST_FIELDS[method].field]], next: data.next }
+    } catch (cause) {
+      const error = toProtocolError(cause)
+      if (error.code === ProtocolErrorCode.MethodNotFound) return { items: [] }
+      throw error
     }
   }
+}
+
+function byServer(a: Listed<unknown>, b: Listed<unknown>): number {
+  return Number(a.server > b.server) - Number(a.server < b.server)
 }

@@ -17,9 +17,7 @@ const capabilities = {
 
 export function createMeshServer(catalog: Catalog, settings: ToolCallSettings): Server {
   const server = new Server(IMPLEMENTATION, { capabilities })
-  server.setRequestHandler('tools/list', async () => ({
-    tools: (await catalog.tools()).map(({ definition }) => definition)
-  }))
+  server.setRequestHandler('tools/list', ({ params }) => catalog.listTools(params?.cursor))
   server.setRequestHandler('tools/call', async ({ params }, context) => {
     const tool = await catalog.tool(params.name)
     if (tool === undefined) {
@@ -31,10 +29,12 @@ export function createMeshServer(catalog: Catalog, settings: ToolCallSettings): 
   })
   const lists = (context: ServerContext): HostedLists => new HostedLists(catalog, context)
   const content = (context: ServerContext): HostedContent => new HostedContent(catalog, context)
-  server.setRequestHandler('resources/list', (_, context) => lists(context).listResources())
-  server.setRequestHandler('resources/templates/list', (_, context) => lists(context).listTemplates())
+  server.setRequestHandler('resources/list', ({ params }, context) => lists(context).listResources(params?.cursor))
+  server.setRequestHandler('resources/templates/list', ({ params }, context) =>
+    lists(context).listTemplates(params?.cursor)
+  )
   server.setRequestHandler('resources/read', ({ params }, context) => content(context).readResource(params.uri))
-  server.setRequestHandler('prompts/list', (_, context) => lists(context).listPrompts())
+  server.setRequestHandler('prompts/list', ({ params }, context) => lists(context).listPrompts(params?.cursor))
   server.setRequestHandler('prompts/get', ({ params }, context) => content(context).getPrompt(params))
   server.setRequestHandler('completion/complete', ({ params }, context) => content(context).complete(params))
   return server

@@ -10,6 +10,7 @@ import type { GatewayComponents } from '../gateway.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
 import type { ListName } from './conventions.ts'
 import { hostedAgent } from './hosted-agent.ts'
+import { readTools } from './hosted-tools.ts'
 import { Upstream } from './upstream.ts'
 
 const BACKOFF_BASE_MS = 250
@@ -19,6 +20,7 @@ const BACKOFF_MAX_MS = 30_000
 const START_WAIT_MS = 10_000
 const PROBE_INTERVAL_MS = 5_000
 const WITHDRAW_TIMEOUT_MS = 1_000
+const MAX_REPORTED = 20_000
 const OUTPUT_TAIL_LENGTH = 1_000
 
 export interface SupervisorOptions {
@@ -39,6 +41,7 @@ export class Supervisor {
   readonly #revisions = new Map<ListName, number>()
   /** Lost connections that are finishing their calls or closing. */
   readonly #retiring = new Set<Upstream>()
+  readonly #reported = new Set<string>()
   #upstream: Upstream | undefined
   #agent: Agent | undefined
   #stale = false
@@ -137,7 +140,7 @@ export class Supervisor {
       await upstream.probe()
       if (!upstream.isOpen) return
       const message = `The list of tools could not be updated. ${toRemoteShape(error).message}`
-      this.#components.emit({ kind: 'mcp-server-output', agent: this.#options.name, message })
+      this.#components.emit({ kind: 'mcp-list-problem', agent: this.#options.name, message })
       await this.#sleep(PROBE_INTERVAL_MS)
       this.#stale = true
     }
@@ -146,16 +149,26 @@ export class Supervisor {
   /** A contract cannot change, so a new instance replaces the old one. Returns the number of tools. */
   async #register(upstream: Upstream): Promise<number> {
     this.#stale = false
-    const tools = await upstream.listTools()
-    if (this.#leaving) return tools.length
-    const { name } = this.#options
+    const report = (problem: string): void => this.#reportOnce(problem)
+    const tools = await readTools(upstream, report)
+    if (this.#leaving) return tools.size
+    const { name, maxBytes } = this.#options
     const rethrow = (error: unknown): Promise<never> => this.#rethrow(upstream, error)
-    const { contract, handle } = hostedAgent({ name, upstream, tools, revisions: this.#revisions, rethrow })
+    const revisions = this.#revisions
+    const { contract, handle } = hostedAgent({ name, upstream, tools, revisions, maxBytes, report, rethrow })
     const agent = await this.#components.register(contract, { handle })
     const obsolete = upstream.isOpen ? this.#agent : agent
     if (upstream.isOpen) this.#agent = agent
     await withdraw(obsolete)
-    return tools.length
+    return tools.size
+  }
+
+  /** Lists are read again and again, and would repeat their problems each time. */
+  #reportOnce(message: string): void {
+    if (this.#reported.has(message)) return
+    if (this.#reported.size === MAX_REPORTED) this.#reported.clear()
+    this.#reported.add(message)
+    this.#components.emit({ kind: 'mcp-list-problem', agent: this.#options.name, message })
   }
 
   /** Withdraws the agent of a lost server before the call fails, so that a retry goes to another host. */

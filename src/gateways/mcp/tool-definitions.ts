@@ -6,6 +6,7 @@ import type { AgentDescription, OperationDescription } from '../../contracts/typ
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import { isJsonObject } from '../json-values.ts'
 import { REVISION_METADATA, TOOL_METADATA } from './conventions.ts'
+import { compileProblemOf, withObjectProperties } from './output-schemas.ts'
 
 /** MCP allows dots and 128 characters, but the common model APIs reject both. */
 const MAX_NAME_LENGTH = 64
@@ -20,37 +21,81 @@ export interface MeshTool {
   readonly kind: OperationDescription['kind'] | 'hosted'
   /** MCP arguments are always an object, so other input is passed in the argument `input`. */
   readonly wrapsInput: boolean
+  /** Present if the definition is only a summary. See `withDetails`. */
+  readonly digest?: string | undefined
 }
+
+/** Discovery returns the same operation objects until their host changes. */
+const converted = new WeakMap<OperationDescription, MeshTool>()
 
 /** Leaves out definitions that MCP does not allow, because a client would reject the whole list. */
 export function toolsOf(agents: readonly AgentDescription[]): Map<string, MeshTool> {
-  const tools = agents
-    .flatMap((agent) =>
-      agent.operations
-        .filter(({ metadata }) => metadata?.[REVISION_METADATA] === undefined)
-        .map((operation) => toolOf(agent, operation))
-    )
-    .filter(({ definition }) => isSpecType.Tool(definition))
-  for (const [name, group] of Map.groupBy(tools, ({ definition }) => definition.name)) {
-    if (group.length === 1 && name.length <= MAX_NAME_LENGTH) continue
-    for (const tool of group) tool.definition.name = uniqueName(tool)
+  const tools = agents.flatMap((agent) => agent.operations.flatMap((operation) => validToolOf(agent, operation) ?? []))
+  const groups = Map.groupBy(tools, ({ definition }) => definition.name)
+  const named = tools.map((tool) => {
+    const { name } = tool.definition
+    return groups.get(name)!.length === 1 && name.length <= MAX_NAME_LENGTH ? tool : renamed(tool, uniqueName(tool))
+  })
+  return new Map(named.map((tool) => [tool.definition.name, tool]))
+}
+
+/** Replaces summaries with the whole definitions in `agents`. A tool that `agents` does not describe stays as it is. */
+export function withDetails(tools: readonly MeshTool[], agents: readonly AgentDescription[]): MeshTool[] {
+  const described = new Map(
+    agents.map((agent) => [agent.name, { agent, byType: new Map(agent.operations.map((each) => [each.type, each])) }])
+  )
+  return tools.map((tool) => {
+    const found = tool.digest === undefined ? undefined : described.get(tool.agent)
+    const operation = found?.byType.get(tool.type)
+    const whole = operation && validToolOf(found!.agent, operation)
+    return whole === undefined ? tool : renamed(whole, tool.definition.name)
+  })
+}
+
+function renamed(tool: MeshTool, name: string): MeshTool {
+  return { ...tool, definition: { ...tool.definition, name } }
+}
+
+function validToolOf(agent: AgentDescription, operation: OperationDescription): MeshTool | undefined {
+  if (operation.metadata?.[REVISION_METADATA] !== undefined) return undefined
+  // Servers with an identical tool share its operation.
+  if (converted.get(operation)?.agent === agent.name) return converted.get(operation)
+  const tool = toolOf(agent, operation)
+  const { definition } = tool
+  definition.inputSchema = withObjectProperties(definition.inputSchema) as Tool['inputSchema']
+  if (isJsonObject(definition.outputSchema)) {
+    definition.outputSchema = withObjectProperties(definition.outputSchema)
+    if (compileProblemOf(definition.outputSchema) !== undefined) delete definition.outputSchema
   }
-  return new Map(tools.map((tool) => [tool.definition.name, tool]))
+  if (!isSpecType.Tool(definition)) return undefined
+  converted.set(operation, tool)
+  return tool
 }
 
 function toolOf(agent: AgentDescription, operation: OperationDescription): MeshTool {
   const { kind, input = { type: 'object' }, output, metadata } = operation
   const type = operation.type === '*' ? DEFAULT_TYPE : operation.type
   const hosted = metadata?.[TOOL_METADATA]
+  const ownName = isJsonObject(hosted) && typeof hosted.name === 'string' ? hosted.name : type
+  const description = isJsonObject(hosted)
+    ? operation.description
+    : (operation.description ?? agent.description ?? `Calls "${type}" on the agent "${agent.name}".`)
   const wrapsInput = input.type !== 'object'
   const definition = {
     ...(output !== undefined && { outputSchema: kind === 'stream' ? listOf(output) : output }),
     ...(isJsonObject(hosted) && hosted),
-    name: `${agent.name}_${type === DEFAULT_TYPE ? kind : type}`.replace(UNSAFE_CHARACTERS, '_'),
-    description: operation.description ?? agent.description ?? `Calls "${type}" on the agent "${agent.name}".`,
+    name: `${agent.name}_${type === DEFAULT_TYPE ? kind : ownName}`.replace(UNSAFE_CHARACTERS, '_'),
+    ...(description !== undefined && { description }),
     inputSchema: withoutHeaderHints(wrapsInput ? argumentsOf(input) : input)
   } as Tool
-  return { definition, agent: agent.name, type, kind: isJsonObject(hosted) ? 'hosted' : kind, wrapsInput }
+  return {
+    definition,
+    agent: agent.name,
+    type,
+    kind: isJsonObject(hosted) ? 'hosted' : kind,
+    wrapsInput,
+    digest: operation.digest
+  }
 }
 
 function uniqueName({ definition, agent, type, kind }: MeshTool): string {

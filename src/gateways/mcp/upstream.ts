@@ -6,12 +6,11 @@ import {
   type McpSubscription,
   type Progress,
   ProtocolError,
-  type RequestOptions,
   SdkErrorCode,
   SdkHttpError,
-  type Tool,
   type Transport
 } from '@modelcontextprotocol/client'
+import * as v from 'valibot'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { Kind, refuse, survey } from '../../../protocols/envelope/kinds.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
@@ -21,10 +20,12 @@ import { isJsonObject } from '../json-values.ts'
 import { guardedFetch, refusalIn, responseGuard } from './bounded-input.ts'
 import { ChildTransport } from './child-transport.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
-import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListName } from './conventions.ts'
+import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListMethod, type ListName } from './conventions.ts'
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
 import { withDigits, withExactIntegers } from './large-integers.ts'
+import type { Page } from './list-pages.ts'
+import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
 
 /** The SDK always sets a timer, and this is the longest. The mesh caller's timeout applies through the signal. */
 const NO_TIMEOUT_MS = 2 ** 31 - 1
@@ -110,16 +111,29 @@ export class Upstream {
       else await this.#connect({ ...server, type: 'sse' }, 'legacy').catch(() => Promise.reject(error))
     }
     this.#client.onclose = () => this.#fail(this.#exitReason() ?? new Error('The connection closed.'))
+    hideListEntries(this.#transport!)
     this.#watch(this.#client.autoOpenedSubscription)
   }
 
-  async listTools(): Promise<Tool[]> {
-    if (this.#client.getServerCapabilities()?.tools === undefined) return []
-    return (await this.#client.listTools(undefined, { cacheMode: 'refresh', timeout: START_TIMEOUT_MS })).tools
+  /** Reads one page of a list, without validating its entries. */
+  async listPage(
+    method: ListMethod,
+    params: object,
+    timeout: number,
+    signal = new AbortController().signal
+  ): Promise<Page> {
+    const request = this.#client.request({ method, params: { ...params } }, v.looseObject({}), { timeout, signal })
+    const { [RAW_ENTRIES]: items, nextCursor } = await this.#track(request, signal)
+    return { items: Array.isArray(items) ? items : [], nextCursor }
   }
 
-  callTool(message: Message, signal: AbortSignal, onprogress?: (progress: Progress) => void): Promise<unknown> {
-    const params = { name: message.type, arguments: paramsOf(message), _meta: { ...message.trace } }
+  callTool(
+    name: string,
+    message: Message,
+    signal: AbortSignal,
+    onprogress?: (progress: Progress) => void
+  ): Promise<unknown> {
+    const params = { name, arguments: paramsOf(message), _meta: { ...message.trace } }
     const options = { signal, timeout: NO_TIMEOUT_MS, ...(onprogress && { onprogress }) }
     return this.#track(this.#client.callTool(params, options), signal).then((result) =>
       withExactIntegers(result, this.#options.limit)
@@ -128,7 +142,7 @@ export class Upstream {
 
   forward(method: ForwardedMethod, message: Message, signal: AbortSignal): Promise<unknown> {
     const params = { ...paramsOf(message), _meta: { ...message.trace } }
-    return this.#track(this.#request(method, params, { signal, timeout: NO_TIMEOUT_MS }), signal)
+    return this.#track(this.#client.request({ method, params }, { signal, timeout: NO_TIMEOUT_MS }), signal)
   }
 
   /** Checks a server behind a URL, which has no process or connection whose end would show that it is gone. */
@@ -245,15 +259,6 @@ export class Upstream {
       onRenewed: (greeting) => this.#renewed(greeting),
       onReconnected: () => onListChanged('tools')
     })
-  }
-
-  /** Lists are read to the end here, because a cursor would mean nothing to another member of the pool. */
-  #request(method: ForwardedMethod, params: Record<string, unknown>, options: RequestOptions): Promise<unknown> {
-    const uncached = { ...options, cacheMode: 'bypass' } as const
-    if (method === 'resources/list') return this.#client.listResources(params, uncached)
-    if (method === 'resources/templates/list') return this.#client.listResourceTemplates(params, uncached)
-    if (method === 'prompts/list') return this.#client.listPrompts(params, uncached)
-    return this.#client.request({ method, params }, options)
   }
 
   async #track<T>(call: Promise<T>, signal: AbortSignal): Promise<T> {

@@ -1,0 +1,65 @@
+/** Answers the mesh requests for a hosted server's resources, templates and prompts. */
+
+import * as v from 'valibot'
+import type { RequestHandler } from '../../agent/types.ts'
+import { isJsonObject } from '../json-values.ts'
+import { LIST_FIELDS, type ListMethod, type ListPosition, PAGE_EXTENSION, POSITION } from './conventions.ts'
+import { readList, START } from './list-pages.ts'
+import { repairEntry } from './list-repair.ts'
+import type { Upstream } from './upstream.ts'
+
+/** A gateway waits longer than this for a part. */
+const PART_MS = 5_000
+const PAGE_TIMEOUT_MS = 300_000
+
+const PART = v.object({ from: v.optional(POSITION), bytes: v.number() })
+
+export interface ListHandlerOptions {
+  readonly upstream: Upstream
+  readonly maxBytes: number
+  report(problem: string): void
+  rethrow(error: unknown): Promise<never>
+}
+
+/** With `PAGE_EXTENSION` the reply is one part and the position of the `next`. Otherwise it is the whole list. */
+export function listHandler(method: ListMethod, options: ListHandlerOptions): RequestHandler {
+  const { upstream, maxBytes, report, rethrow } = options
+  const { field, key } = LIST_FIELDS[method]
+  return async ({ data, extensions, trace }, { signal }) => {
+    const { part: asked, ...params } = isJsonObject(data) ? data : {}
+    const part = extensions?.[PAGE_EXTENSION] === true ? v.parse(PART, asked) : undefined
+    const _meta = { ...(isJsonObject(params._meta) && params._meta), ...trace }
+    const fetchPage = (cursor: string | undefined) =>
+      upstream.listPage(method, { ...params, _meta, cursor }, PAGE_TIMEOUT_MS, signal).catch(rethrow)
+    const end = performance.now() + PART_MS
+    const items: unknown[] = []
+    // The other half is a margin for the encoding.
+    let room = part === undefined ? Infinity : Math.min(part.bytes, maxBytes / 2)
+    let next: ListPosition | undefined
+    try {
+      for await (const { item, position } of readList(method, fetchPage, part?.from ?? START, report)) {
+        next = position
+        if (item === undefined) {
+          if (part !== undefined && performance.now() > end) return { [field]: items, next }
+          continue
+        }
+        const { entry, changes } = repairEntry(method, item)
+        const subject = `Entry ${JSON.stringify(String(entry?.[key] ?? position.offset).slice(0, 100))} of ${method}`
+        if (changes.length > 0) report(`${subject} is ${entry ? 'changed' : 'left out'}: ${changes.join('; ')}.`)
+        if (entry === undefined) continue
+        const bytes = Buffer.byteLength(JSON.stringify(entry))
+        if (bytes > maxBytes / 2) report(`${subject} is left out: it exceeds half of limits.messageBytes.`)
+        else if (bytes > room && items.length > 0) return { [field]: items, next }
+        else {
+          room -= bytes
+          items.push(entry)
+        }
+      }
+    } catch (error) {
+      // The request for the next part repeats the page that failed.
+      if (part === undefined || items.length === 0) throw error
+      return { [field]: items, next }
+    }
+    return { [field]: items }
+  }
+}
