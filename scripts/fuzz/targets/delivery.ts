@@ -160,7 +160,7 @@ export const delivery: readonly Target[] = [
     write: pointToPoint.encodeFlow,
     values: [pointToPoint.flowOf('echo', 'order')]
   }),
-  target({
+  target<ReturnType<typeof requestResponse.decodeFail>>({
     name: 'request-response failure',
     read: requestResponse.decodeFail,
     write: ({ call, error }) => requestResponse.encodeFail(call, error),

@@ -8,7 +8,9 @@ export interface A2aOptions {
   expose?: readonly string[] | undefined
   /** Remote A2A agents by mesh name: a base or card URL, optionally with a bearer token. */
   agents?: Readonly<Record<string, string | { url: string; token?: string | undefined }>> | undefined
-  /** How many tasks the node keeps. Default 1,000. */
+  /** `'replicated'` keeps tasks as replicated jobs, so that any gateway can serve them. Default `'local'`. */
+  tasks?: 'local' | 'replicated' | undefined
+  /** How many local tasks the node keeps. Default 1,000. */
   maxTasks?: number | undefined
   /** How long a task may run, and how long it is kept after its last status change. Default one day. */
   taskTtl?: Duration | undefined
@@ -40,6 +42,7 @@ export const a2a = v.strictObject(
   {
     expose: v.optional(exposeSchema, []),
     agents: v.optional(v.record(name, remote, 'must be an object of URLs by agent name'), {}),
+    tasks: v.optional(v.picklist(['local', 'replicated'], 'must be "local" or "replicated"'), 'local'),
     maxTasks: count('tasks', 1_000, 100_000),
     taskTtl: count('milliseconds', 86_400_000, 2 ** 40)
   },

@@ -13,6 +13,7 @@ import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { cardOf, type ListenerSecurity } from './card.ts'
 import type { A2aConfig } from './config.ts'
+import { JobTasks } from './job-tasks.ts'
 import { LEGACY_VERSION, serveJsonRpc } from './json-rpc.ts'
 import { LocalTasks } from './local-tasks.ts'
 import { MeshRequestHandler } from './request-handler.ts'
@@ -51,14 +52,15 @@ export class A2aMount implements HttpMount {
       decodedBytes: decoding.capacity
     })
     const local = new LocalTasks(table, clock)
-    const handler = new MeshRequestHandler(local, undefined, (event) => components.emit(event))
+    const replicated = this.#config.tasks === 'replicated' ? new JobTasks(components, this.#config.taskTtl) : undefined
+    const handler = new MeshRequestHandler(local, replicated, (event) => components.emit(event))
     const userBuilder = async (request: unknown): Promise<Session> => (request as { session: Session }).session
     this.#started = { handler, local, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
     await table.open()
   }
 
   async drain(): Promise<void> {
-    await this.#started?.local.drain()
+    await this.#started?.handler.drain()
   }
 
   async stop(): Promise<void> {

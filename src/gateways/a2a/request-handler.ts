@@ -59,6 +59,7 @@ export class MeshRequestHandler implements A2ARequestHandler {
   readonly #local: LocalTasks
   readonly #replicated: TaskStore | undefined
   readonly #emit: (event: A2aEvent) => void
+  readonly #draining = new AbortController()
 
   readonly createTaskPushNotificationConfig = refusePush
   readonly getTaskPushNotificationConfig = refusePush
@@ -70,6 +71,12 @@ export class MeshRequestHandler implements A2ARequestHandler {
     this.#local = local
     this.#replicated = replicated
     this.#emit = emit
+  }
+
+  /** Subscriptions to replicated tasks end at once, because another gateway can continue them. */
+  drain(): Promise<void> {
+    this.#draining.abort()
+    return this.#local.drain()
   }
 
   async getAgentCard(): Promise<AgentCard> {
@@ -125,7 +132,10 @@ export class MeshRequestHandler implements A2ARequestHandler {
     if (isTerminal(task.status))
       throw new UnsupportedOperationError('The task has ended. Get it instead of subscribing.')
     yield { payload: { $case: 'task', value: task } }
-    for await (const { event } of steps(session.signal)) {
+    const signal = this.#local.has(session, id)
+      ? session.signal
+      : AbortSignal.any([session.signal, this.#draining.signal])
+    for await (const { event } of steps(signal)) {
       await session.whenWritable()
       if (event !== undefined) yield event
     }
@@ -138,7 +148,7 @@ export class MeshRequestHandler implements A2ARequestHandler {
   async cancelTask({ id }: CancelTaskRequest, context: ServerCallContext): Promise<Task> {
     const session = context.user as Session
     const before = await this.#open(session, id)
-    await this.#storeOf(session, id).cancel(session, id)
+    if (!isTerminal(before.task.status)) await this.#storeOf(session, id).cancel(session, id)
     const { task, record } = await this.#open(session, id)
     if (task.status?.state !== TaskState.TASK_STATE_CANCELED)
       throw new TaskNotCancelableError('The task has already ended.')

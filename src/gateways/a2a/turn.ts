@@ -43,6 +43,7 @@ export type Outcome = 'completed' | 'cancelled' | { readonly error: unknown }
  * stored turn gets the same task. Plain values form one artifact.
  */
 export class Turn {
+  hasEnded = false
   readonly #record: TaskRecord
   readonly #message: Message
   readonly #number: number
@@ -84,8 +85,8 @@ export class Turn {
   }
 
   end(outcome: Outcome, time: number): Step {
-    const step = this.#end(outcome, time)
-    return { ...step, endsResponse: true }
+    this.hasEnded = true
+    return { ...this.#end(outcome, time), endsResponse: true }
   }
 
   #end(outcome: Outcome, time: number): Step {
