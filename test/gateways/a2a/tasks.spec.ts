@@ -148,8 +148,8 @@ for (const mode of ['local', 'replicated'] as const) {
       await until('the abort', () => signal.aborted)
     })
 
-    it('include those that the releases have stored', async () => {
-      for (const [index, root] of [await releaseRoot(), await releaseRoot(LATEST_RELEASE)].entries()) {
+    needs('git', 'tar').it('include those that the releases have stored', async () => {
+      for (const [index, root] of [releaseRoot(), releaseRoot(LATEST_RELEASE)].entries()) {
         const dataDir = join(folder.path, `release-${index}`)
         const release = await import(join(root, 'src/index.ts'))
         const old: Node = await release.createNode(gatewayOptions(undefined, { dataDir }))
