@@ -23,6 +23,8 @@ import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/quer
 import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
 import { routeOf } from '../../../protocols/http2/resources.ts'
 import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
+import { messageIn } from '../../../src/gateways/mcp/child-transport.ts'
+import { repairTool } from '../../../src/gateways/mcp/list-repair.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
@@ -98,6 +100,17 @@ export const gateways: readonly Target[] = [
     name: 'MCP response above the limit',
     read: replacementOf,
     inputs: ['{"id":7,"result":{}}', '{"result":{"id":1},"id":"a"}', '{"method":"x"}'].map((json) => Buffer.from(json))
+  }),
+  target({
+    name: 'MCP line with a tool',
+    read(input) {
+      const message = messageIn(text(input))
+      if (message === undefined) throw new MeshError('ERR_MALFORMED', 'The line is not a message.')
+      return 'result' in message ? repairTool(message.result) : message
+    },
+    inputs: ['{"name":"a","title":null,"icons":[{}],"inputSchema":{"properties":{"b":true}}}', 'null'].map((result) =>
+      Buffer.from(`{"jsonrpc":"2.0","id":1,"result":${result}}`)
+    )
   }),
   target({
     name: 'HTTP events',

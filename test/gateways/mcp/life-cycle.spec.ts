@@ -130,9 +130,11 @@ describe('the processes of a hosted command', () => {
     const script = `const { ProcessGroup } = await import('${module}')
       new ProcessGroup('sh', ['-c', 'sleep 120 & echo $!; wait'], { env: process.env }).child.stdout.pipe(process.stdout)`
     const parent = spawn(process.execPath, ['--input-type=module', '-e', script])
-    const pid = Number(await once(parent.stdout, 'data'))
-    assert.ok(isRunning(pid))
+    const [output] = await once(parent.stdout.setEncoding('utf8'), 'data')
+    const pid = Number(output)
+    const wasRunning = isRunning(pid)
     parent.kill('SIGKILL')
+    assert.ok(wasRunning, output)
     await until('the exit', () => !isRunning(pid))
   })
 })
