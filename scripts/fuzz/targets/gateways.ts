@@ -23,7 +23,7 @@ import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/quer
 import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
 import { routeOf } from '../../../protocols/http2/resources.ts'
 import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
-import { messageIn } from '../../../src/gateways/mcp/child-transport.ts'
+import { messageIn } from '../../../src/gateways/mcp/exact-messages.ts'
 import { repairTool } from '../../../src/gateways/mcp/list-repair.ts'
 import { type Target, target } from './target.ts'
 

@@ -18,6 +18,7 @@ import {
   POSITION
 } from './conventions.ts'
 import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
+import { withDigits } from './large-integers.ts'
 import { requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
 
 /** For a server that would otherwise hold up the lists of other servers. */
@@ -142,7 +143,7 @@ export class HostedLists {
     const options = { ...requestOptionsOf(this.#context, method), idempotent: true, timeout, extensions }
     try {
       const { data } = await withFailover(() => this.#catalog.agent().request(server, { part }, options))
-      return { items: [...data[LIST_FIELDS[method].field]], next: data.next }
+      return { items: withDigits([...data[LIST_FIELDS[method].field]]), next: data.next }
     } catch (cause) {
       const error = toProtocolError(cause)
       if (error.code === ProtocolErrorCode.MethodNotFound) return { items: [] }

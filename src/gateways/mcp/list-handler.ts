@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import type { RequestHandler } from '../../agent/types.ts'
 import { isJsonObject } from '../json-values.ts'
 import { LIST_FIELDS, type ListMethod, type ListPosition, PAGE_EXTENSION, POSITION } from './conventions.ts'
+import { withDigits } from './large-integers.ts'
 import { readList, START } from './list-pages.ts'
 import { repairEntry } from './list-repair.ts'
 import type { Upstream } from './upstream.ts'
@@ -47,7 +48,7 @@ export function listHandler(method: ListMethod, options: ListHandlerOptions): Re
         const subject = `Entry ${JSON.stringify(String(entry?.[key] ?? position.offset).slice(0, 100))} of ${method}`
         if (changes.length > 0) report(`${subject} is ${entry ? 'changed' : 'left out'}: ${changes.join('; ')}.`)
         if (entry === undefined) continue
-        const bytes = Buffer.byteLength(JSON.stringify(entry))
+        const bytes = Buffer.byteLength(JSON.stringify(withDigits(entry)))
         if (bytes > maxBytes / 2) report(`${subject} is left out: it exceeds half of limits.messageBytes.`)
         else if (bytes > room && items.length > 0) return { [field]: items, next }
         else {

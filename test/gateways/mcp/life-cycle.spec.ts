@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Agent } from '../../../src/index.ts'
@@ -128,7 +129,8 @@ describe('the processes of a hosted command', () => {
   it('end when their parent is killed', async () => {
     const module = pathToFileURL(join(ROOT, 'src', 'system', 'process-group.ts'))
     const script = `const { ProcessGroup } = await import('${module}')
-      new ProcessGroup('sh', ['-c', 'sleep 120 & echo $!; wait'], { env: process.env }).child.stdout.pipe(process.stdout)`
+      const args = ['-c', '"$0" -e "setTimeout(() => {}, 120000)" & echo $!; wait', process.execPath]
+      new ProcessGroup('sh', args, { env: process.env }).child.stdout.pipe(process.stdout)`
     const parent = spawn(process.execPath, ['--input-type=module', '-e', script])
     const [output] = await once(parent.stdout.setEncoding('utf8'), 'data')
     const pid = Number(output)
@@ -142,9 +144,8 @@ describe('the processes of a hosted command', () => {
 /** An orphan stays a zombie in a container without an init process. */
 function isRunning(pid: number): boolean {
   try {
-    process.kill(pid, 0)
+    return existsSync('/proc/self') ? !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8')) : process.kill(pid, 0)
   } catch {
     return false
   }
-  return !/\) Z /.test(spawnSync('cat', [`/proc/${pid}/stat`], { encoding: 'utf8' }).stdout)
 }

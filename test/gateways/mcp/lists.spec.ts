@@ -85,6 +85,7 @@ describe('the lists of a hosted MCP server', () => {
     server.on['resources/list'] = ({ params, reply }) => {
       const page = Number(params.cursor ?? 0)
       const resources = [null, { uri: `wiki://${page}`, name: 'page', description: 'x'.repeat(20_000), size: null }]
+      Object.assign(resources[1]!, { _meta: { inode: 2 ** 60 } })
       reply({ resources, nextCursor: page < 69 ? String(page + 1) : null })
     }
     server.on['prompts/list'] = ({ params: { cursor = 'a' }, reply }) =>
