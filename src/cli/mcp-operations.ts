@@ -5,6 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import { exposeSchema } from '../gateways/expose.ts'
 import type { StdioSession } from '../gateways/mcp/stdio-session.ts'
+import type { TurnJobs } from '../jobs/turns.ts'
 import type { Node } from '../node/node.ts'
 import { systemClock } from '../system/clock.ts'
 import type { Operations } from '../system/control/types.ts'
@@ -21,8 +22,14 @@ export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promi
     mcpServe: async function* (params, signal) {
       const { expose } = parseParameters(serve, params)
       const { StdioSession } = await import('../gateways/mcp/stdio-session.ts')
-      const settings = { clock: systemClock, maxBytes: node.config.limits.messageBytes }
-      await using session = new StdioSession(await sender(signal), expose, settings, node.config.limits)
+      const { GatewayTasks } = await import('../gateways/mcp/tasks/gateway-tasks.ts')
+      const { limits, mcp } = node.config
+      const settings = { clock: systemClock, maxBytes: limits.messageBytes }
+      const caller = await sender(signal)
+      const store = new GatewayTasks({ ...settings, storage: mcp?.tasks, jobs: () => node.jobs as TurnJobs })
+      using _tasks = { [Symbol.dispose]: () => store.stop() }
+      const tasks = store.of(caller.name, () => caller)
+      await using session = new StdioSession(caller, expose, { ...settings, tasks }, limits)
       signal.addEventListener('abort', () => void session[Symbol.asyncDispose](), { once: true })
       const id = nextId++
       sessions.set(id, session)

@@ -19,7 +19,7 @@ export async function gatewaysOf(
     const mounts: HttpMount[] = []
     if (mcp?.expose?.length) {
       const { McpMount } = await import('../gateways/mcp/mount.ts')
-      mounts.push(new McpMount(mcp.expose, messageBytes))
+      mounts.push(new McpMount(mcp.expose, messageBytes, mcp.tasks))
     }
     if (a2a !== undefined && a2a.expose.length > 0) {
       const { A2aMount } = await import('../gateways/a2a/mount.ts')

@@ -10,6 +10,8 @@ export interface McpOptions {
   expose?: readonly string[] | undefined
   /** MCP servers to host, by agent name. The shape is that of `mcpServers` in MCP clients' configuration files. */
   servers?: Readonly<Record<string, McpCommandServer | McpUrlServer>> | undefined
+  /** Where the clients' tasks are kept. `'replicated'` needs a control plane, and lets any gateway serve them. Default `'memory'`. */
+  tasks?: 'memory' | 'replicated' | undefined
 }
 
 /** An MCP server that the node runs as a child process and talks to over stdio. */
@@ -98,6 +100,7 @@ const agentName = v.pipe(v.string(), v.regex(/^\P{Cc}{1,64}$/u, 'must have a nam
 export const mcp = v.strictObject(
   {
     expose: v.optional(exposeSchema),
+    tasks: v.optional(v.picklist(['memory', 'replicated'], "must be 'memory' or 'replicated'")),
     servers: v.optional(v.record(agentName, server, 'must map agent names to servers'))
   },
   'must be an object'

@@ -19,6 +19,7 @@ import {
   type ToolPart
 } from './conventions.ts'
 import { type ListHandlerOptions, listHandler } from './list-handler.ts'
+import { advertisingTasks, withTasks } from './tasks/host.ts'
 
 /** An MCP server cannot be slowed down, so further progress is dropped while the caller is this far behind. */
 const MAX_QUEUED_PROGRESS = 256
@@ -46,8 +47,8 @@ export function hostedAgent(options: HostedAgentOptions): {
       : upstream.callTool(tool, message, signal).catch(rethrow)
   }
   for (const [type, tool] of tools) {
-    operations.push(operationOf(type, tool))
-    handle[type] = callTool
+    operations.push(operationOf(type, advertisingTasks(tool, upstream.client)))
+    handle[type] = withTasks(callTool, tool, upstream)
   }
   const capabilities = upstream.client.getServerCapabilities()
   for (const [method, capability] of Object.entries(FORWARDED_METHODS)) {

@@ -15,8 +15,10 @@ import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { Catalog } from './catalog.ts'
+import type { McpOptions } from './config.ts'
 import { withKeepAlive } from './keep-alive.ts'
 import { createMeshServer, createNotifyingServer, parseErrorOf } from './mesh-server.ts'
+import { GatewayTasks } from './tasks/gateway-tasks.ts'
 import type { ToolCallSettings } from './tool-call.ts'
 
 const PATH = '/mcp'
@@ -28,14 +30,18 @@ export class McpMount implements HttpMount {
   readonly #maxBytes: number
   /** One entry per token or certificate name. */
   readonly #endpoints = new Map<string, CallerEndpoint>()
+  readonly #taskStorage: McpOptions['tasks']
   #settings: ToolCallSettings | undefined
+  #tasks: GatewayTasks | undefined
 
-  constructor(expose: readonly string[], maxBytes: number) {
+  constructor(expose: readonly string[], maxBytes: number, taskStorage?: McpOptions['tasks']) {
+    this.#taskStorage = taskStorage
     this.#expose = expose
     this.#maxBytes = maxBytes
   }
 
-  start({ clock }: GatewayComponents): void {
+  start({ clock, jobs }: GatewayComponents): void {
+    this.#tasks = new GatewayTasks({ storage: this.#taskStorage, clock, jobs, maxBytes: this.#maxBytes })
     this.#settings = { clock, maxBytes: this.#maxBytes }
   }
 
@@ -43,13 +49,19 @@ export class McpMount implements HttpMount {
     if (this.#settings === undefined) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
     let endpoint = this.#endpoints.get(caller.name)
     if (endpoint === undefined) {
-      endpoint = new CallerEndpoint(new Catalog(() => caller.agent(PATH), this.#expose), this.#settings)
+      const settings = { ...this.#settings, tasks: this.#tasks!.of(caller.name, () => caller.agent(PATH)) }
+      endpoint = new CallerEndpoint(new Catalog(() => caller.agent(PATH), this.#expose), settings)
       this.#endpoints.set(caller.name, endpoint)
     }
     return endpoint.handle(request, caller.limit)
   }
 
+  async drain(): Promise<void> {
+    await this.#tasks?.drain()
+  }
+
   async stop(): Promise<void> {
+    this.#tasks?.stop()
     this.#settings = undefined
     await Promise.all(Array.from(this.#endpoints.values(), (endpoint) => endpoint.close()))
   }
@@ -96,6 +108,8 @@ class CallerEndpoint {
     } catch (error) {
       return Response.json(parseErrorOf(error), { status: problemOf(error).status })
     }
+    const answered = this.#settings.tasks?.takeAnswer(parsedBody)
+    if (answered !== undefined) return answered.then(() => new Response(null, { status: 202 }))
     const method = propertyOf(parsedBody, 'method')
     const session = request.headers.get(SESSION_HEADER)
     if (session !== null && method === 'notifications/cancelled') {
@@ -119,7 +133,7 @@ class CallerEndpoint {
   }
 
   async #openNotifications(request: Request): Promise<Response> {
-    const server = createNotifyingServer(this.#catalog, this.#settings)
+    const server = createNotifyingServer(this.#catalog, this.#settings, request.headers.get(SESSION_HEADER)!)
     const transport = new WebStandardStreamableHTTPServerTransport()
     transport.onclose = () => void this.#notifiers.delete(server)
     this.#notifiers.add(server)

@@ -13,6 +13,7 @@ export class StdioSession implements AsyncDisposable {
   readonly #output = new PassThrough({ objectMode: true })
   readonly #catalog: Catalog
   readonly #limit: DecodeLimit
+  readonly #tasks: ToolCallSettings['tasks']
   readonly #server: StdioServerHandle
   readonly #transport: Transport = {
     start: async () => {},
@@ -25,6 +26,7 @@ export class StdioSession implements AsyncDisposable {
 
   constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings, limit: DecodeLimit) {
     this.#limit = limit
+    this.#tasks = settings.tasks
     this.#catalog = new Catalog(() => caller, expose)
     this.#server = serveStdio(() => createNotifyingServer(this.#catalog, settings), { transport: this.#transport })
   }
@@ -36,7 +38,10 @@ export class StdioSession implements AsyncDisposable {
 
   async receive(line: string): Promise<void> {
     try {
-      this.#transport.onmessage?.(parseJSONRPCMessage(parsePlain(Buffer.from(line), this.#limit)))
+      const message = parseJSONRPCMessage(parsePlain(Buffer.from(line), this.#limit))
+      // If the answer does not arrive, the task still shows its question.
+      const answered = this.#tasks?.takeAnswer(message)?.catch(() => {})
+      if (answered === undefined) this.#transport.onmessage?.(message)
     } catch (error) {
       await this.#send(parseErrorOf(error))
     }

@@ -9,6 +9,7 @@ import { fromJsonValue, toJsonValue } from '../json-values.ts'
 import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
 import { withDigits } from './large-integers.ts'
 import { isJsonRpcError, requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
+import type { CallerTasks } from './tasks/caller-tasks.ts'
 import type { MeshTool } from './tool-definitions.ts'
 
 /** A quarter of the official clients' timeout, which they can restart on progress. */
@@ -20,6 +21,8 @@ export interface ToolCallSettings {
   readonly clock: Pick<Clock, 'after'>
   /** Limits the collected parts of a stream. Also limits a call's progress, which the SDK buffers without bound. */
   readonly maxBytes: number
+  /** The caller's tasks. */
+  readonly tasks?: CallerTasks
 }
 
 /** One `tools/call`, carried out as a mesh request, stream or message. */

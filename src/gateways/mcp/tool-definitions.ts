@@ -83,7 +83,7 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
   const wrapsInput = input.type !== 'object'
   const definition = {
     ...(output !== undefined && { outputSchema: kind === 'stream' ? listOf(output) : output }),
-    ...(isJsonObject(hosted) && hosted),
+    ...(isJsonObject(hosted) ? hosted : kind !== 'message' && { execution: { taskSupport: 'optional' } }),
     name: `${agent.name}_${type === DEFAULT_TYPE ? kind : ownName}`.replace(UNSAFE_CHARACTERS, '_'),
     ...(description !== undefined && { description }),
     inputSchema: withoutHeaderHints(wrapsInput ? argumentsOf(input) : input)

@@ -1,0 +1,57 @@
+/** The hosting node's side of tasks. */
+
+import type { Client, Tool } from '@modelcontextprotocol/client'
+import * as v from 'valibot'
+import { MeshError } from '../../../../protocols/errors.ts'
+import type { RequestHandler } from '../../../agent/types.ts'
+import { keepDigits, TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
+import { HostedTask } from './hosted-task.ts'
+
+const object = v.looseObject({})
+const taskMessage = v.pipe(
+  v.string(),
+  v.parseJson({ reviver: keepDigits }),
+  v.union([
+    v.object({ params: object, capabilities: v.optional(object), ttl: v.number() }),
+    v.object({ run: v.string(), answers: v.record(v.string(), object) })
+  ])
+)
+
+/** By connection, because a change of the server's tools replaces the handlers while tasks run. */
+const runningTasks = new WeakMap<object, Map<string, HostedTask>>()
+
+export interface TaskServer {
+  readonly client: Client
+}
+
+/** A 2026 server decides per call, so any of its tools may become a task. */
+export function advertisingTasks(tool: Tool, client: Client): Tool {
+  const hasTasks = client.getProtocolEra() === 'modern' && client.getServerCapabilities()?.extensions?.[TASKS_EXTENSION]
+  return hasTasks ? { ...tool, execution: { taskSupport: 'optional' } } : tool
+}
+
+/** Serves the messages of tasks, and leaves all others to `handler`. */
+export function withTasks(handler: RequestHandler, tool: Tool, server: TaskServer): RequestHandler {
+  const tasks = runningTasks.get(server) ?? new Map<string, HostedTask>()
+  runningTasks.set(server, tasks)
+  async function* run(start: TaskStart, signal: AbortSignal): AsyncGenerator<string> {
+    const ended = new AbortController()
+    const task = new HostedTask(server.client, tool, AbortSignal.any([signal, ended.signal]))
+    tasks.set(task.id, task)
+    try {
+      // The access rules have judged the message's type, so only that tool may run.
+      yield* task.frames({ ...start, params: { ...start.params, name: tool.name } })
+    } finally {
+      tasks.delete(task.id)
+      ended.abort()
+    }
+  }
+  return (message, context) => {
+    if (message.extensions?.[TASK_MESSAGE] !== true) return handler(message, context)
+    const parsed = v.safeParse(taskMessage, message.data)
+    if (!parsed.success) throw new MeshError('ERR_VALIDATION', `The data of "${message.type}" is not a task message.`)
+    const { output } = parsed
+    if ('params' in output) return run(output, context.signal)
+    return tasks.get(output.run)?.answer(output.answers as TaskAnswers['answers'])
+  }
+}

@@ -1,0 +1,165 @@
+/** Keeps MCP tasks in the gateway's memory. */
+
+import { randomUUID } from 'node:crypto'
+import { MeshError } from '../../../../protocols/errors.ts'
+import type { Agent } from '../../../agent/agent.ts'
+import { abortable } from '../../../base/deadline.ts'
+import type { Clock, Timer } from '../../../base/ports.ts'
+import { authorOf } from '../../../messaging/source.ts'
+import { toJsonValue } from '../../json-values.ts'
+import type { StoredTask, TaskCall, TaskStore } from './store.ts'
+
+const MAX_TASKS = 1_000
+/** The size budget of all tasks, in multiples of the largest one. */
+const MAX_FULL_TASKS = 8
+/** An allowance for the objects that hold one part. */
+const PART_BYTES = 64
+
+interface Entry {
+  readonly owner: string
+  readonly abort: AbortController
+  readonly expiry: Timer
+  task: StoredTask
+  changed: PromiseWithResolvers<void>
+  bytes: number
+}
+
+/** The tasks of all callers, bounded in number, size and age. Only expiry removes a working task. */
+export class MemoryTasks {
+  readonly #clock: Pick<Clock, 'now' | 'after'>
+  readonly #maxBytes: number
+  /** Oldest first. */
+  readonly #entries = new Map<string, Entry>()
+  readonly #running = new Set<Promise<void>>()
+  #bytes = 0
+
+  constructor(clock: Pick<Clock, 'now' | 'after'>, maxBytes: number) {
+    this.#clock = clock
+    this.#maxBytes = maxBytes
+  }
+
+  storeOf(owner: string, sender: () => Agent): TaskStore {
+    const find = (id: string): Entry | undefined => {
+      const entry = this.#entries.get(id)
+      return entry?.owner === owner ? entry : undefined
+    }
+    return {
+      start: async (call) => this.#start(owner, sender(), call),
+      get: async (id) => find(id)?.task,
+      changed: async (known, signal) => {
+        const entry = find(known.id)
+        if (entry?.task === known) await abortable(entry.changed.promise, signal)
+      },
+      cancel: async (id) => this.#end(find(id), 'cancelled'),
+      forget: (id) => this.#delete(find(id)),
+      ids: () => [...this.#entries.keys()].filter(find).reverse()
+    }
+  }
+
+  async drain(): Promise<void> {
+    while (this.#running.size > 0) await Promise.all(this.#running)
+  }
+
+  stop(): void {
+    for (const entry of this.#entries.values()) this.#delete(entry)
+  }
+
+  #start(owner: string, sender: Agent, call: TaskCall): string {
+    const { agent, type, record } = call
+    const bytes = sizeOf(call.data)
+    while (this.#entries.size >= MAX_TASKS) this.#evict()
+    this.#makeRoom(bytes)
+    const id = randomUUID()
+    const now = this.#clock.now()
+    const progress = { parts: [], version: 0, error: undefined, worker: undefined }
+    const entry: Entry = {
+      owner,
+      abort: new AbortController(),
+      expiry: this.#clock.after(record.ttl, () => this.#delete(entry)),
+      task: { id, agent, type, record, state: 'working', createdAt: now, updatedAt: now, ...progress },
+      changed: Promise.withResolvers(),
+      bytes: 0
+    }
+    this.#entries.set(id, entry)
+    this.#charge(entry, bytes)
+    const running = this.#run(entry, sender, call)
+      .then(
+        () => this.#end(entry, 'completed'),
+        (error: unknown) => this.#end(entry, 'failed', error)
+      )
+      .finally(() => this.#running.delete(running))
+    this.#running.add(running)
+    return id
+  }
+
+  async #run(entry: Entry, sender: Agent, { agent, data, record, ...options }: TaskCall): Promise<void> {
+    const { signal } = entry.abort
+    const parts: unknown[] = []
+    let partBytes = 0
+    for await (const part of sender.stream(agent, data, { ...options, signal, timeout: record.ttl })) {
+      if (signal.aborted) return
+      if (record.kind === 'hosted') {
+        this.#charge(entry, -partBytes)
+        partBytes = parts.length = 0
+      }
+      const bytes = sizeOf(part.data)
+      partBytes += bytes
+      if (partBytes > this.#maxBytes) {
+        const message = `The output does not fit in one tool result of ${this.#maxBytes} bytes (limits.messageBytes).`
+        throw new MeshError('ERR_MESSAGE_TOO_LARGE', message)
+      }
+      this.#makeRoom(bytes)
+      this.#charge(entry, bytes)
+      parts.push(part.data)
+      this.#update(entry, { parts, version: entry.task.version + 1, worker: authorOf(part.source).peer })
+    }
+  }
+
+  #end(entry: Entry | undefined, state: StoredTask['state'], error?: unknown): void {
+    if (entry?.task.state !== 'working') return
+    this.#update(entry, { state, error })
+    entry.abort.abort()
+  }
+
+  #update(entry: Entry, change: Partial<StoredTask>): void {
+    entry.task = { ...entry.task, ...change, updatedAt: this.#clock.now() }
+    entry.changed.resolve()
+    entry.changed = Promise.withResolvers()
+  }
+
+  #charge(entry: Entry, bytes: number): void {
+    entry.bytes += bytes
+    this.#bytes += bytes
+  }
+
+  #makeRoom(bytes: number): void {
+    while (this.#bytes + bytes > MAX_FULL_TASKS * this.#maxBytes) this.#evict()
+  }
+
+  /** Evicts from the caller that uses the most, so that a busy caller cannot displace the tasks of a quiet one. */
+  #evict(): void {
+    const finished = [...this.#entries.values()].filter(({ task }) => task.state !== 'working')
+    if (finished.length === 0) {
+      const remedy = "Retry later, or set mcp.tasks to 'replicated'."
+      throw new MeshError(
+        'ERR_LIMIT',
+        `${this.#entries.size} running tasks fill the gateway's memory for tasks. ${remedy}`
+      )
+    }
+    const share = (own: Entry[]): number =>
+      own.reduce((sum, { bytes }) => sum + 1 / MAX_TASKS + bytes / (MAX_FULL_TASKS * this.#maxBytes), 0)
+    const byOwner = [...Map.groupBy(finished, ({ owner }) => owner).values()]
+    this.#delete(byOwner.reduce((a, b) => (share(b) > share(a) ? b : a))[0])
+  }
+
+  #delete(entry: Entry | undefined): void {
+    if (entry === undefined || !this.#entries.delete(entry.task.id)) return
+    this.#end(entry, 'cancelled')
+    this.#bytes -= entry.bytes
+    entry.expiry.cancel()
+  }
+}
+
+function sizeOf(data: unknown): number {
+  return PART_BYTES + Buffer.byteLength(typeof data === 'string' ? data : (JSON.stringify(toJsonValue(data)) ?? ''))
+}
