@@ -27,7 +27,7 @@ const job = { id: 'a', time: 1, delay: 0, at: 0, ttl: undefined, key: 'k', extra
 const extra = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, extensions: { tenant: 'x' } }
 const batch: Batch = {
   attributes: { source: 'phoenix://p/front', type: 'work', routing: { target: 'worker' } },
-  jobs: [job, { ...job, id: 'b', ttl: 5, extra }, { ...job, id: 'c', delay: 9 }]
+  jobs: [job, { ...job, id: 'b', ttl: 5, extra }, { ...job, id: 'c', delay: 9, note: new Uint8Array([123, 125]) }]
 }
 
 function encodeBatch({ attributes, jobs }: Batch): Uint8Array {

@@ -2,19 +2,21 @@ import { join } from 'node:path'
 import { TasksClientExtension } from '@modelcontextprotocol/client/ext/tasks'
 import { Client } from '@modelcontextprotocol/sdk/client/index.js'
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js'
+import type { Transport } from '@modelcontextprotocol/sdk/shared/transport.js'
 import { CallToolResultSchema, CreateTaskResultSchema, ElicitRequestSchema } from '@modelcontextprotocol/sdk/types.js'
 import type { Node } from '../../../../src/index.ts'
-import { INFO, MODERN, type Scope, urlOf } from '../kit.ts'
+import { INFO, MODERN, type Scope } from '../kit.ts'
 
 export const TASK_FIXTURE = { command: process.execPath, args: [join(import.meta.dirname, 'fixture-tasks.ts')] }
-export const ANSWER = { action: 'accept', content: { name: 'Ada', interpretation: 'snake' } } as const
+const ANSWER = { action: 'accept', content: { name: 'Ada', interpretation: 'snake' } } as const
 
 /** The official 2025 client. It answers every question with `ANSWER`. */
-export async function legacyClient(scope: Scope, url: URL, token?: string) {
+export async function legacyClient(scope: Scope, to: URL | Transport, token?: string) {
   const client = scope.adopt(new Client(INFO, { capabilities: { elicitation: {} } }), (each) => each.close())
   client.setRequestHandler(ElicitRequestSchema, () => ANSWER)
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  await client.connect(new StreamableHTTPClientTransport(url, { requestInit: { headers } }) as never)
+  const transport = to instanceof URL ? new StreamableHTTPClientTransport(to, { requestInit: { headers } }) : to
+  await client.connect(transport as Transport)
   const { tasks } = client.experimental
   const start = async (name: string, args: object = {}, task: object = {}): Promise<string> => {
     const params = { name, arguments: { ...args }, task }
@@ -40,5 +42,5 @@ export async function modernClient(scope: Scope, node: Node, token?: string) {
         await tasks.update(id, Object.fromEntries(Object.keys(task.inputRequests).map((key) => [key, ANSWER])))
       }
     })
-  return { client, tasks, start, finish, url: urlOf(node) }
+  return { client, tasks, start, finish }
 }

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
+import { StdioServerTransport } from '@modelcontextprotocol/sdk/server/stdio.js'
 import { TaskStatusNotificationSchema } from '@modelcontextprotocol/sdk/types.js'
 import { REPLICATED_PREFIX } from '../../../../protocols/http2/replicated-jobs.ts'
+import { run } from '../../../../src/cli/run.ts'
 import type { Node } from '../../../../src/index.ts'
 import { temporaryFolder } from '../../../kit/folder.ts'
 import { until } from '../../../kit/until.ts'
@@ -109,6 +112,17 @@ for (const storage of ['memory', 'replicated'] as const) {
       await assert.rejects(legacy.result(await legacy.start('modern_protocol_error_job')), /broken on purpose/)
     })
 
+    it('stay on their host in a pool', async () => {
+      const second = await scope.node({ bootstrap: host.multiaddrs, mcp: { servers: { legacy: servers.legacy } } })
+      await until('the pool', () => [host, gateway, other].every((node) => node.agents('legacy').length === 2))
+      const { start } = await modernClient(scope, gateway, ALICE)
+      const { finish } = await modernClient(scope, other, ALICE)
+      const ids = await Promise.all(Array.from({ length: 6 }, () => start('legacy_ask')))
+      for (const task of await Promise.all(ids.map(finish))) assert.match(JSON.stringify(task), /Ada/)
+      await second.stop()
+      await until('one host', () => [host, gateway, other].every((node) => node.agents('legacy').length === 1))
+    })
+
     it('refuse a plain call of a tool that requires a task', async () => {
       const { client } = await legacyClient(scope, urlOf(gateway), ALICE)
       await assert.rejects(client.callTool({ name: 'legacy_ask' }), { code: -32601 })
@@ -122,6 +136,33 @@ for (const storage of ['memory', 'replicated'] as const) {
         const { start, result } = await legacyClient(scope, urlOf(gateway), ALICE)
         const id = await start('everything_simulate-research-query', { topic: 'meshes' })
         assert.match(JSON.stringify(await result(id)), /Research Report: meshes/)
+      })
+
+      it('are served over stdio, with their questions', async () => {
+        const [stdin, stdout] = [new PassThrough(), new PassThrough()]
+        const cli = { env: {}, stdin, stdout, stderr: process.stderr, signal: new AbortController().signal }
+        const exited = run(['mcp', 'serve', '--bootstrap', String(host.multiaddrs[0]), '--expose', 'legacy'], cli)
+        // This transport is the SDK's line framing over any two streams.
+        const { client, start, result } = await legacyClient(scope, new StdioServerTransport(stdout, stdin))
+        await until('the tool', async () => (await client.listTools()).tools.length > 0)
+        assert.match(JSON.stringify(await result(await start('legacy_ask'))), /Ada/)
+        stdin.end()
+        assert.equal(await exited, 0)
+      })
+
+      it('make room by deleting finished tasks, and refuse more running ones', async () => {
+        const options = { bootstrap: host.multiaddrs, transports, limits: { messageBytes: 100_000 } }
+        const small = await scope.node({ ...options, mcp: { expose: ['worker'] } })
+        await until('the agent', () => small.agents('worker').length > 0)
+        const { start, finish, tasks } = await modernClient(scope, small, ALICE)
+        const large = { text: 'x'.repeat(90_000) }
+        const finished = await start('worker_count', large)
+        await finish(finished)
+        for (let i = 0; i < 8; i++) await start('worker_wait', large)
+        await assert.rejects(tasks.get(finished), { code: -32602 })
+        await assert.rejects(start('worker_wait', large), /ERR_LIMIT/)
+        await until('the calls', () => calls.length === 8)
+        for (const { resolve } of calls) resolve('done')
       })
 
       it('end at their time to live', async () => {
