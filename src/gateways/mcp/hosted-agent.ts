@@ -41,7 +41,7 @@ export function hostedAgent(options: HostedAgentOptions): {
   // A tool may be called `__proto__`.
   const handle: Record<string, RequestHandler> = Object.create(null)
   const callTool: RequestHandler = (message, { signal }) => {
-    const tool = tools.get(message.type)!.name
+    const tool = tools.get(message.type)!
     return message.extensions?.[PROGRESS_EXTENSION] === true
       ? withProgress((onProgress) => upstream.callTool(tool, message, signal, onProgress).catch(rethrow))
       : upstream.callTool(tool, message, signal).catch(rethrow)

@@ -18,6 +18,7 @@ import { Catalog } from './catalog.ts'
 import type { McpOptions } from './config.ts'
 import { withKeepAlive } from './keep-alive.ts'
 import { createMeshServer, createNotifyingServer, parseErrorOf } from './mesh-server.ts'
+import { refuseHeaderMismatch } from './param-headers.ts'
 import { GatewayTasks } from './tasks/gateway-tasks.ts'
 import type { ToolCallSettings } from './tool-call.ts'
 
@@ -111,6 +112,8 @@ class CallerEndpoint {
     const answered = this.#settings.tasks?.takeAnswer(parsedBody)
     if (answered !== undefined) return answered.then(() => new Response(null, { status: 202 }))
     const method = propertyOf(parsedBody, 'method')
+    const refusal = method === 'tools/call' && (await refuseHeaderMismatch(this.#catalog, parsedBody, request.headers))
+    if (refusal) return refusal
     const session = request.headers.get(SESSION_HEADER)
     if (session !== null && method === 'notifications/cancelled') {
       await this.#inFlight.get(keyOf(session, propertyOf(propertyOf(parsedBody, 'params'), 'requestId')))?.close()

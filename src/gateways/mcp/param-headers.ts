@@ -4,8 +4,11 @@
  * only in its high-level classes, which the relay does not use.
  */
 
+import { PROTOCOL_VERSION_META_KEY } from '@modelcontextprotocol/server'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { isJsonObject } from '../json-values.ts'
+import type { Catalog } from './catalog.ts'
+import { withDigits } from './large-integers.ts'
 
 const KEYWORD = 'x-mcp-header'
 const HEADER_MISMATCH = -32020
@@ -34,6 +37,22 @@ export function paramHeaders(inputSchema: Schema, args: unknown): Record<string,
     if (text !== undefined) headers[header] = PLAIN_VALUE.test(text) && !ENCODED_VALUE.test(text) ? text : encoded(text)
   }
   return headers
+}
+
+/** Returns the HTTP response for a 2026 tool call whose headers differ from its arguments. */
+export async function refuseHeaderMismatch(
+  catalog: Catalog,
+  call: unknown,
+  headers: Headers
+): Promise<Response | undefined> {
+  const params = propertyOf(call, 'params')
+  if (!isJsonObject(params) || typeof params.name !== 'string') return undefined
+  if (propertyOf(params._meta, PROTOCOL_VERSION_META_KEY) === undefined) return undefined
+  // The call itself reports a tool that cannot be looked up.
+  const tool = await catalog.tool(params.name).catch(() => undefined)
+  const error = tool && headerMismatch(tool.definition.inputSchema, params.arguments, headers)
+  const id = propertyOf(call, 'id')
+  return error && Response.json(withDigits({ jsonrpc: '2.0', id, error }), { status: 400 })
 }
 
 /** Returns a JSON-RPC error if a header of a call differs from its argument. */

@@ -7,6 +7,7 @@ import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import { isJsonObject } from '../json-values.ts'
 import { REVISION_METADATA, TOOL_METADATA } from './conventions.ts'
 import { compileProblemOf, withObjectProperties } from './output-schemas.ts'
+import { withValidHeaderParams } from './param-headers.ts'
 
 /** MCP allows dots and 128 characters, but the common model APIs reject both. */
 const MAX_NAME_LENGTH = 64
@@ -86,7 +87,7 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
     ...(isJsonObject(hosted) ? hosted : kind !== 'message' && { execution: { taskSupport: 'optional' } }),
     name: `${agent.name}_${type === DEFAULT_TYPE ? kind : ownName}`.replace(UNSAFE_CHARACTERS, '_'),
     ...(description !== undefined && { description }),
-    inputSchema: withoutHeaderHints(wrapsInput ? argumentsOf(input) : input)
+    inputSchema: withValidHeaderParams(wrapsInput ? argumentsOf(input) : input)
   } as Tool
   return {
     definition,
@@ -101,13 +102,6 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
 function uniqueName({ definition, agent, type, kind }: MeshTool): string {
   const hash = createHash('sha256').update(`${agent}\n${type}\n${kind}`).digest('hex').slice(0, 8)
   return `${definition.name.slice(0, MAX_NAME_LENGTH - hash.length - 1)}_${hash}`
-}
-
-/**
- * `x-mcp-header` would oblige this server to check headers. The hosting node sets them for a server that needs them.
- */
-function withoutHeaderHints(schema: Schema): Schema {
-  return JSON.parse(JSON.stringify(schema, (key, value: unknown) => (key === 'x-mcp-header' ? undefined : value)))
 }
 
 function argumentsOf(input: Schema): Schema {

@@ -8,6 +8,7 @@ import {
   ProtocolError,
   SdkErrorCode,
   SdkHttpError,
+  type Tool,
   type Transport
 } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
@@ -24,6 +25,7 @@ import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListMethod, type List
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
 import { withDigits, withExactIntegers } from './large-integers.ts'
+import { paramHeaders } from './param-headers.ts'
 import type { Page } from './list-pages.ts'
 import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
 
@@ -128,13 +130,14 @@ export class Upstream {
   }
 
   callTool(
-    name: string,
+    { name, inputSchema }: Tool,
     message: Message,
     signal: AbortSignal,
     onprogress?: (progress: Progress) => void
   ): Promise<unknown> {
     const params = { name, arguments: paramsOf(message), _meta: { ...message.trace } }
-    const options = { signal, timeout: NO_TIMEOUT_MS, ...(onprogress && { onprogress }) }
+    const headers = this.#client.getProtocolEra() === 'modern' ? paramHeaders(inputSchema, params.arguments) : {}
+    const options = { signal, headers, timeout: NO_TIMEOUT_MS, ...(onprogress && { onprogress }) }
     return this.#track(this.#client.callTool(params, options), signal).then((result) =>
       withExactIntegers(result, this.#options.limit)
     )
