@@ -25,8 +25,8 @@ import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListMethod, type List
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
 import { withDigits, withExactIntegers } from './large-integers.ts'
-import { paramHeaders } from './param-headers.ts'
 import type { Page } from './list-pages.ts'
+import { paramHeaders } from './param-headers.ts'
 import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
 
 /** The SDK always sets a timer, and this is the longest. The mesh caller's timeout applies through the signal. */

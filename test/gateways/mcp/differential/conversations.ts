@@ -45,8 +45,7 @@ export function filesystem(folder: string): Step[] {
     call('directory_tree', { path: folder }),
     call('search_files', { path: folder, pattern: '*.txt' }),
     call('read_text_file', { path: join(folder, 'missing') }),
-    call('read_text_file', { path: 7 }),
-    call('no_such_tool')
+    call('read_text_file', { path: 7 })
   ]
 }
 

@@ -5,6 +5,7 @@ import { type Json, parse, SPEC, stringify } from './wire.ts'
 import type { Exchange } from './wire-client.ts'
 
 const PREFIX = `${NAME}_`
+const LIST_FIELDS = ['tools', 'prompts', 'resources', 'resourceTemplates']
 
 /** The names of tools and prompts start with the name of the server. */
 export function withPrefix(method: string, params: Json = {}): Json {
@@ -18,6 +19,10 @@ export function comparable(exchange: Exchange, sameRevision: boolean): Json {
   const { response, requests, notifications } = parse(stringify(exchange)) as Exchange
   const { result } = response
   for (const item of result?.tools ?? result?.prompts ?? []) item.name = item.name.replace(PREFIX, '')
+  for (const field of LIST_FIELDS) if (result?.[field] !== undefined) result[field] = repaired(result[field], field)
+  // The 2025 revision requires this keyword, which Python omits for a recursive model.
+  for (const { outputSchema } of result?.tools ?? [])
+    if (outputSchema?.$ref !== undefined) outputSchema.type ??= 'object'
   // The gateway names itself as the server.
   removeMeta(result, `${SPEC}serverInfo`)
   // Only the 2026 revision has these fields.
@@ -37,6 +42,15 @@ export function comparableParams(received: Json): Json {
   const envelope = ['protocolVersion', 'clientInfo', 'clientCapabilities', 'logLevel'].map((key) => SPEC + key)
   removeMeta(params, ...envelope, 'progressToken', 'traceparent')
   return params
+}
+
+/** Half of a surrogate pair would make some clients reject a whole list. A contract holds no large integers. */
+function repaired(json: unknown, field: string): unknown {
+  if (typeof json === 'string') return json.toWellFormed()
+  if (typeof json === 'bigint' && field === 'tools') return Number(json)
+  if (Array.isArray(json)) return json.map((item) => repaired(item, field))
+  if (typeof json !== 'object' || json === null) return json
+  return Object.fromEntries(Object.entries(json).map(([key, value]) => [key.toWellFormed(), repaired(value, field)]))
 }
 
 function removeMeta(json: Json | undefined, ...keys: string[]): void {
