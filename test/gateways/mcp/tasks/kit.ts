@@ -1,4 +1,4 @@
-import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { TasksClientExtension } from '@modelcontextprotocol/client/ext/tasks'
 import { Client } from '@modelcontextprotocol/sdk/client/index.js'
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js'
@@ -7,7 +7,10 @@ import { CallToolResultSchema, CreateTaskResultSchema, ElicitRequestSchema } fro
 import type { Node } from '../../../../src/index.ts'
 import { INFO, MODERN, type Scope } from '../kit.ts'
 
-export const TASK_FIXTURE = { command: process.execPath, args: [join(import.meta.dirname, 'fixture-tasks.ts')] }
+export const TASK_FIXTURE = {
+  command: process.execPath,
+  args: [fileURLToPath(import.meta.resolve('./fixture-tasks.ts'))]
+}
 const ANSWER = { action: 'accept', content: { name: 'Ada', interpretation: 'snake' } } as const
 
 /** The official 2025 client. It answers every question with `ANSWER`. */

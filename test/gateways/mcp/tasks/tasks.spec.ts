@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
+import { fileURLToPath } from 'node:url'
 import { StdioServerTransport } from '@modelcontextprotocol/sdk/server/stdio.js'
 import { TaskStatusNotificationSchema } from '@modelcontextprotocol/sdk/types.js'
 import { REPLICATED_PREFIX } from '../../../../protocols/http2/replicated-jobs.ts'
@@ -16,7 +16,7 @@ const BOB = 'bob-0123456789abcdef0123456789abcdef'
 const transports = { http2: { listen: '127.0.0.1:0', tokens: { alice: ALICE, bob: BOB } } }
 const servers = {
   modern: TASK_FIXTURE,
-  legacy: { command: process.execPath, args: [join(import.meta.dirname, 'fixture-legacy.ts')] }
+  legacy: { command: process.execPath, args: [fileURLToPath(import.meta.resolve('./fixture-legacy.ts'))] }
 }
 
 for (const storage of ['memory', 'replicated'] as const) {
