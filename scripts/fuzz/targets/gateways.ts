@@ -10,6 +10,7 @@ import { readSignal } from '../../../protocols/distributed-erlang/signal-reader.
 import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
+import { decodeDetails } from '../../../protocols/error-details.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
@@ -22,6 +23,7 @@ import { errorOf } from '../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/query.ts'
 import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
 import { routeOf } from '../../../protocols/http2/resources.ts'
+import { restoreRequest } from '../../../src/gateways/a2a/conventions.ts'
 import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
 import { messageIn } from '../../../src/gateways/mcp/exact-messages.ts'
 import { repairTool } from '../../../src/gateways/mcp/list-repair.ts'
@@ -96,6 +98,17 @@ function handshake(challenged: boolean, values: readonly HandshakeMessage[]): Ta
 }
 
 export const gateways: readonly Target[] = [
+  target({
+    name: 'A2A request description',
+    read: (input) => restoreRequest(['a', { b: 1 }], text(input)),
+    inputs: [Buffer.from('{"message":{"messageId":"1","parts":[{"kind":"text"},{"kind":"data","metadata":{"a":1}}]}}')],
+    codes: ['ERR_INVALID_MESSAGE']
+  }),
+  target({
+    name: 'error details',
+    read: (input) => decodeDetails(text(input)),
+    inputs: [Buffer.from('{"data":{"at":{"$date":"2026-01-01T00:00:00.000Z"}}}')]
+  }),
   target({
     name: 'MCP response above the limit',
     read: replacementOf,

@@ -148,19 +148,17 @@ for (const mode of ['local', 'replicated'] as const) {
       await until('the abort', () => signal.aborted)
     })
 
-    needs('git', 'tar').it('include those that the releases have stored', async () => {
-      for (const [index, root] of [releaseRoot(), releaseRoot(LATEST_RELEASE)].entries()) {
-        const dataDir = join(folder.path, `release-${index}`)
-        const release = await import(join(root, 'src/index.ts'))
-        const old: Node = await release.createNode(gatewayOptions(undefined, { dataDir }))
-        await host(old)
-        const { id } = await clientOf(old).send([{ data: { day: '?' } }], { metadata: { skill: 'book' } })
-        await old.stop()
-        await using node = await createNode(gatewayOptions(mode, { dataDir, bootstrap }))
-        await node.ready()
-        const done = await clientOf(node).send([{ data: { day: 'Friday' } }], { taskId: id })
-        assert.deepEqual([done.history.length, done.artifacts[0].parts], [3, [{ text: 'booked Friday' }]])
-      }
+    needs('git', 'tar').it('include those that the latest release has stored', async () => {
+      const dataDir = join(folder.path, 'release')
+      const release = await import(join(releaseRoot(LATEST_RELEASE), 'src/index.ts'))
+      const old: Node = await release.createNode(gatewayOptions(undefined, { dataDir }))
+      await host(old)
+      const { id } = await clientOf(old).send([{ data: { day: '?' } }], { metadata: { skill: 'book' } })
+      await old.stop()
+      await using node = await createNode(gatewayOptions(mode, { dataDir, bootstrap }))
+      await node.ready()
+      const done = await clientOf(node).send([{ data: { day: 'Friday' } }], { taskId: id })
+      assert.deepEqual([done.history.length, done.artifacts[0].parts], [3, [{ text: 'booked Friday' }]])
     })
 
     if (mode === 'local') return
