@@ -84,7 +84,8 @@ describe('a node with a heap of 512 MiB', function () {
   ]
 
   const sendTask = (agent: string, skill: string, data: string): Parameters<typeof post> => {
-    const message = `{"messageId":"1","role":"ROLE_USER","metadata":{"skill":"${skill}"},"parts":[{"data":${data}}]}`
+    const id = crypto.randomUUID()
+    const message = `{"messageId":"${id}","role":"ROLE_USER","metadata":{"skill":"${skill}"},"parts":[{"data":${data}}]}`
     const body = `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":${message}}}`
     return [`/a2a/${agent}`, body, { 'a2a-version': '1.0' }]
   }
@@ -194,10 +195,10 @@ describe('a node with a heap of 512 MiB', function () {
 
   it('refuses a large A2A message while another is running', async () => {
     await host.call('close')
-    const task = sendTask('sink', 'hold', list('{}', 600_000))
-    const running = post(...task)
+    const task = (): Parameters<typeof post> => sendTask('sink', 'hold', list('{}', 600_000))
+    const running = post(...task())
     await until('the handler', async () => (await host.call('held')) === 1)
-    assert.match((await post(...task))[1].slice(0, 500), /Running tasks.*limits\.decodedBytes/)
+    assert.match((await post(...task()))[1].slice(0, 500), /Running tasks.*limits\.decodedBytes/)
     await host.call('open')
     assert.match((await running)[1].slice(0, 500), /COMPLETED/)
   })
