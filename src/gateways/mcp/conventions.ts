@@ -37,7 +37,7 @@ export const POSITION = v.object({ cursor: v.optional(v.string()), skip: count, 
 
 export type ListPosition = v.InferOutput<typeof POSITION>
 
-/** The message extension that asks for the `part` of a list that the data describes as `{ from, bytes }`. */
+/** The message extension that asks for a part of a list. It holds the part's size in bytes, and the data its `from`. */
 export const PAGE_EXTENSION = 'mcppage'
 
 export const LISTS = ['tools', 'resources', 'prompts'] as const

@@ -132,17 +132,18 @@ export class HostedLists {
     return { listed: listed.sort(byServer), more: open.size === 0 ? {} : { nextCursor: encodeCursor([...open]) } }
   }
 
-  /** A host that does not know the extension returns its whole list. */
+  /** A host that does not know the extension returns its whole list, so it never gets `from`. */
   async #part<T>(
     server: string,
     method: ContentList,
     part: { from: ListPosition | undefined; bytes: number },
     timeout: number
   ): Promise<{ items: T[]; next?: ListPosition }> {
-    const extensions = { [PAGE_EXTENSION]: true }
+    const extensions = { [PAGE_EXTENSION]: part.bytes }
     const options = { ...requestOptionsOf(this.#context, method), idempotent: true, timeout, extensions }
+    const params = part.from === undefined ? {} : { from: part.from }
     try {
-      const { data } = await withFailover(() => this.#catalog.agent().request(server, { part }, options))
+      const { data } = await withFailover(() => this.#catalog.agent().request(server, params, options))
       return { items: withDigits([...data[LIST_FIELDS[method].field]]), next: data.next }
     } catch (cause) {
       const error = toProtocolError(cause)

@@ -27,8 +27,9 @@ export function listHandler(method: ListMethod, options: ListHandlerOptions): Re
   const { upstream, maxBytes, report, rethrow } = options
   const { field, key } = LIST_FIELDS[method]
   return async ({ data, extensions, trace }, { signal }) => {
-    const { part: asked, ...params } = isJsonObject(data) ? data : {}
-    const part = extensions?.[PAGE_EXTENSION] === true ? v.parse(PART, asked) : undefined
+    const { from, ...params } = isJsonObject(data) ? data : {}
+    const size = extensions?.[PAGE_EXTENSION]
+    const part = size === undefined ? undefined : v.parse(PART, { from, bytes: Number(size) })
     const _meta = { ...(isJsonObject(params._meta) && params._meta), ...trace }
     const fetchPage = (cursor: string | undefined) =>
       upstream.listPage(method, { ...params, _meta, cursor }, PAGE_TIMEOUT_MS, signal).catch(rethrow)
