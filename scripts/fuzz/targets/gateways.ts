@@ -10,7 +10,7 @@ import { readSignal } from '../../../protocols/distributed-erlang/signal-reader.
 import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
-import { decodeDetails } from '../../../protocols/error-details.ts'
+import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
@@ -106,7 +106,10 @@ export const gateways: readonly Target[] = [
   }),
   target({
     name: 'error details',
-    read: (input) => decodeDetails(text(input)),
+    read: (input) => {
+      const shape = { name: 'Error', code: 'E', message: '', retryable: false, detailsJson: text(input) }
+      return [decodeDetails(text(input)), fromAnswerShape(shape).details]
+    },
     inputs: [Buffer.from('{"data":{"at":{"$date":"2026-01-01T00:00:00.000Z"}}}')]
   }),
   target({
