@@ -27,6 +27,8 @@ export function comparable(exchange: Exchange, sameRevision: boolean): Json {
   removeMeta(result, `${SPEC}serverInfo`)
   // Only the 2026 revision has these fields.
   if (!sameRevision) for (const key of ['resultType', 'ttlMs', 'cacheScope']) delete result?.[key]
+  // Only the 2025 revision has this one.
+  if (!sameRevision) for (const tool of result?.tools ?? []) delete tool.execution
   return {
     response,
     requests: requests.map(({ method, params = {} }) => ({ method, params })),

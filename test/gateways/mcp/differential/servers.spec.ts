@@ -17,9 +17,12 @@ interface Subject {
   readonly steps: readonly Step[]
   readonly capabilities: Json
   readonly logLevel: string
+  /** A request that the server sends on a timer, during any step. */
+  readonly unprompted?: string
 }
 
-const ALL_CAPABILITIES = { sampling: {}, elicitation: {}, roots: {} }
+/** What the host declares. A server may list some tools only for a client with these capabilities. */
+const ALL_CAPABILITIES = { sampling: {}, elicitation: { form: {}, url: {} }, roots: {} }
 
 describe('the reference filesystem server, directly and through the mesh', () => {
   compare(async (scope) => {
@@ -35,7 +38,8 @@ describe('the reference server with every feature, directly and through the mesh
   compare(async () => ({
     server,
     steps: EVERYTHING,
-    capabilities: { sampling: {}, elicitation: {} },
+    capabilities: ALL_CAPABILITIES,
+    unprompted: 'roots/list',
     logLevel: 'error'
   }))
 })
@@ -55,13 +59,19 @@ function compare(prepare: (scope: Scope) => Promise<Subject>): void {
   let instructions: string | undefined
   let gateway: Node
 
+  async function exchange(client: WireClient, method: string, params?: Json): Promise<Exchange> {
+    const { response, requests, notifications } = await client.exchange(method, params)
+    const prompted = requests.filter((request) => request.method !== subject.unprompted)
+    return { response, requests: prompted, notifications: [...notifications] }
+  }
+
   before(async () => {
     subject = await prepare(shared)
     await using scope = new Scope()
     const client = scope.use(new WireClient(directly(scope, subject.server), { ...subject, revision: '2025-11-25' }))
     client.answer = ({ method }) => ({ result: ANSWERS[method] })
     instructions = (await client.connect()).instructions
-    for (const [method, params] of subject.steps) expected.push(await client.exchange(method, params))
+    for (const [method, params] of subject.steps) expected.push(await exchange(client, method, params))
     gateway = await host(shared, subject.server)
   })
   after(() => shared.disposeAsync())
@@ -75,7 +85,7 @@ function compare(prepare: (scope: Scope) => Promise<Subject>): void {
       const sameRevision = revision === '2025-11-25'
       for (const [index, [method, params]] of subject.steps.entries()) {
         const step = `${method} ${params?.name ?? params?.uri ?? ''}`
-        const actual = comparable(await client.exchange(method, withPrefix(method, params)), sameRevision)
+        const actual = comparable(await exchange(client, method, withPrefix(method, params)), sameRevision)
         assert.deepEqual({ [step]: actual }, { [step]: comparable(expected[index]!, sameRevision) })
       }
     })
