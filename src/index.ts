@@ -104,7 +104,7 @@ export type { DeadLetter, DeadLetters } from './delivery/sender/dead-letters.ts'
 export type { A2aConfig, A2aOptions } from './gateways/a2a/config.ts'
 export type { A2aEvent } from './gateways/a2a/events.ts'
 export type { Http2Options, Http2PeerOptions } from './gateways/http2/config.ts'
-export type { McpCommandServer, McpOptions, McpUrlServer } from './gateways/mcp/config.ts'
+export type { McpCommandServer, McpOptions, McpSessionOptions, McpUrlServer } from './gateways/mcp/config.ts'
 export type { McpEvent } from './gateways/mcp/events.ts'
 export type { Gossip } from './gossip/api-types.ts'
 export type {

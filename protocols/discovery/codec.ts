@@ -25,6 +25,7 @@ const QUERY = v.object({
 const DESCRIPTION = v.object({
   name: v.pipe(v.string(), v.regex(/^[^\p{Cc}\p{Cs}]{1,255}$/u)),
   description: text,
+  instructions: text,
   tags: v.array(v.string()),
   operations: v.array(
     v.object({

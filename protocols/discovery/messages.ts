@@ -23,6 +23,8 @@ export interface OperationDescription {
 export interface AgentDescription {
   readonly name: string
   readonly description?: string
+  /** A hosted MCP server's advice on how to use its tools. */
+  readonly instructions?: string
   readonly tags: readonly string[]
   /** The operations that the caller may use. */
   readonly operations: readonly OperationDescription[]

@@ -27,6 +27,7 @@ export interface AgentNode {
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   /** The instances known now. If `instance` is undefined, the receiving node chooses one. */
   members(name: string): { peer: string; instance: string | undefined }[]
+  routeToUnlisted(name: string, peer: string): void
   /** Looks the name up in the directory. Rejects with `ERR_NO_RESPONDERS`. */
   resolve(name: string, options: WaitOptions): Promise<void>
   request(template: Template, data: unknown, options: AgentCallOptions): Promise<Message>

@@ -41,6 +41,12 @@ import type { Inbox } from './inbox.ts'
 import { overridesOf } from './overrides.ts'
 import type { AgentState, CloseOptions, HandlerOptions, Receiver, RequestHandler } from './types.ts'
 
+/**
+ * The target for a request that continues work on one node. It stays valid while that node drains, when its agents are
+ * no longer listed. It is not a method, because only gateways use it.
+ */
+export let targetForContinuing: (agent: Agent, name: string, peer: string) => Target
+
 /** One registered instance of an agent, as returned by `node.agent()`. It sends messages and holds their handlers. */
 export class Agent {
   readonly name: string
@@ -61,6 +67,13 @@ export class Agent {
   #subscriptions: Set<UnsealedSubscription> | undefined
   #closed = false
   #closing: Promise<void> | undefined
+
+  static {
+    targetForContinuing = (agent, name, peer) => {
+      agent.#node.routeToUnlisted(name, peer)
+      return { name, peer }
+    }
+  }
 
   constructor(
     name: string,

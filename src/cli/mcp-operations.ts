@@ -24,12 +24,12 @@ export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promi
       const { StdioSession } = await import('../gateways/mcp/stdio-session.ts')
       const { GatewayTasks } = await import('../gateways/mcp/tasks/gateway-tasks.ts')
       const { limits, mcp } = node.config
-      const settings = { clock: systemClock, maxBytes: limits.messageBytes }
+      const settings = { clock: systemClock, maxBytes: limits.messageBytes, limit: limits }
       const caller = await sender(signal)
       const store = new GatewayTasks({ ...settings, storage: mcp?.tasks, jobs: () => node.jobs as TurnJobs })
       using _tasks = { [Symbol.dispose]: () => store.stop() }
       const tasks = store.of(caller.name, () => caller)
-      await using session = new StdioSession(caller, expose, { ...settings, tasks }, limits)
+      await using session = new StdioSession(caller, expose, { ...settings, tasks })
       signal.addEventListener('abort', () => void session[Symbol.asyncDispose](), { once: true })
       const id = nextId++
       sessions.set(id, session)

@@ -1,5 +1,6 @@
 /** The interface between a node and its gateways. */
 
+import type { Message } from '../../protocols/envelope/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import type { ExternalSlots } from '../agent/handler-queue.ts'
@@ -46,6 +47,8 @@ export interface GatewayComponents {
   register(agent: string | AgentContract, handlers: AgentHandlers, slots?: ExternalSlots): Promise<Agent>
   /** The error if the access rules forbid an external caller to host this agent. */
   hostRefusal(caller: string, name: string): MeshError | undefined
+  /** The identity of a message's sender, which no other caller can assume. */
+  callerOf(message: Pick<Message, 'source' | 'guarantee'>): string
   readonly departures: Departures
   readonly actions: IdempotentActions
   /** The agents that external callers can reach. Excludes agents on external hosts. */

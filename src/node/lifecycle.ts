@@ -4,6 +4,7 @@ import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
+import { callerOf } from '../security/authorization/caller-identity.ts'
 import { isAgentChange } from './events.ts'
 import { metricsOf } from './metrics/metrics.ts'
 import type { Node } from './node.ts'
@@ -77,6 +78,7 @@ export class Lifecycle {
       register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
       hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
+      callerOf: (message) => callerOf(services.authority, message),
       departures: new Departures(services.membership, clock),
       jobs: (caller) => services.jobs.api(caller ?? 'anonymous'),
       actions: services.delivery.actions,

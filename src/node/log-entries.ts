@@ -42,6 +42,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'authority-changed': 'info',
   'key-revoked': 'info',
   'mcp-list-problem': 'warn',
+  'mcp-session-ended': 'info',
   'mcp-server-up': 'info',
   'mcp-server-output': 'info',
 

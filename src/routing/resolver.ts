@@ -150,6 +150,15 @@ export class Resolver {
     return Promise.resolve()
   }
 
+  /** Adds a temporary route to a member that has withdrawn the agent. A draining node still serves addressed calls. */
+  routeToUnlisted(name: string, peer: string): void {
+    const { router, claims, membership, host } = this.#components
+    if (peer === host.peer || router.group(name)?.targets.has(peer)) return
+    if (membership.member(peer) === undefined || !claims.mayHost(name, peer)) return
+    router.add(name, peer, ANY_INSTANCE)
+    this.#expireLater(name, peer)
+  }
+
   /** Schedules the expiry of a temporary route. */
   #expireLater(name: string, peer: string): void {
     const { router, clock } = this.#components

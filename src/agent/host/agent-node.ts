@@ -85,6 +85,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         : delivery.scheduler.schedule(template, data, overrides, when),
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
     nextSequence: (template, id, key, timeout) => delivery.nextSequence(template, id, key, timeout),
+    routeToUnlisted: (name, peer) => resolver.routeToUnlisted(name, peer),
     members: (name) => resolver.members(name),
     resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),
     withDeadline: (promise, options) => withDeadline(promise, clock, options),

@@ -73,6 +73,19 @@ export class Catalog {
     return whole
   }
 
+  async agents(): Promise<readonly AgentDescription[]> {
+    return (await this.#refresh()).agents
+  }
+
+  async describe(agent: string): Promise<AgentDescription | undefined> {
+    const isNamed = ({ name }: AgentDescription): boolean => name === agent
+    return this.#snapshot?.agents.find(isNamed) ?? (await this.agents()).find(isNamed)
+  }
+
+  exposes(agent: string): boolean {
+    return isExposed(this.#expose, agent)
+  }
+
   /** The names of the hosted servers that support a method, sorted. */
   async serversWith(method: ForwardedMethod): Promise<string[]> {
     return revisionsOf((await this.#refresh()).agents, method).map(({ name }) => name)

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
+import type { Duration } from '../../base/units.ts'
 import { exposeSchema } from '../expose.ts'
 
 /** Options of the Model Context Protocol bridge. */
@@ -14,8 +15,22 @@ export interface McpOptions {
   tasks?: 'memory' | 'replicated' | undefined
 }
 
+/** How the callers of a hosted MCP server use it. */
+export interface McpSessionOptions {
+  /** `'per-caller'` gives each authenticated caller its own session or process, on one host. Default `'shared'`. */
+  sessions?: 'shared' | 'per-caller' | undefined
+  /** The most sessions of callers on this node. Default 32 for a command, and 1,024 for a URL. */
+  maxSessions?: number | undefined
+  /** Ends a caller's session after this long without a call or subscription, in ms. Default 30 minutes. */
+  sessionIdleTimeout?: Duration | undefined
+  /** Lets a caller name the roots that a server asks for at its start. Needs `'per-caller'`. Default false. */
+  trustRoots?: boolean | undefined
+  /** The requests that a 2025 server is told its client can answer. Default: all three. */
+  clientCapabilities?: readonly ('elicitation' | 'sampling' | 'roots')[] | undefined
+}
+
 /** An MCP server that the node runs as a child process and talks to over stdio. */
-export interface McpCommandServer {
+export interface McpCommandServer extends McpSessionOptions {
   type?: 'stdio' | undefined
   /** The program to run. No shell is used. */
   command: string
@@ -29,7 +44,7 @@ export interface McpCommandServer {
 }
 
 /** An MCP server that the node reaches over HTTP. */
-export interface McpUrlServer {
+export interface McpUrlServer extends McpSessionOptions {
   /** `'sse'` selects the older HTTP+SSE transport. Default: Streamable HTTP, and HTTP+SSE if that is refused. */
   type?: 'http' | 'streamable-http' | 'streamableHttp' | 'sse' | undefined
   url: string
@@ -40,6 +55,8 @@ export interface McpUrlServer {
 }
 
 const SERVER = 'must be given: a server is an object with "command" or "url"'
+const CAPABILITIES = 'must be a list of elicitation, sampling and roots'
+const PER_CALLER = "needs sessions: 'per-caller' to use maxSessions, sessionIdleTimeout or trustRoots"
 const HTTP_URL = 'must be an http or https URL without a user name or password'
 
 const text = v.pipe(v.string('must be a string'), v.excludes('\0', 'must not contain a NUL character'))
@@ -50,6 +67,14 @@ const disabled = v.optional(v.boolean('must be true or false'))
 const CLIENT_KEYS = ['alwaysAllow', 'autoApprove', 'description', 'timeout', 'transport', 'transportType', 'trust']
 const ignored = Object.fromEntries(CLIENT_KEYS.map((key) => [key, v.optional(v.unknown())])) as Record<never, never>
 
+const sessionEntries = {
+  sessions: v.optional(v.picklist(['shared', 'per-caller'], "must be 'shared' or 'per-caller'")),
+  maxSessions: count('sessions', 1, 100_000),
+  sessionIdleTimeout: count('milliseconds', 1, 2 ** 31 - 1),
+  trustRoots: v.optional(v.boolean('must be true or false')),
+  clientCapabilities: v.optional(v.array(v.picklist(['elicitation', 'sampling', 'roots'], CAPABILITIES), CAPABILITIES))
+}
+
 const commandServer = v.strictObject(
   {
     type: v.optional(v.literal('stdio', 'must be "stdio" for a server with a command')),
@@ -58,6 +83,7 @@ const commandServer = v.strictObject(
     env: v.optional(v.record(nonEmpty, text, 'must map variable names to strings')),
     cwd: v.optional(nonEmpty),
     disabled,
+    ...sessionEntries,
     ...ignored
   },
   SERVER
@@ -76,6 +102,7 @@ const urlEntries = {
   ),
   headers: v.optional(headers),
   disabled,
+  ...sessionEntries,
   ...ignored
 }
 
@@ -101,10 +128,21 @@ export const mcp = v.strictObject(
   {
     expose: v.optional(exposeSchema),
     tasks: v.optional(v.picklist(['memory', 'replicated'], "must be 'memory' or 'replicated'")),
-    servers: v.optional(v.record(agentName, server, 'must map agent names to servers'))
+    servers: v.optional(
+      v.record(agentName, v.pipe(server, v.check(hasValidSessions, PER_CALLER)), 'must map agent names to servers')
+    )
   },
   'must be an object'
 )
+
+function count(unit: string, min: number, max: number): v.OptionalSchema<v.GenericSchema<number>, undefined> {
+  const rule = `must be a whole number of ${unit} from ${min} to ${max}`
+  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(min, rule), v.maxValue(max, rule)))
+}
+
+function hasValidSessions(given: v.InferOutput<typeof server>): boolean {
+  return given.sessions === 'per-caller' || !(given.maxSessions || given.sessionIdleTimeout || given.trustRoots)
+}
 
 function isHttpUrl(given: string): boolean {
   const url = URL.parse(given)

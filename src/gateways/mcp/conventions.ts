@@ -13,10 +13,15 @@ export const FORWARDED_METHODS = {
   'resources/list': 'resources',
   'resources/templates/list': 'resources',
   'resources/read': 'resources',
+  'resources/subscribe': 'resources',
   'prompts/list': 'prompts',
   'prompts/get': 'prompts',
-  'completion/complete': 'completions'
+  'completion/complete': 'completions',
+  'logging/setLevel': 'logging'
 } as const
+
+/** The reply to these is a stream of notifications, which stays open until the caller ends it. */
+export const LISTENING_METHODS: readonly string[] = ['resources/subscribe', 'logging/setLevel']
 
 export type ForwardedMethod = keyof typeof FORWARDED_METHODS
 
@@ -44,6 +49,8 @@ export const LISTS = ['tools', 'resources', 'prompts'] as const
 
 export type ListName = (typeof LISTS)[number]
 
+/** The tag of a hosted server whose callers must stay with one host. */
+export const PER_CALLER_TAG = 'mcp-per-caller'
 /** Operation metadata that marks a hosted tool. It holds the rest of the MCP definition, such as `annotations`. */
 export const TOOL_METADATA = 'mcpTool'
 /** Operation metadata that marks a forwarded method. It counts the changes of the server's list. */

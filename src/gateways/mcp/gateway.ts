@@ -26,8 +26,12 @@ export class McpHostGateway implements Gateway {
     await Promise.all(this.#supervisors.map((supervisor) => supervisor.start()))
   }
 
+  get busy(): boolean {
+    return this.#supervisors.some(({ busy }) => busy)
+  }
+
   async drain(): Promise<void> {
-    for (const supervisor of this.#supervisors) supervisor.drain()
+    await Promise.all(this.#supervisors.map((supervisor) => supervisor.drain()))
   }
 
   async stop(): Promise<void> {

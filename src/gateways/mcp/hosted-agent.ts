@@ -1,28 +1,27 @@
 /** Builds the contract and the handlers of the agent that represents a hosted MCP server. */
 
-import { Readable } from 'node:stream'
-import type { Progress, Tool } from '@modelcontextprotocol/client'
+import type { Tool } from '@modelcontextprotocol/client'
 import { decodeAnswer, encodeDescription } from '../../../protocols/discovery/codec.ts'
 import { MAX_CONTRACT_BYTES } from '../../../protocols/discovery/constants.ts'
-import type { RequestHandler } from '../../agent/types.ts'
+import type { RequestHandler, WithOptions } from '../../agent/types.ts'
 import { contractOf } from '../../contracts/define.ts'
 import { summarize } from '../../contracts/summaries.ts'
 import type { AgentContract, AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import {
   FORWARDED_METHODS,
-  type ForwardedMethod,
   LIST_FIELDS,
+  LISTENING_METHODS,
   type ListMethod,
-  PROGRESS_EXTENSION,
+  PER_CALLER_TAG,
   REVISION_METADATA,
-  TOOL_METADATA,
-  type ToolPart
+  TOOL_METADATA
 } from './conventions.ts'
 import { type ListHandlerOptions, listHandler } from './list-handler.ts'
 import { advertisingTasks, withTasks } from './tasks/host.ts'
 
-/** An MCP server cannot be slowed down, so further progress is dropped while the caller is this far behind. */
-const MAX_QUEUED_PROGRESS = 256
+/** Subscriptions and listeners stay open, so each holds a slot for as long as its client is connected. */
+const LISTENER_OPTIONS = { concurrency: 16_384 }
+const MAX_INSTRUCTIONS = 65_536
 
 export interface HostedAgentOptions extends ListHandlerOptions {
   readonly name: string
@@ -34,34 +33,34 @@ export interface HostedAgentOptions extends ListHandlerOptions {
 
 export function hostedAgent(options: HostedAgentOptions): {
   contract: AgentContract
-  handle: Record<string, RequestHandler>
+  handle: Record<string, WithOptions<RequestHandler>>
 } {
-  const { name, upstream, tools, revisions, rethrow } = options
+  const { name, server, shared, tools, revisions } = options
+  const { upstream } = shared
   const operations: OperationDescription[] = []
   // A tool may be called `__proto__`.
-  const handle: Record<string, RequestHandler> = Object.create(null)
-  const callTool: RequestHandler = (message, { signal }) => {
-    const tool = tools.get(message.type)!
-    return message.extensions?.[PROGRESS_EXTENSION] === true
-      ? withProgress((onProgress) => upstream.callTool(tool, message, signal, onProgress).catch(rethrow))
-      : upstream.callTool(tool, message, signal).catch(rethrow)
-  }
+  const handle: Record<string, WithOptions<RequestHandler>> = Object.create(null)
   for (const [type, tool] of tools) {
     operations.push(operationOf(type, advertisingTasks(tool, upstream.client)))
-    handle[type] = withTasks(callTool, tool, upstream)
+    const relay: RequestHandler = (message, context) => server.handle(message, context, { shared, tool })
+    handle[type] = withTasks(relay, tool, server, shared)
   }
   const capabilities = upstream.client.getServerCapabilities()
   for (const [method, capability] of Object.entries(FORWARDED_METHODS)) {
     if (capabilities?.[capability] === undefined) continue
+    if (method === 'resources/subscribe' && !capabilities.resources?.subscribe) continue
     const metadata = { [REVISION_METADATA]: revisions.get(capability) ?? 0 }
     operations.push({ type: method, kind: 'request', description: `The MCP method ${method}`, metadata })
-    handle[method] = Object.hasOwn(LIST_FIELDS, method)
-      ? listHandler(method as ListMethod, options)
-      : (message, { signal }) => upstream.forward(method as ForwardedMethod, message, signal).catch(rethrow)
+    const relay: RequestHandler = (message, context) => server.handle(message, context, { shared })
+    if (Object.hasOwn(LIST_FIELDS, method)) handle[method] = listHandler(method as ListMethod, options)
+    else handle[method] = LISTENING_METHODS.includes(method) ? [relay, LISTENER_OPTIONS] : relay
   }
   const info = upstream.client.getServerVersion()
   const description = info?.description ?? `The MCP server ${info?.name ?? name}`
-  return { contract: contractFor({ name, description, tags: ['mcp'], operations, instances: 1 }), handle }
+  const tags = server.isPerCaller ? ['mcp', PER_CALLER_TAG] : ['mcp']
+  const instructions = upstream.client.getInstructions()?.slice(0, MAX_INSTRUCTIONS)
+  const agent = { name, description, ...(instructions && { instructions }), tags, operations, instances: 1 }
+  return { contract: contractFor(agent), handle }
 }
 
 /** The tool's output schema stays in the metadata, because the reply is the whole MCP result. */
@@ -79,17 +78,4 @@ function contractFor(agent: AgentDescription): AgentContract {
     return tool === undefined ? operation : summarize(operation, { [TOOL_METADATA]: { name: tool.name } })
   })
   return contractOf({ ...agent, operations })
-}
-
-async function* withProgress(
-  call: (onProgress: (progress: Progress) => void) => Promise<unknown>
-): AsyncGenerator<ToolPart> {
-  const queue = new Readable({ objectMode: true, read() {} })
-  const result = call((progress) => {
-    if (queue.readableLength < MAX_QUEUED_PROGRESS) queue.push({ progress })
-  })
-  const end = (): boolean => queue.push(null)
-  result.then(end, end)
-  yield* queue
-  yield { result: await result }
 }

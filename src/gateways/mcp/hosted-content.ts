@@ -1,59 +1,77 @@
-/** Serves the resources and prompts of hosted MCP servers. */
+/** Routes the requests for a resource or a prompt to its hosted server. */
 
-import {
-  type CompleteRequestParams,
-  type CompleteResult,
-  type GetPromptRequestParams,
-  type GetPromptResult,
-  ProtocolError,
-  ProtocolErrorCode,
-  type ReadResourceResult,
-  ResourceNotFoundError,
-  type ServerContext,
-  UriTemplate
-} from '@modelcontextprotocol/server'
+import { ProtocolError, ProtocolErrorCode, ResourceNotFoundError, UriTemplate } from '@modelcontextprotocol/server'
+import { propertyOf } from '../../../protocols/errors.ts'
+import { isJsonObject } from '../json-values.ts'
 import type { Catalog } from './catalog.ts'
+import type { ClientChannel } from './client-channel.ts'
+import type { ClientSession } from './client-session.ts'
 import type { ForwardedMethod } from './conventions.ts'
-import { HostedLists, type Listed } from './hosted-lists.ts'
-import { requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
+import type { HostedCalls } from './hosted-calls.ts'
+import type { HostedLists, Listed } from './hosted-lists.ts'
+import { stringIn } from './mesh-requests.ts'
+import { type ClientProfile, type JsonObject, type Outcome, parseHandle } from './relay/frames.ts'
 
-/** The codes for a missing resource in the 2025 and 2026 revisions. */
-const NOT_FOUND: readonly number[] = [-32002, ProtocolErrorCode.InvalidParams]
+const LEGACY_NOT_FOUND = -32_002
 
-/** Routes one MCP request for a resource or a prompt to its hosted server. */
+interface Owner {
+  readonly agent: string
+  readonly peer?: string
+}
+
+/** Serves one MCP request. */
 export class HostedContent {
   readonly #catalog: Catalog
-  readonly #context: ServerContext
+  readonly #hosted: HostedCalls
   readonly #lists: HostedLists
 
-  constructor(catalog: Catalog, context: ServerContext) {
+  constructor(catalog: Catalog, hosted: HostedCalls, lists: HostedLists) {
     this.#catalog = catalog
-    this.#context = context
-    this.#lists = new HostedLists(catalog, context)
+    this.#hosted = hosted
+    this.#lists = lists
   }
 
-  async readResource(uri: string): Promise<ReadResourceResult> {
-    const server = await this.#ownerOf(uri)
-    // The server's cache hints are dropped, because the answer here depends on the caller's rights.
-    const { contents } = await this.#request<ReadResourceResult>(server, 'resources/read', { uri }).catch(
-      (error: ProtocolError) => {
-        throw NOT_FOUND.includes(error.code) ? new ResourceNotFoundError(uri, error.message) : error
-      }
-    )
-    return { contents }
+  async readResource(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
+    const uri = stringIn(params, 'uri')
+    const owners = await this.#ownersOf('resources/read', uri, parseHandle(params.requestState)?.agent)
+    const outcome = await firstResult(uri, owners, (owner) => this.#call(owner, 'resources/read', params, channel))
+    if (!channel.profile.modern) return outcome
+    if ('result' in outcome) {
+      // The answer depends on the caller's rights, so no cache may share it.
+      return outcome.result.cacheScope === undefined
+        ? outcome
+        : { result: { ...outcome.result, cacheScope: 'private' } }
+    }
+    if (outcome.error.code !== LEGACY_NOT_FOUND) return outcome
+    return { error: { data: { uri }, ...outcome.error, code: ProtocolErrorCode.InvalidParams } }
   }
 
-  async getPrompt(params: GetPromptRequestParams): Promise<GetPromptResult> {
-    const { server, item: name } = await this.#findPrompt(params.name)
-    return this.#request(server, 'prompts/get', { name, arguments: params.arguments })
+  async subscribe(params: JsonObject, session: ClientSession, profile: ClientProfile): Promise<Outcome> {
+    const uri = stringIn(params, 'uri')
+    const owners = await this.#ownersOf('resources/subscribe', uri)
+    if (owners.length > 0) {
+      return firstResult(uri, owners, ({ agent }) => session.subscribe(agent, params, profile, profile.modern))
+    }
+    return { error: { code: ProtocolErrorCode.MethodNotFound, message: `No server offers subscriptions to "${uri}".` } }
   }
 
-  async complete({ ref, argument, context }: CompleteRequestParams): Promise<CompleteResult> {
-    const { server, item: name } =
-      ref.type === 'ref/prompt' ? await this.#findPrompt(ref.name) : { server: await this.#ownerOf(ref.uri) }
-    const capable = await this.#catalog.serversWith('completion/complete')
-    if (!capable.includes(server)) return { completion: { values: [] } }
-    return this.#request(server, 'completion/complete', { ref: { ...ref, name }, argument, context })
+  async getPrompt(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
+    const { server: agent, item: name } = await this.#findPrompt(stringIn(params, 'name'))
+    return this.#call({ agent }, 'prompts/get', { ...params, name }, channel)
+  }
+
+  async complete(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
+    const method = 'completion/complete'
+    const ref = isJsonObject(params.ref) ? params.ref : {}
+    const none = { result: { completion: { values: [] } } }
+    if (ref.type === 'ref/prompt') {
+      const { server: agent, item: name } = await this.#findPrompt(stringIn(ref, 'name'))
+      if (!(await this.#catalog.serversWith(method)).includes(agent)) return none
+      return this.#call({ agent }, method, { ...params, ref: { ...ref, name } }, channel)
+    }
+    const uri = stringIn(ref, 'uri')
+    const owners = await this.#ownersOf(method, uri)
+    return owners.length === 0 ? none : firstResult(uri, owners, (owner) => this.#call(owner, method, params, channel))
   }
 
   async #findPrompt(name: string): Promise<Listed<string>> {
@@ -67,30 +85,61 @@ export class HostedContent {
     return { server, item: name.slice(server.length + 1) }
   }
 
-  /** Chooses one server. Trying each in turn would disclose the URI to unrelated servers. */
-  async #ownerOf(uri: string): Promise<string> {
-    const servers = await this.#catalog.serversWith('resources/read')
-    if (servers.length === 1) return servers[0]!
-    const [resources, templates] = await Promise.all([this.#lists.resources(), this.#lists.templates()])
-    const owner =
-      resources.find(({ item }) => item.uri === uri) ?? templates.find(({ item }) => fits(item.uriTemplate, uri))
-    if (owner === undefined) throw new ResourceNotFoundError(uri)
-    return owner.server
+  /**
+   * The servers to try, in order. A URI that no server lists may come from a link that another gateway relayed, or from
+   * free text. Only then does it reach unrelated servers, those with the same scheme first.
+   */
+  async #ownersOf(method: ForwardedMethod, uri: string, continued?: string): Promise<Owner[]> {
+    const [servers, readable] = await Promise.all(
+      [method, 'resources/read' as const].map((each) => this.#catalog.serversWith(each))
+    )
+    const capable = (owners: Owner[]): Owner[] => owners.filter(({ agent }) => servers!.includes(agent))
+    if (continued !== undefined && servers!.includes(continued)) return [{ agent: continued }]
+    const link = this.#hosted.originOf(uri)
+    if (new Set([...servers!, ...readable!]).size <= 1) return link ? capable([link]).concat(others(link)) : others()
+    const lists = await Promise.all(
+      [this.#lists.resources(), this.#lists.templates()].map((each) => each.catch(() => []))
+    )
+    const entries = lists.flat() as Listed<{ uri?: string; uriTemplate?: string }>[]
+    const listed = entries.find(({ item }) => item.uri === uri || fits(item.uriTemplate, uri))
+    const known: Owner[] = [
+      ...(link ? [link] : []),
+      ...(listed && listed.server !== link?.agent ? [{ agent: listed.server }] : [])
+    ]
+    if (listed !== undefined) return capable(known)
+    const scheme = uri.slice(0, uri.indexOf(':') + 1)
+    const hasScheme = ({ agent }: Owner): boolean =>
+      entries.some(({ server, item }) => server === agent && (item.uri ?? item.uriTemplate)?.startsWith(scheme))
+    return [...capable(known), ...others(link).sort((a, b) => Number(hasScheme(b)) - Number(hasScheme(a)))]
+
+    function others(except?: Owner): Owner[] {
+      return servers!.filter((agent) => agent !== except?.agent).map((agent) => ({ agent }))
+    }
   }
 
-  async #request<T>(server: string, method: ForwardedMethod, params: object): Promise<T> {
-    const options = { ...requestOptionsOf(this.#context, method), idempotent: true }
-    try {
-      return (await withFailover(() => this.#catalog.agent().request(server, params, options))).data
-    } catch (error) {
-      throw toProtocolError(error)
-    }
+  #call({ agent, peer }: Owner, type: ForwardedMethod, params: JsonObject, channel: ClientChannel): Promise<Outcome> {
+    return this.#hosted.call({ agent, peer, type, params, idempotent: true }, channel)
   }
 }
 
-function fits(template: string, uri: string): boolean {
+/** If all servers fail, the first one's failure counts. */
+async function firstResult(uri: string, owners: Owner[], ask: (owner: Owner) => Promise<Outcome>): Promise<Outcome> {
+  let first: Promise<Outcome> | undefined
+  for (const owner of owners) {
+    const asked = ask(owner)
+    first ??= asked
+    const outcome = await asked.catch((error: unknown) => {
+      if (propertyOf(error, 'code') === 'ERR_ABORTED') throw error
+    })
+    if (outcome && 'result' in outcome) return outcome
+  }
+  if (first === undefined) throw new ResourceNotFoundError(uri)
+  return first
+}
+
+function fits(template: string | undefined, uri: string): boolean {
   try {
-    return template === uri || new UriTemplate(template).match(uri) !== null
+    return template !== undefined && (template === uri || new UriTemplate(template).match(uri) !== null)
   } catch {
     return false
   }

@@ -1,13 +1,8 @@
 /** Lists the resources and prompts of hosted MCP servers. */
 
-import {
-  type Prompt,
-  ProtocolErrorCode,
-  type Resource,
-  type ResourceTemplateType,
-  type ServerContext
-} from '@modelcontextprotocol/server'
+import { type Prompt, ProtocolErrorCode, type Resource, type ResourceTemplateType } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
+import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
 import {
   type ForwardedMethod,
@@ -18,8 +13,9 @@ import {
   POSITION
 } from './conventions.ts'
 import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
+import type { HostedCalls } from './hosted-calls.ts'
 import { withDigits } from './large-integers.ts'
-import { requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
+import { toProtocolError, withFailover } from './mesh-requests.ts'
 
 /** For a server that would otherwise hold up the lists of other servers. */
 const LIST_TIMEOUT_MS = 15_000
@@ -45,11 +41,13 @@ export interface Listed<T> {
 /** Merges the lists of the exposed hosted servers, for one MCP request. */
 export class HostedLists {
   readonly #catalog: Catalog
-  readonly #context: ServerContext
+  readonly #hosted: HostedCalls
+  readonly #request: Pick<RequestOptions, 'signal' | 'trace'>
 
-  constructor(catalog: Catalog, context: ServerContext) {
+  constructor(catalog: Catalog, hosted: HostedCalls, { signal, trace }: Pick<RequestOptions, 'signal' | 'trace'>) {
     this.#catalog = catalog
-    this.#context = context
+    this.#hosted = hosted
+    this.#request = { signal, trace }
   }
 
   async listResources(cursor?: string): Promise<{ resources: Resource[] }> {
@@ -140,10 +138,12 @@ export class HostedLists {
     timeout: number
   ): Promise<{ items: T[]; next?: ListPosition }> {
     const extensions = { [PAGE_EXTENSION]: part.bytes }
-    const options = { ...requestOptionsOf(this.#context, method), idempotent: true, timeout, extensions }
+    const options = { ...this.#request, type: method, idempotent: true, timeout, extensions }
     const params = part.from === undefined ? {} : { from: part.from }
     try {
-      const { data } = await withFailover(() => this.#catalog.agent().request(server, params, options))
+      const { data } = await withFailover(async () =>
+        this.#catalog.agent().request(await this.#hosted.targetOf(server, method), params, options)
+      )
       return { items: withDigits([...data[LIST_FIELDS[method].field]]), next: data.next }
     } catch (cause) {
       const error = toProtocolError(cause)

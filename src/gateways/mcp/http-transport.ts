@@ -117,7 +117,7 @@ export class HttpTransport implements Transport {
     session: Session,
     request: JSONRPCRequest,
     options: SendOptions,
-    deliver = (message: JSONRPCMessage): void => this.onmessage?.(message)
+    deliver = (message: JSONRPCMessage): void => this.onmessage?.(message, { relatedRequestId: request.id } as object)
   ): Promise<void> {
     if (this.#closed) throw new MeshError('ERR_LINK_CLOSED', 'The connection closed.')
     const exchange = new HttpExchange(this.#endpoint, session, (message) => {

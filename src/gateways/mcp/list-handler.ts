@@ -7,7 +7,8 @@ import { LIST_FIELDS, type ListMethod, type ListPosition, PAGE_EXTENSION, POSITI
 import { withDigits } from './large-integers.ts'
 import { readList, START } from './list-pages.ts'
 import { repairEntry } from './list-repair.ts'
-import type { Upstream } from './upstream.ts'
+import type { HostedServer } from './relay/hosted-server.ts'
+import type { HostedSession } from './relay/hosted-session.ts'
 
 /** A gateway waits longer than this for a part. */
 const PART_MS = 5_000
@@ -16,17 +17,21 @@ const PAGE_TIMEOUT_MS = 300_000
 const PART = v.object({ from: v.optional(POSITION), bytes: v.number() })
 
 export interface ListHandlerOptions {
-  readonly upstream: Upstream
+  readonly server: HostedServer
+  readonly shared: HostedSession
   readonly maxBytes: number
   report(problem: string): void
-  rethrow(error: unknown): Promise<never>
 }
 
 /** With `PAGE_EXTENSION` the reply is one part and the position of the `next`. Otherwise it is the whole list. */
 export function listHandler(method: ListMethod, options: ListHandlerOptions): RequestHandler {
-  const { upstream, maxBytes, report, rethrow } = options
+  const { server, shared, maxBytes, report } = options
   const { field, key } = LIST_FIELDS[method]
-  return async ({ data, extensions, trace }, { signal }) => {
+  return async (message, { signal }) => {
+    const { data, extensions, trace } = message
+    using lease = await server.lease(message, signal, shared)
+    const { upstream } = lease.session
+    const rethrow = (error: unknown): Promise<never> => server.rethrow(lease.session, error)
     const { from, ...params } = isJsonObject(data) ? data : {}
     const size = extensions?.[PAGE_EXTENSION]
     const part = size === undefined ? undefined : v.parse(PART, { from, bytes: Number(size) })

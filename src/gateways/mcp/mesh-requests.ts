@@ -1,19 +1,31 @@
 /** Options, retries and error mapping for the mesh requests that serve an MCP request. */
 
 import { ProtocolError, ProtocolErrorCode, type ServerContext } from '@modelcontextprotocol/server'
+import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { receivedTrace } from '../../../protocols/envelope/trace.ts'
-import { toRemoteShape } from '../../../protocols/errors.ts'
+import { propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 
 const MAX_ATTEMPTS = 3
 
-/** There is no timeout, because an MCP client has its own and cancels the request when it expires. */
-export function requestOptionsOf({ mcpReq, http }: ServerContext, type: string): RequestOptions {
+export function traceOf({ mcpReq, http }: ServerContext): TraceContext | undefined {
   const headers = http?.req?.headers
-  const trace =
+  return (
     receivedTrace(mcpReq._meta?.traceparent, mcpReq._meta?.tracestate) ??
     receivedTrace(headers?.get('traceparent'), headers?.get('tracestate') ?? undefined)
-  return { type, trace, signal: mcpReq.signal, timeout: Infinity }
+  )
+}
+
+/** There is no timeout, because an MCP client has its own and cancels the request when it expires. */
+export function requestOptionsOf(context: ServerContext, type: string): RequestOptions {
+  return { type, trace: traceOf(context), signal: context.mcpReq.signal, timeout: Infinity }
+}
+
+/** Throws the JSON-RPC error for invalid parameters. */
+export function stringIn(params: Readonly<Record<string, unknown>>, key: string): string {
+  const value = params[key]
+  if (typeof value === 'string') return value
+  throw new ProtocolError(ProtocolErrorCode.InvalidParams, `The parameter "${key}" must be a string.`)
 }
 
 /**
@@ -38,6 +50,7 @@ export function isJsonRpcError(error: unknown): boolean {
 
 export function toProtocolError(error: unknown): ProtocolError {
   const { code, message, retryable } = toRemoteShape(error)
-  if (isJsonRpcError(error)) return new ProtocolError(Number(code), message)
+  const data = propertyOf(propertyOf(error, 'details'), 'data')
+  if (isJsonRpcError(error)) return new ProtocolError(Number(code), message, data)
   return new ProtocolError(ProtocolErrorCode.InternalError, `${code}: ${message}`, { code, retryable })
 }

@@ -2,63 +2,63 @@
 
 import {
   type CallToolResult,
+  type JSONRPCRequest,
   ProtocolError,
   ProtocolErrorCode,
-  Server,
   type ServerContext
 } from '@modelcontextprotocol/server'
-import type { Catalog } from './catalog.ts'
+import { isJsonObject } from '../json-values.ts'
+import type { CallerView } from './caller-view.ts'
+import { type ClientChannel, channelOf } from './client-channel.ts'
+import type { ClientSession } from './client-session.ts'
 import { IMPLEMENTATION } from './conventions.ts'
-import { HostedContent } from './hosted-content.ts'
 import { HostedLists } from './hosted-lists.ts'
+import { isJsonRpcError, stringIn, toProtocolError, traceOf } from './mesh-requests.ts'
+import type { JsonObject, Outcome } from './relay/frames.ts'
+import { RelayServer } from './relay-server.ts'
 import { TASK_CAPABILITIES } from './tasks/caller-tasks.ts'
-import { ToolCall, type ToolCallSettings } from './tool-call.ts'
+import { errorResultOf, ToolCall } from './tool-call.ts'
+import type { MeshTool } from './tool-definitions.ts'
 
 /** Fixed, because a server with resources or prompts may join the mesh after the client has connected. */
 const capabilities = {
   tools: { listChanged: true },
-  resources: { listChanged: true },
+  resources: { listChanged: true, subscribe: true },
   prompts: { listChanged: true },
   completions: {},
+  logging: {},
   ...TASK_CAPABILITIES
 }
 
-export function createMeshServer(catalog: Catalog, settings: ToolCallSettings): Server {
-  const server = new Server(IMPLEMENTATION, { capabilities })
+export function createMeshServer(view: CallerView, session: ClientSession, instructions?: string): RelayServer {
+  const { catalog, hosted, settings } = view
+  const server = new RelayServer(IMPLEMENTATION, { capabilities, ...(instructions !== undefined && { instructions }) })
+  const lists = (context: ServerContext): HostedLists =>
+    new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context) })
   server.setRequestHandler('tools/list', ({ params }) => catalog.listTools(params?.cursor))
-  server.setRequestHandler('tools/call', async ({ params }, context) => {
-    const tool = await catalog.tool(params.name)
-    if (tool === undefined) {
-      const message = `Unknown tool "${params.name}". Its agent may be down, not exposed, or closed to this caller.`
-      throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
-    }
-    const task = settings.tasks?.call(tool, params, context)
-    if (task !== undefined) return task as Promise<CallToolResult>
-    const result = await new ToolCall(catalog.agent(), tool, context, settings).run(params.arguments ?? {})
-    return server.projectCallToolResult(result, tool.definition.outputSchema)
-  })
-  const lists = (context: ServerContext): HostedLists => new HostedLists(catalog, context)
-  const content = (context: ServerContext): HostedContent => new HostedContent(catalog, context)
   server.setRequestHandler('resources/list', ({ params }, context) => lists(context).listResources(params?.cursor))
   server.setRequestHandler('resources/templates/list', ({ params }, context) =>
     lists(context).listTemplates(params?.cursor)
   )
-  server.setRequestHandler('resources/read', ({ params }, context) => content(context).readResource(params.uri))
   server.setRequestHandler('prompts/list', ({ params }, context) => lists(context).listPrompts(params?.cursor))
-  server.setRequestHandler('prompts/get', ({ params }, context) => content(context).getPrompt(params))
-  server.setRequestHandler('completion/complete', ({ params }, context) => content(context).complete(params))
+  server.setRequestHandler('logging/setLevel', ({ params }) => {
+    session.setLogLevel(params.level)
+    return {}
+  })
+  server.relay((request, context) => new RelayedRequest(view, session, server, context).serve(request))
   settings.tasks?.install(server)
   return server
 }
 
-/** A server for a long-lived connection, which also sends list-changed notifications until it is closed. */
-export function createNotifyingServer(catalog: Catalog, settings: ToolCallSettings, session?: string): Server {
-  const server = createMeshServer(catalog, settings)
-  const stopTaskReports = settings.tasks?.listen(server, session)
-  const stopListReports = catalog.onChange((list) => {
-    server.notification({ method: `notifications/${list}/list_changed` }).catch(() => {})
-  })
+/** A server for a long-lived connection, which also sends notifications outside requests until it is closed. */
+export function createNotifyingServer(view: CallerView, session: ClientSession, instructions?: string): RelayServer {
+  const server = createMeshServer(view, session, instructions)
+  const sink: ClientSession['sink'] = (notification) => server.sendRaw(notification)
+  const stopTaskReports = view.settings.tasks?.listen(server, session.id)
+  const stopListReports = view.catalog.onChange((list) => sink({ method: `notifications/${list}/list_changed` }))
+  session.sink = sink
   server.onclose = () => {
+    if (session.sink === sink) session.sink = undefined
     stopListReports()
     stopTaskReports?.()
   }
@@ -68,4 +68,83 @@ export function createNotifyingServer(catalog: Catalog, settings: ToolCallSettin
 /** The JSON-RPC response to text that is not JSON. */
 export function parseErrorOf(error: unknown): object {
   return { jsonrpc: '2.0', id: null, error: { code: ProtocolErrorCode.ParseError, message: (error as Error).message } }
+}
+
+/** One request whose parameters and result pass through without validation. */
+class RelayedRequest {
+  readonly #view: CallerView
+  readonly #session: ClientSession
+  readonly #server: RelayServer
+  readonly #context: ServerContext
+
+  constructor(view: CallerView, session: ClientSession, server: RelayServer, context: ServerContext) {
+    this.#view = view
+    this.#session = session
+    this.#server = server
+    this.#context = context
+  }
+
+  serve({ method, params = {} }: JSONRPCRequest): Promise<Outcome> {
+    if (method === 'tools/call') return this.#callTool(params)
+    return this.#serveContent(method, this.#withRound(params)).catch((error: unknown) => {
+      throw error instanceof ProtocolError ? error : toProtocolError(error)
+    })
+  }
+
+  async #serveContent(method: string, params: JsonObject): Promise<Outcome> {
+    const channel = this.#channel()
+    const content = this.#view.content(channel)
+    if (method === 'resources/read') return content.readResource(params, channel)
+    if (method === 'prompts/get') return content.getPrompt(params, channel)
+    if (method === 'completion/complete') return content.complete(params, channel)
+    if (method === 'resources/subscribe') return content.subscribe(params, this.#session, channel.profile)
+    if (method !== 'resources/unsubscribe')
+      throw new ProtocolError(ProtocolErrorCode.MethodNotFound, 'Method not found')
+    this.#session.unsubscribe(stringIn(params, 'uri'))
+    return { result: {} }
+  }
+
+  async #callTool(params: JsonObject): Promise<Outcome> {
+    const { catalog, settings } = this.#view
+    const name = stringIn(params, 'name')
+    const tool = await catalog.tool(name)
+    if (tool === undefined) {
+      const message = `Unknown tool "${name}". Its agent may be down, not exposed, or closed to this caller.`
+      throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
+    }
+    const args = params.arguments ?? {}
+    if (!isJsonObject(args)) throw new ProtocolError(ProtocolErrorCode.InvalidParams, '"arguments" must be an object.')
+    const task = settings.tasks?.call(tool, params, this.#context, this.#session.id)
+    if (task !== undefined) return { result: await task }
+    if (tool.kind === 'hosted') return this.#callHosted(tool, params)
+    const result = await new ToolCall(catalog.agent(), tool, this.#context, settings).run(args)
+    return { result: this.#server.projectCallToolResult(result, tool.definition.outputSchema) }
+  }
+
+  async #callHosted({ agent, type, definition }: MeshTool, { task: _, ...params }: JsonObject): Promise<Outcome> {
+    const { annotations, outputSchema } = definition
+    const idempotent = annotations?.readOnlyHint === true || annotations?.idempotentHint === true
+    const channel = this.#channel()
+    if (!channel.profile.modern) this.#session.followLogs(agent)
+    const request = { agent, type, isTool: true, params: this.#withRound(params), idempotent }
+    const outcome = await this.#view.hosted.call(request, channel).catch((error: unknown): Outcome => {
+      if (isJsonRpcError(error)) throw toProtocolError(error)
+      return { result: errorResultOf(error) }
+    })
+    if ('error' in outcome || outcome.result.resultType === 'input_required') return outcome
+    // Revision 2026-07-28 requires content, and earlier ones allow only an object as structured content.
+    const result = (channel.profile.modern ? { content: [], ...outcome.result } : outcome.result) as CallToolResult
+    const isAsItIs = channel.profile.modern || (result.structuredContent === null && outputSchema === undefined)
+    return { result: isAsItIs ? result : this.#server.projectCallToolResult(result, outputSchema) }
+  }
+
+  #channel(): ClientChannel {
+    return channelOf(this.#server, this.#context, this.#session, this.#view.settings.maxBytes)
+  }
+
+  /** The SDK has taken a 2026 client's answers and state out of the parameters. */
+  #withRound(params: JsonObject): JsonObject {
+    const { inputResponses, requestState } = this.#context.mcpReq
+    return { ...params, inputResponses, requestState: requestState() }
+  }
 }

@@ -1,19 +1,21 @@
 import { PassThrough } from 'node:stream'
-import { parseJSONRPCMessage, type Transport } from '@modelcontextprotocol/server'
+import { type JSONRPCMessage, parseJSONRPCMessage, type Transport } from '@modelcontextprotocol/server'
 import { type StdioServerHandle, serveStdio } from '@modelcontextprotocol/server/stdio'
-import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { parsePlain } from '../../../protocols/envelope/json.ts'
+import { propertyOf } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
-import { Catalog } from './catalog.ts'
+import { CallerView } from './caller-view.ts'
+import { ClientSession } from './client-session.ts'
 import { createNotifyingServer, parseErrorOf } from './mesh-server.ts'
 import type { ToolCallSettings } from './tool-call.ts'
 
 /** One stdio client's connection, as lines of JSON. The CLI relays the lines, possibly from another process. */
 export class StdioSession implements AsyncDisposable {
   readonly #output = new PassThrough({ objectMode: true })
-  readonly #catalog: Catalog
-  readonly #limit: DecodeLimit
-  readonly #tasks: ToolCallSettings['tasks']
+  readonly #view: CallerView
+  readonly #session: ClientSession
+  /** The `subscriptions/listen` requests, by id. */
+  readonly #listens = new Map<unknown, AbortController>()
   readonly #server: StdioServerHandle
   readonly #transport: Transport = {
     start: async () => {},
@@ -24,11 +26,12 @@ export class StdioSession implements AsyncDisposable {
     }
   }
 
-  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings, limit: DecodeLimit) {
-    this.#limit = limit
-    this.#tasks = settings.tasks
-    this.#catalog = new Catalog(() => caller, expose)
-    this.#server = serveStdio(() => createNotifyingServer(this.#catalog, settings), { transport: this.#transport })
+  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings) {
+    const view = new CallerView(() => caller, expose, settings)
+    this.#view = view
+    this.#session = new ClientSession(view.hosted, crypto.randomUUID())
+    const create = async () => createNotifyingServer(view, this.#session, await view.instructions())
+    this.#server = serveStdio(create, { transport: this.#transport })
   }
 
   /** The lines for the client. They end when the session is disposed. */
@@ -38,10 +41,10 @@ export class StdioSession implements AsyncDisposable {
 
   async receive(line: string): Promise<void> {
     try {
-      const message = parseJSONRPCMessage(parsePlain(Buffer.from(line), this.#limit))
-      // If the answer does not arrive, the task still shows its question.
-      const answered = this.#tasks?.takeAnswer(message)?.catch(() => {})
-      if (answered === undefined) this.#transport.onmessage?.(message)
+      const message = parsePlain(Buffer.from(line), this.#view.settings.limit)
+      parseJSONRPCMessage(message)
+      // An answer fails only if its host is gone, which also ends the call or leaves the task's question open.
+      if (this.#view.takeAnswer(message)?.catch(() => {}) === undefined) this.#dispatch(message as JSONRPCMessage)
     } catch (error) {
       await this.#send(parseErrorOf(error))
     }
@@ -49,8 +52,30 @@ export class StdioSession implements AsyncDisposable {
 
   /** Cancels the calls in flight. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#catalog.close()
+    this.#view.catalog.close()
+    this.#session.close()
     await this.#server.close()
+  }
+
+  #dispatch(message: JSONRPCMessage): void {
+    const method = propertyOf(message, 'method')
+    if (method === 'notifications/cancelled') this.#endListen(propertyOf(propertyOf(message, 'params'), 'requestId'))
+    if (method !== 'subscriptions/listen') {
+      this.#transport.onmessage?.(message)
+      return
+    }
+    const id = propertyOf(message, 'id')
+    const ended = new AbortController()
+    this.#endListen(id)
+    this.#listens.set(id, ended)
+    void this.#view.listen(message, this.#session, ended.signal).then(() => {
+      if (!ended.signal.aborted) this.#transport.onmessage?.(message)
+    })
+  }
+
+  #endListen(id: unknown): void {
+    this.#listens.get(id)?.abort()
+    this.#listens.delete(id)
   }
 
   async #send(message: object): Promise<void> {

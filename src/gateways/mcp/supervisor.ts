@@ -11,7 +11,11 @@ import type { McpCommandServer, McpUrlServer } from './config.ts'
 import type { ListName } from './conventions.ts'
 import { hostedAgent } from './hosted-agent.ts'
 import { readTools } from './hosted-tools.ts'
-import { Upstream } from './upstream.ts'
+import { CallerSessions } from './relay/caller-sessions.ts'
+import { RELAYED_CAPABILITIES } from './relay/client-profile.ts'
+import { HostedServer } from './relay/hosted-server.ts'
+import { HostedSession } from './relay/hosted-session.ts'
+import type { Upstream } from './upstream.ts'
 
 const BACKOFF_BASE_MS = 250
 /** Also the uptime after which the backoff starts over. */
@@ -22,6 +26,11 @@ const PROBE_INTERVAL_MS = 5_000
 const WITHDRAW_TIMEOUT_MS = 1_000
 const MAX_REPORTED = 20_000
 const OUTPUT_TAIL_LENGTH = 1_000
+const MAX_PROCESSES = 32
+const MAX_URL_SESSIONS = 1_024
+const SESSION_IDLE_MS = 1_800_000
+const SHARED =
+  "Several callers use one session, so each can read the state that the others leave. Set sessions: 'per-caller' to separate them, or 'shared' to accept this."
 
 export interface SupervisorOptions {
   readonly name: string
@@ -42,6 +51,7 @@ export class Supervisor {
   /** Lost connections that are finishing their calls or closing. */
   readonly #retiring = new Set<Upstream>()
   readonly #reported = new Set<string>()
+  readonly #server: HostedServer
   #upstream: Upstream | undefined
   #agent: Agent | undefined
   #stale = false
@@ -52,6 +62,17 @@ export class Supervisor {
   constructor(options: SupervisorOptions, components: GatewayComponents) {
     this.#options = options
     this.#components = components
+    this.#server = new HostedServer({
+      name: options.name,
+      components,
+      callerSessions: options.server.sessions === 'per-caller' ? this.#createCallerSessions() : undefined,
+      onUnanswerable: (capability) => this.#reportOnce('mcp-relay-problem', unanswerable(capability)),
+      rethrow: ({ upstream }, error) => this.#rethrow(upstream, error)
+    })
+  }
+
+  get busy(): boolean {
+    return this.#server.busy
   }
 
   /** Rejects with `ERR_CONFIG` if the command cannot be executed. Any other failure is retried. */
@@ -64,23 +85,28 @@ export class Supervisor {
   }
 
   /** Stops restarting and registering. The server keeps running for the calls in flight. */
-  drain(): void {
+  drain(): Promise<void> {
     this.#leaving = true
+    return this.#server.drain()
   }
 
   async stop(): Promise<void> {
     this.#leaving = true
     this.#firstAttempt.resolve()
     this.#wake()
-    await Promise.all([this.#upstream, ...this.#retiring].map((upstream) => upstream?.close()))
+    const closing = [this.#upstream, ...this.#retiring].map((upstream) => upstream?.close())
+    await Promise.all([...closing, this.#server.stop()])
   }
 
   async #supervise(): Promise<void> {
     const { clock } = this.#components
     for (let failures = 0; !this.#leaving; failures++) {
       const began = clock.monotonic()
-      const upstream = this.#createUpstream()
-      const error = await Promise.race([this.#serve(upstream), upstream.lost]).catch((reason: unknown) => reason)
+      const session = this.#createSession((list) => this.#listChanged(list))
+      const { upstream } = session
+      this.#upstream = upstream
+      this.#outputTail = ''
+      const error = await Promise.race([this.#serve(session), upstream.lost]).catch((reason: unknown) => reason)
       this.#wake()
       await Promise.all([withdraw(this.#agent), this.#retire(upstream)])
       if (this.#leaving) return
@@ -99,43 +125,70 @@ export class Supervisor {
     void upstream.retire().then(() => this.#retiring.delete(upstream))
   }
 
-  #createUpstream(): Upstream {
-    const { name, server, maxBytes } = this.#options
-    this.#outputTail = ''
-    const upstream: Upstream = new Upstream({
+  #createSession(onListChanged: (list: ListName) => void): HostedSession {
+    const { name: agent, server, maxBytes } = this.#options
+    const { clock, decoding, gate, emit } = this.#components
+    const declared = server.clientCapabilities ?? (['elicitation', 'sampling', 'roots'] as const)
+    const session: HostedSession = new HostedSession({
       server,
       maxBytes,
-      limit: this.#components.decoding,
-      fetch: gatedFetch(this.#components.gate),
-      onListChanged: (list) => {
-        this.#revisions.set(list, (this.#revisions.get(list) ?? 0) + 1)
-        this.#stale = true
-        if (upstream.isOpen) this.#wake()
-      },
+      clock,
+      limit: decoding,
+      fetch: gatedFetch(gate),
+      capabilities: Object.fromEntries(declared.map((name) => [name, RELAYED_CAPABILITIES[name]])),
+      onListChanged,
       onOutput: (message) => {
         this.#outputTail = `${this.#outputTail} ${message}`.slice(-OUTPUT_TAIL_LENGTH)
-        this.#components.emit({ kind: 'mcp-server-output', agent: name, message })
+        emit({ kind: 'mcp-server-output', agent, message })
+      },
+      onAmbiguous: (method) => emit({ kind: 'mcp-relay-problem', agent, message: ambiguous(method) }),
+      onShared: (...callers) => {
+        // A 2026 server behind a URL has no session, so a second one would change nothing.
+        if (server.sessions !== undefined || ('url' in server && session.upstream.isModern)) return
+        emit({ kind: 'mcp-session-shared', agent, callers, message: SHARED })
       }
     })
-    this.#upstream = upstream
-    return upstream
+    return session
   }
 
-  async #serve(upstream: Upstream): Promise<void> {
-    await upstream.connect()
-    const tools = await this.#register(upstream)
+  #createCallerSessions(): CallerSessions {
+    const { name, server } = this.#options
+    const { clock, emit } = this.#components
+    return new CallerSessions({
+      name,
+      clock,
+      maxSessions: server.maxSessions ?? ('url' in server ? MAX_URL_SESSIONS : MAX_PROCESSES),
+      idleTimeout: (server.sessionIdleTimeout as number | undefined) ?? SESSION_IDLE_MS,
+      trustRoots: server.trustRoots === true,
+      // The tools are those of the supervisor's own session.
+      create: () => this.#createSession((list) => list !== 'tools' && this.#listChanged(list)),
+      onEnded: (caller, reason) => emit({ kind: 'mcp-session-ended', agent: name, caller, reason })
+    })
+  }
+
+  #listChanged(list: ListName): void {
+    this.#revisions.set(list, (this.#revisions.get(list) ?? 0) + 1)
+    this.#stale = true
+    if (this.#upstream?.isOpen) this.#wake()
+  }
+
+  async #serve(session: HostedSession): Promise<void> {
+    const { upstream } = session
+    await session.connect()
+    const tools = await this.#register(session)
     if (upstream.isOpen) this.#components.emit({ kind: 'mcp-server-up', agent: this.#options.name, tools })
     this.#firstAttempt.resolve()
     while (upstream.isOpen) {
       if (!this.#stale) await this.#sleep(PROBE_INTERVAL_MS)
-      await (this.#stale ? this.#refresh(upstream) : upstream.probe())
+      await (this.#stale ? this.#refresh(session) : upstream.probe())
     }
   }
 
   /** If the list cannot be read, the previous tools stay in service until a later attempt succeeds. */
-  async #refresh(upstream: Upstream): Promise<void> {
+  async #refresh(session: HostedSession): Promise<void> {
+    const { upstream } = session
     try {
-      await this.#register(upstream)
+      await this.#register(session)
     } catch (error) {
       await upstream.probe()
       if (!upstream.isOpen) return
@@ -147,15 +200,16 @@ export class Supervisor {
   }
 
   /** A contract cannot change, so a new instance replaces the old one. Returns the number of tools. */
-  async #register(upstream: Upstream): Promise<number> {
+  async #register(shared: HostedSession): Promise<number> {
+    const { upstream } = shared
     this.#stale = false
-    const report = (problem: string): void => this.#reportOnce(problem)
+    const report = (problem: string): void => this.#reportOnce('mcp-list-problem', problem)
     const tools = await readTools(upstream, report)
     if (this.#leaving) return tools.size
     const { name, maxBytes } = this.#options
-    const rethrow = (error: unknown): Promise<never> => this.#rethrow(upstream, error)
+    const server = this.#server
     const revisions = this.#revisions
-    const { contract, handle } = hostedAgent({ name, upstream, tools, revisions, maxBytes, report, rethrow })
+    const { contract, handle } = hostedAgent({ name, server, shared, tools, revisions, maxBytes, report })
     const agent = await this.#components.register(contract, { handle })
     const obsolete = upstream.isOpen ? this.#agent : agent
     if (upstream.isOpen) this.#agent = agent
@@ -163,12 +217,12 @@ export class Supervisor {
     return tools.size
   }
 
-  /** Lists are read again and again, and would repeat their problems each time. */
-  #reportOnce(message: string): void {
+  /** These problems recur with every list or call. */
+  #reportOnce(kind: 'mcp-list-problem' | 'mcp-relay-problem', message: string): void {
     if (this.#reported.has(message)) return
     if (this.#reported.size === MAX_REPORTED) this.#reported.clear()
     this.#reported.add(message)
-    this.#components.emit({ kind: 'mcp-list-problem', agent: this.#options.name, message })
+    this.#components.emit({ kind, agent: this.#options.name, message })
   }
 
   /** Withdraws the agent of a lost server before the call fails, so that a retry goes to another host. */
@@ -202,6 +256,14 @@ export class Supervisor {
     await promise
     timer.cancel()
   }
+}
+
+function ambiguous(method: string): string {
+  return `A ${method} request was refused, because the calls of several clients could have caused it. sessions: 'per-caller' separates callers.`
+}
+
+function unanswerable(capability: string): string {
+  return `The server asked a client that does not support ${capability}. If the server can do without, leave it out of "clientCapabilities".`
 }
 
 /** Running handlers continue. A peer that misses the timeout learns of the withdrawal later. */

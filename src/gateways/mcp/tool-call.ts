@@ -1,14 +1,13 @@
-/** Runs an MCP tool call on the mesh. */
+/** Runs an MCP tool call on an agent's own handler. */
 
 import type { CallToolResult, Progress, ServerContext } from '@modelcontextprotocol/server'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 import { fromJsonValue, toJsonValue } from '../json-values.ts'
-import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
-import { withDigits } from './large-integers.ts'
-import { isJsonRpcError, requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
+import { requestOptionsOf } from './mesh-requests.ts'
 import type { CallerTasks } from './tasks/caller-tasks.ts'
 import type { MeshTool } from './tool-definitions.ts'
 
@@ -18,7 +17,9 @@ const HEARTBEAT_MS = 15_000
 const NOTIFICATION_BYTES = 128
 
 export interface ToolCallSettings {
-  readonly clock: Pick<Clock, 'after'>
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>
+  /** For the messages of hosted servers. */
+  readonly limit: DecodeLimit
   /** Limits the collected parts of a stream. Also limits a call's progress, which the SDK buffers without bound. */
   readonly maxBytes: number
   /** The caller's tasks. */
@@ -46,22 +47,15 @@ export class ToolCall {
     this.#progressToken = context.mcpReq._meta?.progressToken
   }
 
-  /** A failure becomes an error result, which the model can read. A hosted server's protocol error is rethrown. */
+  /** A failure becomes an error result, which the model can read. */
   async run(args: Record<string, unknown>): Promise<CallToolResult> {
-    const { kind, wrapsInput } = this.#tool
+    const { wrapsInput } = this.#tool
     try {
-      if (kind === 'hosted') return withDigits(await this.#callHosted(args))
       if (this.#progressToken !== undefined) this.#scheduleHeartbeat()
       const json = await this.#callAgent(fromJsonValue(wrapsInput ? args.input : args))
       return { content: [{ type: 'text', text: textOf(json) }], structuredContent: json }
     } catch (error) {
-      if (kind === 'hosted' && isJsonRpcError(error)) throw toProtocolError(error)
-      const { code, message, retryable } = toRemoteShape(error)
-      return {
-        isError: true,
-        content: [{ type: 'text', text: `${code}: ${message}` }],
-        _meta: { 'phoenix-mesh/error': { code, retryable } }
-      }
+      return errorResultOf(error)
     } finally {
       this.#heartbeat?.cancel()
     }
@@ -97,26 +91,6 @@ export class ToolCall {
     return parts
   }
 
-  #callHosted(args: unknown): Promise<CallToolResult> {
-    const { annotations } = this.#tool.definition
-    const idempotent = annotations?.readOnlyHint === true || annotations?.idempotentHint === true
-    const attempt = (): Promise<CallToolResult> => this.#attemptHosted(args, { ...this.#options, idempotent })
-    return idempotent ? withFailover(attempt) : attempt()
-  }
-
-  async #attemptHosted(args: unknown, options: RequestOptions): Promise<CallToolResult> {
-    const { agent } = this.#tool
-    if (this.#progressToken === undefined) return (await this.#caller.request(agent, args, options)).data
-    const extensions = { [PROGRESS_EXTENSION]: true }
-    let result: unknown
-    for await (const { data } of this.#caller.stream(agent, args, { ...options, extensions })) {
-      const part: ToolPart = data
-      if ('result' in part) result = part.result
-      else await this.#report(part.progress)
-    }
-    return result as CallToolResult
-  }
-
   #scheduleHeartbeat(): void {
     this.#heartbeat = this.#settings.clock.after(HEARTBEAT_MS, () => {
       void this.#report({ progress: (this.#progress ?? 0) + 1 })
@@ -124,15 +98,23 @@ export class ToolCall {
     })
   }
 
-  /** MCP requires progress to increase, so a repeated attempt is silent until it catches up. */
   async #report(update: Progress): Promise<void> {
-    if (this.#progressToken === undefined || update.progress <= (this.#progress ?? -Infinity)) return
+    if (this.#progressToken === undefined) return
     this.#progress = update.progress
     this.#progressBytes += NOTIFICATION_BYTES + (update.message?.length ?? 0)
     if (this.#progressBytes > this.#settings.maxBytes) return
     const params = { ...update, progressToken: this.#progressToken }
     // This fails only if the client is gone, which also cancels the call.
     await this.#context.mcpReq.notify({ method: 'notifications/progress', params }).catch(() => {})
+  }
+}
+
+export function errorResultOf(error: unknown): CallToolResult {
+  const { code, message, retryable } = toRemoteShape(error)
+  return {
+    isError: true,
+    content: [{ type: 'text', text: `${code}: ${message}` }],
+    _meta: { 'phoenix-mesh/error': { code, retryable } }
   }
 }
 

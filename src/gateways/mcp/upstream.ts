@@ -4,33 +4,26 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   Client,
   type McpSubscription,
-  type Progress,
   ProtocolError,
   SdkErrorCode,
   SdkHttpError,
-  type Tool,
   type Transport
 } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import { Kind, refuse, survey } from '../../../protocols/envelope/kinds.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import type { JsonGuard } from '../bounded-body.ts'
-import { isJsonObject } from '../json-values.ts'
 import { guardedFetch, refusalIn, responseGuard } from './bounded-input.ts'
 import { ChildTransport } from './child-transport.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
-import { type ForwardedMethod, IMPLEMENTATION, LISTS, type ListMethod, type ListName } from './conventions.ts'
+import { IMPLEMENTATION, LISTS, type ListMethod, type ListName } from './conventions.ts'
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
-import { withDigits, withExactIntegers } from './large-integers.ts'
 import type { Page } from './list-pages.ts'
-import { paramHeaders } from './param-headers.ts'
 import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
+import type { JsonObject, Outcome, RpcMessage } from './relay/frames.ts'
+import { RawChannel, type RawListener, type RawRequestOptions } from './relay/raw-channel.ts'
 
-/** The SDK always sets a timer, and this is the longest. The mesh caller's timeout applies through the signal. */
-const NO_TIMEOUT_MS = 2 ** 31 - 1
 /** A first `npx` or `docker run` has to download the server. */
 const START_TIMEOUT_MS = 300_000
 const PROBE_TIMEOUT_MS = 10_000
@@ -40,7 +33,6 @@ const MAX_FAILED_PROBES = 3
 /** A longer line disconnects the child. The margin lets most oversized results fail only their own call. */
 const READ_BUFFER_MESSAGES = 8
 const RELAYED = new Set<string>([...LISTS, 'completions', 'logging', 'tasks'])
-const NOT_JSON = Kind.date | Kind.bytes | Kind.typedArray | Kind.map | Kind.set | Kind.notFinite | Kind.refused
 
 export interface UpstreamOptions {
   readonly server: McpCommandServer | McpUrlServer
@@ -48,6 +40,9 @@ export interface UpstreamOptions {
   readonly limit: DecodeLimit
   /** For a server behind a URL. */
   readonly fetch: typeof fetch
+  /** What the node declares as a client of a 2025 server. */
+  readonly capabilities: JsonObject
+  readonly listener: RawListener
   onListChanged(list: ListName): void
   /** Receives the child's standard error, and other output that is not a message. */
   onOutput(line: string): void
@@ -62,6 +57,7 @@ export class Upstream {
   readonly #guard: JsonGuard
   #client: Client
   #transport: Transport | undefined
+  #channel: RawChannel | undefined
   #open = true
   #inFlight = 0
   #failedProbes = 0
@@ -89,6 +85,10 @@ export class Upstream {
     return this.#client
   }
 
+  get isModern(): boolean {
+    return this.#client.getProtocolEra() === 'modern'
+  }
+
   get isOpen(): boolean {
     return this.#open
   }
@@ -114,6 +114,7 @@ export class Upstream {
     }
     this.#client.onclose = () => this.#fail(this.#exitReason() ?? new Error('The connection closed.'))
     hideListEntries(this.#transport!)
+    this.#channel = new RawChannel(this.#transport!, this.isModern, this.#options.listener)
     this.#watch(this.#client.autoOpenedSubscription)
   }
 
@@ -122,30 +123,29 @@ export class Upstream {
     method: ListMethod,
     params: object,
     timeout: number,
-    signal = new AbortController().signal
+    signal: AbortSignal = new AbortController().signal
   ): Promise<Page> {
     const request = this.#client.request({ method, params: { ...params } }, v.looseObject({}), { timeout, signal })
     const { [RAW_ENTRIES]: items, nextCursor } = await this.#track(request, signal)
     return { items: Array.isArray(items) ? items : [], nextCursor }
   }
 
-  callTool(
-    { name, inputSchema }: Tool,
-    message: Message,
-    signal: AbortSignal,
-    onprogress?: (progress: Progress) => void
-  ): Promise<unknown> {
-    const params = { name, arguments: paramsOf(message), _meta: { ...message.trace } }
-    const headers = this.#client.getProtocolEra() === 'modern' ? paramHeaders(inputSchema, params.arguments) : {}
-    const options = { signal, headers, timeout: NO_TIMEOUT_MS, ...(onprogress && { onprogress }) }
-    return this.#track(this.#client.callTool(params, options), signal).then((result) =>
-      withExactIntegers(result, this.#options.limit)
-    )
+  /** Resolves with the server's response as it is. The caller's timeout applies through the signal. */
+  async request(request: RpcMessage, options: RawRequestOptions): Promise<Outcome> {
+    const answered = this.#channel!.request(request, options).then((outcome) => {
+      const refusal = 'error' in outcome && refusalIn(new ProtocolError(0, outcome.error.message, outcome.error.data))
+      return refusal ? Promise.reject(refusal) : outcome
+    })
+    return this.#track(answered, options.signal).catch((error: unknown) => {
+      // A 2026 server sends some errors with an HTTP status.
+      if (!(error instanceof ProtocolError)) throw error
+      return { error: { code: error.code, message: error.message, data: error.data } }
+    })
   }
 
-  forward(method: ForwardedMethod, message: Message, signal: AbortSignal): Promise<unknown> {
-    const params = { ...paramsOf(message), _meta: { ...message.trace } }
-    return this.#track(this.#client.request({ method, params }, { signal, timeout: NO_TIMEOUT_MS }), signal)
+  /** Sends a notification or a response. */
+  send(message: JsonObject): void {
+    this.#channel?.send(message)
   }
 
   /** Checks a server behind a URL, which has no process or connection whose end would show that it is gone. */
@@ -169,7 +169,7 @@ export class Upstream {
   }
 
   async #probe(): Promise<void> {
-    const method = this.#client.getProtocolEra() === 'modern' ? 'server/discover' : 'ping'
+    const method = this.isModern ? 'server/discover' : 'ping'
     const ping = (): Promise<unknown> => this.#client.request({ method }, { timeout: PROBE_TIMEOUT_MS })
     try {
       // One failed connection proves little, because the server may just have closed an idle one.
@@ -242,7 +242,7 @@ export class Upstream {
         { autoRefresh: false, debounceMs: LIST_DEBOUNCE_MS, onChanged: () => this.#options.onListChanged(list) }
       ])
     )
-    return new Client(IMPLEMENTATION, { listChanged })
+    return new Client(IMPLEMENTATION, { listChanged, capabilities: this.#options.capabilities })
   }
 
   #connect(server: McpCommandServer | McpUrlServer, mode: 'auto' | 'legacy'): Promise<void> {
@@ -282,12 +282,4 @@ export class Upstream {
 
 function refusesPost(error: unknown): boolean {
   return error instanceof SdkHttpError && [400, 404, 405].includes(error.status)
-}
-
-/** A hosted server does not know the tagged forms, so values that JSON cannot hold are refused. */
-function paramsOf({ type, data }: Message): Record<string, unknown> {
-  const params = data ?? {}
-  if (survey(params) & NOT_JSON) refuse(params, NOT_JSON, 'MCP')
-  if (!isJsonObject(params)) throw new MeshError('ERR_VALIDATION', `The data of "${type}" must be an object.`)
-  return withDigits(params)
 }

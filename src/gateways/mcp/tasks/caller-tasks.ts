@@ -77,12 +77,12 @@ export class CallerTasks {
   }
 
   /** Answers a `tools/call` that may become a task. Returns undefined for any other. */
-  call(tool: MeshTool, params: Json, context: ServerContext): Promise<Json> | undefined {
+  call(tool: MeshTool, params: Json, context: ServerContext, session?: string): Promise<Json> | undefined {
     const support = tool.definition.execution?.taskSupport ?? 'forbidden'
     const { envelope } = context.mcpReq
     if (support === 'forbidden') return undefined
     if (envelope === undefined ? params.task !== undefined : declaresTasks(context))
-      return this.#start(tool, params, context).catch(rethrow)
+      return this.#start(tool, params, context, session).catch(rethrow)
     if (support === 'optional') return undefined
     const message = `The tool "${tool.definition.name}" runs only as a task.`
     if (envelope !== undefined) throw missingExtension(message)
@@ -99,12 +99,12 @@ export class CallerTasks {
     return this.#answer(taskId, { [key.join(' ')]: outcome })
   }
 
-  async #start(tool: MeshTool, params: Json, context: ServerContext): Promise<Json> {
+  async #start(tool: MeshTool, params: Json, context: ServerContext, session?: string): Promise<Json> {
     const { envelope, signal } = context.mcpReq
     const id = await this.#store.start(callOf(tool, params, context))
     let view = await this.#get(id)
     if (envelope === undefined) {
-      this.#report(view, context.http?.req?.headers.get('mcp-session-id') ?? undefined).catch(() => {})
+      this.#report(view, session).catch(() => {})
       // The SDK's server refuses a tool result without content.
       return { task: legacyTask(view), content: [] }
     }

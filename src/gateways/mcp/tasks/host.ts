@@ -2,8 +2,11 @@
 
 import type { Client, Tool } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
+import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { RequestHandler } from '../../../agent/types.ts'
+import type { HostedServer } from '../relay/hosted-server.ts'
+import type { HostedSession } from '../relay/hosted-session.ts'
 import { keepDigits, TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
 import { HostedTask } from './hosted-task.ts'
 
@@ -17,12 +20,8 @@ const taskMessage = v.pipe(
   ])
 )
 
-/** By connection, because a change of the server's tools replaces the handlers while tasks run. */
+/** By server, because a change of the server's tools replaces the handlers while tasks run. */
 const runningTasks = new WeakMap<object, Map<string, HostedTask>>()
-
-export interface TaskServer {
-  readonly client: Client
-}
 
 /** A 2026 server decides per call, so any of its tools may become a task. */
 export function advertisingTasks(tool: Tool, client: Client): Tool {
@@ -31,12 +30,18 @@ export function advertisingTasks(tool: Tool, client: Client): Tool {
 }
 
 /** Serves the messages of tasks, and leaves all others to `handler`. */
-export function withTasks(handler: RequestHandler, tool: Tool, server: TaskServer): RequestHandler {
+export function withTasks(
+  handler: RequestHandler,
+  tool: Tool,
+  server: HostedServer,
+  shared: HostedSession
+): RequestHandler {
   const tasks = runningTasks.get(server) ?? new Map<string, HostedTask>()
   runningTasks.set(server, tasks)
-  async function* run(start: TaskStart, signal: AbortSignal): AsyncGenerator<string> {
+  async function* run(message: Message, start: TaskStart, signal: AbortSignal): AsyncGenerator<string> {
+    using lease = await server.lease(message, signal, shared)
     const ended = new AbortController()
-    const task = new HostedTask(server.client, tool, AbortSignal.any([signal, ended.signal]))
+    const task = new HostedTask(lease.session.upstream.client, tool, AbortSignal.any([signal, ended.signal]))
     tasks.set(task.id, task)
     try {
       // The access rules have judged the message's type, so only that tool may run.
@@ -51,7 +56,7 @@ export function withTasks(handler: RequestHandler, tool: Tool, server: TaskServe
     const parsed = v.safeParse(taskMessage, message.data)
     if (!parsed.success) throw new MeshError('ERR_VALIDATION', `The data of "${message.type}" is not a task message.`)
     const { output } = parsed
-    if ('params' in output) return run(output, context.signal)
+    if ('params' in output) return run(message, output, context.signal)
     return tasks.get(output.run)?.answer(output.answers as TaskAnswers['answers'])
   }
 }

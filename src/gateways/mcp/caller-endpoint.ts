@@ -1,0 +1,169 @@
+/** MCP's Streamable HTTP transport for one authenticated caller. */
+
+import {
+  createMcpHandler,
+  type McpHttpHandler,
+  type Server,
+  WebStandardStreamableHTTPServerTransport
+} from '@modelcontextprotocol/server'
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { parsePlain } from '../../../protocols/envelope/json.ts'
+import { propertyOf } from '../../../protocols/errors.ts'
+import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
+import { problemOf } from '../../../protocols/http2/problem.ts'
+import type { CallerView } from './caller-view.ts'
+import { ClientSession } from './client-session.ts'
+import { HttpSessions, sessionIdFor } from './http-sessions.ts'
+import { withKeepAlive } from './keep-alive.ts'
+import { createMeshServer, createNotifyingServer, parseErrorOf } from './mesh-server.ts'
+import { refuseHeaderMismatch } from './param-headers.ts'
+
+const SESSION_HEADER = 'mcp-session-id'
+const NO_SESSION = { jsonrpc: '2.0', id: null, error: { code: -32_001, message: 'Session not found' } }
+
+/** What `#post` knows about a request, for the server that the SDK then asks for. */
+interface RequestFacts {
+  readonly session: ClientSession | undefined
+  readonly id: unknown
+  readonly instructions: string | undefined
+}
+
+/**
+ * The SDK's stateless handler, plus what it lacks for 2025 clients: cancellation, answers to questions, and a stream
+ * for notifications. A session id needs no stored state, so it stays valid after a restart and on other nodes.
+ */
+export class CallerEndpoint {
+  readonly #view: CallerView
+  readonly #handler: McpHttpHandler
+  readonly #sessions: HttpSessions
+  /** Holds the subscriptions of all 2026 clients. The SDK gives each update to the streams that asked for it. */
+  readonly #listening: ClientSession
+  readonly #facts = new WeakMap<Request, RequestFacts>()
+  /** The servers of 2025 requests in flight, by session and request id. Closing one cancels its request. */
+  readonly #inFlight = new Map<string, Server>()
+  readonly #notifiers = new Map<Server, ClientSession>()
+  #listens = 0
+  #wasUsed = true
+
+  constructor(view: CallerView) {
+    this.#view = view
+    this.#handler = createMcpHandler(({ requestInfo }) => this.#serverFor(requestInfo))
+    this.#sessions = new HttpSessions(view.hosted)
+    this.#listening = new ClientSession(view.hosted)
+    this.#listening.sink = ({ params }) => this.#handler.notify.resourceUpdated(String(params?.uri))
+    view.catalog.onChange((list) => this.#handler.notify[`${list}Changed`]())
+  }
+
+  get hasStreams(): boolean {
+    return this.#listens + this.#notifiers.size + this.#inFlight.size > 0
+  }
+
+  async handle(request: Request, limit: DecodeLimit): Promise<Response> {
+    const id = request.headers.get(SESSION_HEADER)
+    const session = id === null ? undefined : this.#sessions.get(id)
+    this.#wasUsed = true
+    if (id !== null && session === undefined) return Response.json(NO_SESSION, { status: 404 })
+    if (request.method === 'POST') return this.#post(request, limit, session)
+    if (request.method === 'GET' && session !== undefined) return this.#openNotifications(request, session)
+    if (request.method === 'DELETE' && session !== undefined) return this.#delete(session)
+    return this.#handler.fetch(request)
+  }
+
+  /** Forgets idle sessions. Returns whether the endpoint itself has been idle since the last sweep. */
+  sweep(): boolean {
+    const wasUsed = this.#wasUsed
+    this.#wasUsed = false
+    this.#sessions.sweep()
+    return !wasUsed && !this.hasStreams && this.#sessions.size === 0
+  }
+
+  /** Ends the subscriptions. Requests in flight continue. */
+  release(): void {
+    this.#view.catalog.close()
+    this.#sessions.close()
+    this.#listening.close()
+  }
+
+  async close(): Promise<void> {
+    this.release()
+    const open = [this.#handler, ...this.#notifiers.keys(), ...this.#inFlight.values()]
+    await Promise.all(open.map((each) => each.close()))
+  }
+
+  async #post(request: Request, limit: DecodeLimit, session: ClientSession | undefined): Promise<Response> {
+    let parsedBody: unknown
+    try {
+      // The SDK's own parser would round large integers and apply a different size limit.
+      const bytes = new Uint8Array(await request.arrayBuffer())
+      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes), limit)
+    } catch (error) {
+      return Response.json(parseErrorOf(error), { status: problemOf(error).status })
+    }
+    const answered = this.#view.takeAnswer(parsedBody)
+    if (answered !== undefined) return answered.then(() => new Response(null, { status: 202 }))
+    const method = propertyOf(parsedBody, 'method')
+    const params = propertyOf(parsedBody, 'params')
+    if (session !== undefined && method === 'notifications/cancelled') {
+      await this.#inFlight.get(keyOf(session, propertyOf(params, 'requestId')))?.close()
+    }
+    const refusal =
+      method === 'tools/call' && (await refuseHeaderMismatch(this.#view.catalog, parsedBody, request.headers))
+    if (refusal) return refusal
+    const isGreeting = method === 'initialize' || method === 'server/discover'
+    const instructions = isGreeting ? await this.#view.instructions() : undefined
+    this.#facts.set(request, { session, id: propertyOf(parsedBody, 'id'), instructions })
+    if (method === 'subscriptions/listen') return this.#listen(request, parsedBody)
+    const response = await withKeepAlive(this.#handler.fetch(request, { parsedBody }), this.#view.settings.clock)
+    if (method === 'initialize' && response.ok) {
+      response.headers.set(SESSION_HEADER, sessionIdFor(propertyOf(params, 'capabilities')))
+    }
+    return response
+  }
+
+  /** The acknowledgement is held back until the servers have accepted the subscriptions. */
+  async #listen(request: Request, parsedBody: unknown): Promise<Response> {
+    const response = await this.#handler.fetch(request, { parsedBody })
+    if (response.headers.get('content-type') !== 'text/event-stream' || request.signal.aborted) return response
+    this.#listens++
+    request.signal.addEventListener('abort', () => this.#listens--, { once: true })
+    await this.#view.listen(parsedBody, this.#listening, request.signal)
+    return response
+  }
+
+  #serverFor(request: Request | undefined): Server {
+    const { session, id, instructions } = (request && this.#facts.get(request)) ?? {}
+    const client = session ?? new ClientSession(this.#view.hosted)
+    const server = createMeshServer(this.#view, client, instructions)
+    if (session === undefined) server.onclose = () => client.close()
+    else {
+      const key = keyOf(session, id)
+      this.#inFlight.set(key, server)
+      server.onclose = () => void (this.#inFlight.get(key) === server && this.#inFlight.delete(key))
+    }
+    return server
+  }
+
+  async #openNotifications(request: Request, session: ClientSession): Promise<Response> {
+    const server = createNotifyingServer(this.#view, session)
+    const transport = new WebStandardStreamableHTTPServerTransport()
+    transport.onclose = () => void this.#notifiers.delete(server)
+    this.#notifiers.set(server, session)
+    await server.connect(transport)
+    const response = await transport.handleRequest(request)
+    if (!response.ok || request.signal.aborted) await server.close()
+    else request.signal.addEventListener('abort', () => void server.close(), { once: true })
+    return response
+  }
+
+  async #delete(session: ClientSession): Promise<Response> {
+    this.#sessions.delete(session)
+    const requests = [...this.#inFlight].filter(([key]) => key.startsWith(`${session.id} `)).map(([, server]) => server)
+    const streams = [...this.#notifiers].filter(([, owner]) => owner === session).map(([server]) => server)
+    await Promise.all([...requests, ...streams].map((server) => server.close()))
+    return new Response(null, { status: 200 })
+  }
+}
+
+function keyOf(session: ClientSession, id: unknown): string {
+  return `${session.id} ${typeof id} ${typeof id === 'object' ? '' : String(id)}`
+}

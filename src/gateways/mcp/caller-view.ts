@@ -1,0 +1,58 @@
+/** The mesh as one authenticated caller sees it, shared by all of that caller's clients on this gateway. */
+
+import { propertyOf } from '../../../protocols/errors.ts'
+import type { Agent } from '../../agent/agent.ts'
+import { Catalog } from './catalog.ts'
+import type { ClientChannel } from './client-channel.ts'
+import type { ClientSession } from './client-session.ts'
+import { HostedCalls } from './hosted-calls.ts'
+import { HostedContent } from './hosted-content.ts'
+import { HostedLists } from './hosted-lists.ts'
+import type { ToolCallSettings } from './tool-call.ts'
+
+const LISTENER = { modern: true, capabilities: {} }
+
+export class CallerView {
+  readonly catalog: Catalog
+  readonly hosted: HostedCalls
+  readonly settings: ToolCallSettings
+
+  constructor(agent: () => Agent, expose: readonly string[], settings: ToolCallSettings) {
+    this.catalog = new Catalog(agent, expose)
+    this.hosted = new HostedCalls(this.catalog, settings.clock, settings.limit)
+    this.settings = settings
+  }
+
+  content(request: Pick<ClientChannel, 'signal' | 'trace'>): HostedContent {
+    return new HostedContent(this.catalog, this.hosted, new HostedLists(this.catalog, this.hosted, request))
+  }
+
+  /** A single server's instructions are passed on unchanged. Several get a heading each. */
+  async instructions(): Promise<string | undefined> {
+    const agents = await this.catalog.agents()
+    const given = agents.filter(({ instructions }) => instructions !== undefined)
+    if (given.length === 0 || agents.length === 1) return given[0]?.instructions
+    const sections = given.map(
+      ({ name, instructions }) => `# Tools whose names start with "${name}_"\n\n${instructions}`
+    )
+    return sections.join('\n\n')
+  }
+
+  /** Passes on a 2025 client's response to a question. Returns undefined for any other message. */
+  takeAnswer(message: unknown): Promise<void> | undefined {
+    return this.settings.tasks?.takeAnswer(message) ?? this.hosted.answer(message)
+  }
+
+  /** Subscribes to the resources that a `subscriptions/listen` request names, until `signal` aborts. */
+  async listen(request: unknown, session: ClientSession, signal: AbortSignal): Promise<void> {
+    const uris = propertyOf(propertyOf(propertyOf(request, 'params'), 'notifications'), 'resourceSubscriptions')
+    const content = this.content({ signal, trace: undefined })
+    const subscribe = async (uri: string): Promise<void> => {
+      if ('error' in (await content.subscribe({ uri }, session, LISTENER))) return
+      if (signal.aborted) session.unsubscribe(uri)
+      else signal.addEventListener('abort', () => session.unsubscribe(uri))
+    }
+    // The request has no way to refuse a single resource.
+    await Promise.allSettled(Array.from(new Set(Array.isArray(uris) ? uris : []), subscribe))
+  }
+}

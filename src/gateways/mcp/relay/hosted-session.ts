@@ -1,0 +1,159 @@
+/** One session of a hosted server, with the calls that use it. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { RequestId } from '@modelcontextprotocol/client'
+import type { Clock } from '../../../base/ports.ts'
+import { isJsonObject } from '../../json-values.ts'
+import { withDigits } from '../large-integers.ts'
+import { Upstream, type UpstreamOptions } from '../upstream.ts'
+import { LOG_LEVELS } from './client-profile.ts'
+import type { JsonObject, Outcome, RpcMessage } from './frames.ts'
+import { Questions } from './questions.ts'
+import type { RelayedCall } from './relayed-call.ts'
+import { envelopeOf, invalidState, runRounds, withMissingCapability } from './revisions.ts'
+import { Subscribers } from './subscribers.ts'
+
+const CONTROL_TIMEOUT_MS = 10_000
+/** Nothing tells a client when a server has applied its roots. */
+const ROOTS_PAUSE_MS = 100
+const MAX_LOG_LINE = 1_000
+const FOR_THE_SDK = /^notifications\/(\w+\/list_changed|subscriptions\/acknowledged|tasks\/status)$/
+
+export interface HostedSessionOptions extends Omit<UpstreamOptions, 'listener' | 'onSessionRenewed'> {
+  readonly clock: Clock
+  /** A second caller has used the session. */
+  onShared(first: string, second: string): void
+  onAmbiguous(method: string): void
+}
+
+/** Relays calls to one connection, and gives what the server sends only to the client that caused it. */
+export class HostedSession {
+  readonly upstream: Upstream
+  readonly subscribers: Subscribers
+  readonly #options: HostedSessionOptions
+  readonly #questions: Questions
+  /** By the progress token that the server sees. */
+  readonly #progress = new Map<unknown, { readonly call: RelayedCall; readonly token: unknown }>()
+  #firstCaller: string | undefined
+  #isShared = false
+  #logLevel: string | undefined
+
+  constructor(options: HostedSessionOptions) {
+    this.#options = options
+    const respond = (id: RequestId, outcome: Outcome): void => this.upstream.send({ id, ...outcome })
+    this.#questions = new Questions({ clock: options.clock, respond, onAmbiguous: options.onAmbiguous })
+    this.upstream = new Upstream({
+      ...options,
+      listener: {
+        onRequest: (id, request, origin) => this.#questions.receive(id, request, origin as RelayedCall | undefined),
+        onNotification: (notification, origin) => this.#route(notification, origin as RelayedCall | undefined)
+      },
+      onSessionRenewed: () => {
+        this.#logLevel = undefined
+        this.subscribers.end()
+      }
+    })
+    this.subscribers = new Subscribers(this.upstream)
+    this.upstream.lost.catch(() => this.subscribers.end())
+  }
+
+  /**
+   * Many servers ask for roots as soon as they start, and then allow access to them in place of their configured
+   * folders. That request goes to `trusted` or is refused, so this waits until it would have arrived.
+   */
+  async connect(trusted?: RelayedCall): Promise<void> {
+    if (trusted !== undefined) await this.#questions.enter(trusted)
+    try {
+      await this.upstream.connect()
+      if (this.upstream.isModern) return
+      // The second ping is read after the server has finished with the messages that came with the first.
+      await this.#control('ping', {})
+      await this.#control('ping', {})
+      if (trusted !== undefined && (await this.#questions.settled(trusted.signal))) await sleep(ROOTS_PAUSE_MS)
+    } finally {
+      if (trusted !== undefined) this.#questions.leave(trusted, false)
+    }
+  }
+
+  /** Counts the call as a possible cause of questions and logs, until the result is disposed. */
+  async enter(call: RelayedCall): Promise<Disposable> {
+    this.noteCaller(call.caller)
+    await this.#questions.enter(call)
+    return { [Symbol.dispose]: () => this.#questions.leave(call) }
+  }
+
+  noteCaller(caller: string): void {
+    this.#firstCaller ??= caller
+    if (this.#isShared || caller === this.#firstCaller) return
+    this.#isShared = true
+    this.#options.onShared(this.#firstCaller, caller)
+  }
+
+  async run(call: RelayedCall, request: RpcMessage, headers?: Record<string, string>): Promise<Outcome> {
+    await this.lowerLogLevel(call)
+    using _entered = await this.enter(call)
+    return await this.#send(call, request, headers)
+  }
+
+  async #send(call: RelayedCall, request: RpcMessage, headers?: Record<string, string>): Promise<Outcome> {
+    const { upstream } = this
+    const { method, params = {} } = request
+    if (!upstream.isModern && params.requestState !== undefined) return invalidState()
+    const _meta = {
+      ...(isJsonObject(params._meta) && params._meta),
+      ...(upstream.isModern && envelopeOf(call.profile, upstream.client.getNegotiatedProtocolVersion()!))
+    }
+    // Different clients may choose the same token.
+    if (_meta.progressToken !== undefined) {
+      this.#progress.set(call.id, { call, token: _meta.progressToken })
+      _meta.progressToken = call.id
+    }
+    const send = (given: JsonObject): Promise<Outcome> =>
+      upstream.request({ method, params: { ...given, _meta } }, { signal: call.signal, headers, origin: call })
+    try {
+      if (upstream.isModern) return await runRounds(call, params, send, this.#options.clock)
+      return withMissingCapability(call, await send(params))
+    } finally {
+      this.#progress.delete(call.id)
+    }
+  }
+
+  /** The session has one level, so it only ever gets more verbose. Each client's messages are filtered here. */
+  async lowerLogLevel({ profile }: RelayedCall): Promise<void> {
+    if (!profile.hasSetLogLevel || this.upstream.isModern) return
+    const level = profile.logLevel === 'debug' ? 'debug' : 'info'
+    if (this.#logLevel !== undefined && LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(this.#logLevel)) return
+    if (this.upstream.client.getServerCapabilities()?.logging === undefined) return
+    this.#logLevel = level
+    await this.#control('logging/setLevel', { level })
+  }
+
+  /** The answer does not matter, and a lost connection is reported elsewhere. */
+  async #control(method: string, params: JsonObject): Promise<void> {
+    const signal = AbortSignal.timeout(CONTROL_TIMEOUT_MS)
+    await this.upstream.request({ method, params }, { signal }).catch(() => {})
+  }
+
+  #route(notification: RpcMessage, origin: RelayedCall | undefined): boolean {
+    const { method, params } = notification
+    if (FOR_THE_SDK.test(method) || method.startsWith('notifications/phoenix-mesh/')) return false
+    if (method === 'notifications/progress') {
+      const target = this.#progress.get(params?.progressToken)
+      target?.call.notify({ method, params: { ...params, progressToken: target.token } })
+      return target !== undefined
+    }
+    if (method === 'notifications/cancelled') this.#questions.withdraw(params?.requestId)
+    else if (method === 'notifications/resources/updated') this.subscribers.updated(notification)
+    else this.#deliver(notification, origin ?? this.#questions.soleClientCall)
+    return method !== 'notifications/cancelled'
+  }
+
+  /** A message that could belong to any of several callers goes to the node's log. */
+  #deliver(notification: RpcMessage, call: RelayedCall | undefined): void {
+    if (call !== undefined) call.notify(notification)
+    else if (this.#isShared || !this.subscribers.tell(this.#firstCaller ?? '', notification)) {
+      const text = `${notification.method} ${JSON.stringify(withDigits(notification.params ?? {}))}`
+      this.#options.onOutput(text.slice(0, MAX_LOG_LINE).toWellFormed())
+    }
+  }
+}
