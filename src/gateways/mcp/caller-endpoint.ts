@@ -15,7 +15,7 @@ import type { CallerView } from './caller-view.ts'
 import { ClientSession } from './client-session.ts'
 import { HttpSessions, sessionIdFor } from './http-sessions.ts'
 import { withKeepAlive } from './keep-alive.ts'
-import { createMeshServer, createNotifyingServer, parseErrorOf } from './mesh-server.ts'
+import { createMeshServer, createNotifyingServer, parseErrorOf, RELAYED_METHODS } from './mesh-server.ts'
 import { refuseHeaderMismatch } from './param-headers.ts'
 
 const SESSION_HEADER = 'mcp-session-id'
@@ -24,7 +24,7 @@ const NO_SESSION = { jsonrpc: '2.0', id: null, error: { code: -32_001, message: 
 /** What `#post` knows about a request, for the server that the SDK then asks for. */
 interface RequestFacts {
   readonly session: ClientSession | undefined
-  readonly id: unknown
+  readonly body: unknown
   readonly instructions: string | undefined
 }
 
@@ -111,7 +111,7 @@ export class CallerEndpoint {
     if (refusal) return refusal
     const isGreeting = method === 'initialize' || method === 'server/discover'
     const instructions = isGreeting ? await this.#view.instructions() : undefined
-    this.#facts.set(request, { session, id: propertyOf(parsedBody, 'id'), instructions })
+    this.#facts.set(request, { session, body: parsedBody, instructions })
     if (method === 'subscriptions/listen') return this.#listen(request, parsedBody)
     const response = await withKeepAlive(this.#handler.fetch(request, { parsedBody }), this.#view.settings.clock)
     if (method === 'initialize' && response.ok) {
@@ -131,12 +131,15 @@ export class CallerEndpoint {
   }
 
   #serverFor(request: Request | undefined): Server {
-    const { session, id, instructions } = (request && this.#facts.get(request)) ?? {}
+    const { session, body, instructions } = (request && this.#facts.get(request)) ?? {}
     const client = session ?? new ClientSession(this.#view.hosted)
     const server = createMeshServer(this.#view, client, instructions)
+    const method = propertyOf(body, 'method')
+    if (typeof method === 'string' && !RELAYED_METHODS.has(method)) server.stopRelaying()
+    else if (session !== undefined) server.restoreParams(propertyOf(body, 'params'))
     if (session === undefined) server.onclose = () => client.close()
     else {
-      const key = keyOf(session, id)
+      const key = keyOf(session, propertyOf(body, 'id'))
       this.#inFlight.set(key, server)
       server.onclose = () => void (this.#inFlight.get(key) === server && this.#inFlight.delete(key))
     }

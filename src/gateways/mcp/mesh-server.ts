@@ -30,6 +30,16 @@ const capabilities = {
   ...TASK_CAPABILITIES
 }
 
+/** The methods that `RelayedRequest` serves. */
+export const RELAYED_METHODS: ReadonlySet<string> = new Set([
+  'tools/call',
+  'resources/read',
+  'resources/subscribe',
+  'resources/unsubscribe',
+  'prompts/get',
+  'completion/complete'
+])
+
 export function createMeshServer(view: CallerView, session: ClientSession, instructions?: string): RelayServer {
   const { catalog, hosted, settings } = view
   const server = new RelayServer(IMPLEMENTATION, { capabilities, ...(instructions !== undefined && { instructions }) })

@@ -5,6 +5,7 @@ import {
   type ServerContext,
   type Transport
 } from '@modelcontextprotocol/server'
+import { isJsonObject } from '../json-values.ts'
 import { withDigits } from './large-integers.ts'
 import type { Outcome, RpcError, RpcMessage } from './relay/frames.ts'
 
@@ -28,6 +29,18 @@ export class RelayServer extends Server {
       const { code, message } = outcome.error
       throw Object.assign(new Error(message), { code, data: new RelayedError(outcome.error) })
     }
+  }
+
+  /** For a server of one request. The SDK answers an unknown method with HTTP 404 only if it finds no handler. */
+  stopRelaying(): void {
+    delete this.fallbackRequestHandler
+  }
+
+  /** For a server of one request. The SDK's 2025 HTTP transport passes on a copy that lacks keys named `__proto__`. */
+  restoreParams(params: unknown): void {
+    const relay = this.fallbackRequestHandler
+    if (relay === undefined || !isJsonObject(params)) return
+    this.fallbackRequestHandler = (request, context) => relay({ ...request, params }, context)
   }
 
   /** A client that has gone needs no notification. */

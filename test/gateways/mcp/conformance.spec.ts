@@ -18,8 +18,8 @@ describe('the official MCP conformance suite', function () {
   this.timeout(300_000)
 
   for (const [revision, upstream, minimum] of [
-    ['2025-11-25', 'stdio', 79],
-    ['2026-07-28', 'http', 164]
+    ['2025-11-25', 'stdio', 81],
+    ['2026-07-28', 'http', 167]
   ] as const) {
     it(`passes every check of ${revision} through the mesh, except those that the docs list`, async () => {
       await using scope = new Scope()
