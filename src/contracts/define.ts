@@ -1,11 +1,12 @@
 /** Checks contracts and derives their descriptions and validators. */
 
-import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec'
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import * as v from 'valibot'
 import { decodeAnswer, encodeDescription } from '../../protocols/discovery/codec.ts'
 import { MAX_CONTRACT_BYTES } from '../../protocols/discovery/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { covers } from '../base/core/topic-pattern.ts'
+import { inputSchemaOf, replySchemaOf } from './json-schema/export.ts'
 import type { AgentContract, AgentDescription, OperationContract, TopicContract } from './types.ts'
 
 export interface CompiledContract {
@@ -126,8 +127,8 @@ export function compile(contract: AgentContract): CompiledContract {
         type,
         kind,
         ...operation,
-        input: exported(input, 'input'),
-        output: exported(output, 'output')
+        input: isValidator(input) ? inputSchemaOf(input) : input,
+        output: isValidator(output) ? replySchemaOf(output) : output
       })
     }
   }
@@ -145,20 +146,6 @@ function describe({ name, description, tags = [] }: AgentContract, operations: o
     throw invalidContract('contract', `"${name}" cannot be described in JSON: ${(error as Error).message}`)
   }
   throw invalidContract('contract', `"${name}" exceeds ${MAX_CONTRACT_BYTES} bytes as JSON. Split the agent`)
-}
-
-/** Returns undefined if the validator cannot export a JSON Schema. It still validates. */
-function exported(schema: OperationContract['input'], side: 'input' | 'output'): object | undefined {
-  if (!isValidator(schema)) return schema
-  const { jsonSchema, vendor } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>
-  // Without these options, one Date or bigint field would cost the whole schema.
-  const libraryOptions =
-    vendor === 'zod' ? { unrepresentable: 'any' } : vendor === 'valibot' ? { errorMode: 'ignore' } : {}
-  try {
-    return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions })
-  } catch {
-    return undefined
-  }
 }
 
 function isValidator(value: unknown): value is StandardSchemaV1 {

@@ -3,7 +3,9 @@
 import { Media } from '../../../protocols/http2/constants.ts'
 import { FAILURE_MEMBERS } from '../../../protocols/http2/jobs.ts'
 import { PARAMETERS } from '../../../protocols/http2/query.ts'
-import type { AgentDescription } from '../../contracts/types.ts'
+import { OPTIONAL, tagOf, toPlainForm } from '../../contracts/json-schema/tagged-forms.ts'
+import { allSchemas, mapSchemas } from '../../contracts/json-schema/traverse.ts'
+import type { AgentDescription, JsonSchema } from '../../contracts/types.ts'
 import {
   BOOLEAN,
   DATA,
@@ -22,6 +24,7 @@ import {
   ref,
   STRING
 } from './openapi-parts.ts'
+import { SchemaComponents } from './openapi-schemas.ts'
 import { REPLICATED_SCHEMAS, replicatedPaths } from './replicated/openapi.ts'
 
 type CallRoute = 'messages' | 'requests' | 'streams'
@@ -54,11 +57,19 @@ const SCHEMAS = {
 }
 
 const PREFER = header('prefer', 'wait=<seconds> bounds the wait. respond-async answers once a message is stored')
+const TAGGED = {
+  ...header(
+    'ce-phoenixdata',
+    'Required if the body has tagged values, such as { "$date": "2030-01-01T00:00:00.000Z" }'
+  ),
+  schema: { type: 'string', enum: ['tagged'], default: 'tagged' }
+}
+const BYTES_REPLY = { 200: { description: 'The reply', content: { [Media.bytes]: {} } } }
 
 /** Each operation of `agents` gets the path `/agents/{agent}/{route}/{type}`. */
 export function openApiDocument(authenticated: boolean, agents: readonly AgentDescription[], baseUrl = '/'): object {
   const paths: Record<string, object> = { ...callerPaths(), ...workerPaths(), ...replicatedPaths() }
-  const schemas: Record<string, object> = { ...SCHEMAS, ...REPLICATED_SCHEMAS }
+  const components = new SchemaComponents({ ...SCHEMAS, ...REPLICATED_SCHEMAS })
   const operations = agents.flatMap(({ name, operations }) => operations.map((each) => ({ ...each, agent: name })))
   for (const { agent, kind, type, description, input = {}, output = {} } of operations) {
     if (type === '*' || !type.isWellFormed()) continue
@@ -66,15 +77,18 @@ export function openApiDocument(authenticated: boolean, agents: readonly AgentDe
     const path = `/agents/${encodeURIComponent(agent)}/${route}/${encodeURIComponent(type)}`
     const { type: _, ...parameters } = PARAMETERS[route]
     const summary = description ?? `Call ${type} of ${agent}`
-    paths[path] = {
-      post: operation(
-        `${agent}.${route}.${type}`,
-        summary,
-        inQuery(parameters),
-        responsesOf(route, embed(output, schemas)),
-        json(embed(input, schemas))
-      )
-    }
+    const isTagged = allSchemas(input).some((each) => tagOf(each) !== undefined)
+    const content = contentOf(input, components.add(input, `${agent}.${type}.input`))
+    const reply = components.add(mapSchemas(output, toPlainForm), `${agent}.${type}.output`)
+    const responses = route === 'requests' && tagOf(output) === '$bytes' ? BYTES_REPLY : responsesOf(route, reply)
+    const post = operation(
+      `${agent}.${route}.${type}`,
+      summary,
+      [...inQuery(parameters), ...(isTagged ? [TAGGED] : [])],
+      responses
+    )
+    const required = Object.keys(input).length > 0 && input[OPTIONAL] !== true
+    paths[path] = { post: { ...post, requestBody: { content, required } } }
   }
   return {
     openapi: '3.1.0',
@@ -83,19 +97,14 @@ export function openApiDocument(authenticated: boolean, agents: readonly AgentDe
     security: authenticated ? [{ token: [] }, { certificate: [] }] : [],
     paths,
     components: {
-      schemas,
+      schemas: Object.fromEntries(components.schemas),
       securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } }
     }
   }
 }
 
-/** Moves a schema with local references into `schemas`. Inline, they would resolve against the whole document. */
-function embed(schema: object, schemas: Record<string, object>): object {
-  const text = JSON.stringify(schema)
-  if ('$id' in schema || !text.includes('"$ref":"#')) return schema
-  const name = `Data${Object.keys(schemas).length}`
-  schemas[name] = JSON.parse(text.replace(/"\$ref":"#(?=["/])/g, `$&/components/schemas/${name}`))
-  return ref(name)
+function contentOf(input: JsonSchema, schema: object): object {
+  return tagOf(input) === '$bytes' ? { [Media.bytes]: {} } : json(schema)
 }
 
 function callerPaths(): Record<string, object> {

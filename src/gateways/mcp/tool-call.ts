@@ -7,9 +7,11 @@ import type { Agent } from '../../agent/agent.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 import { fromJsonValue, toJsonValue } from '../json-values.ts'
+import { agentResultOf, summaryOf } from './agent-result.ts'
 import { requestOptionsOf } from './mesh-requests.ts'
 import type { CallerTasks } from './tasks/caller-tasks.ts'
 import type { MeshTool } from './tool-definitions.ts'
+import { dataOf } from './tool-schemas.ts'
 
 /** A quarter of the official clients' timeout, which they can restart on progress. */
 const HEARTBEAT_MS = 15_000
@@ -49,11 +51,10 @@ export class ToolCall {
 
   /** A failure becomes an error result, which the model can read. */
   async run(args: Record<string, unknown>): Promise<CallToolResult> {
-    const { wrapsInput } = this.#tool
     try {
       if (this.#progressToken !== undefined) this.#scheduleHeartbeat()
-      const json = await this.#callAgent(fromJsonValue(wrapsInput ? args.input : args))
-      return { content: [{ type: 'text', text: textOf(json) }], structuredContent: json }
+      const json = await this.#callAgent(fromJsonValue(dataOf(this.#tool, args)))
+      return agentResultOf(json, this.#tool.definition)
     } catch (error) {
       return errorResultOf(error)
     } finally {
@@ -86,7 +87,7 @@ export class ToolCall {
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', message)
       }
       parts.push(json)
-      await this.#report({ progress: (this.#progress ?? 0) + 1, message: text })
+      await this.#report({ progress: (this.#progress ?? 0) + 1, message: summaryOf(json) })
     }
     return parts
   }

@@ -8,20 +8,17 @@ import { isJsonObject } from '../json-values.ts'
 import { REVISION_METADATA, TOOL_METADATA } from './conventions.ts'
 import { compileProblemOf, withObjectProperties } from './output-schemas.ts'
 import { withValidHeaderParams } from './param-headers.ts'
+import { type ArgumentForm, inputOf, outputOf } from './tool-schemas.ts'
 
 /** MCP allows dots and 128 characters, but the common model APIs reject both. */
 const MAX_NAME_LENGTH = 64
 const UNSAFE_CHARACTERS = /[^\w-]/g
 
-type Schema = Readonly<Record<string, unknown>>
-
-export interface MeshTool {
+export interface MeshTool extends ArgumentForm {
   readonly definition: Tool
   readonly agent: string
   readonly type: string
   readonly kind: OperationDescription['kind'] | 'hosted'
-  /** MCP arguments are always an object, so other input is passed in the argument `input`. */
-  readonly wrapsInput: boolean
   /** Present if the definition is only a summary. See `withDetails`. */
   readonly digest?: string | undefined
 }
@@ -74,27 +71,28 @@ function validToolOf(agent: AgentDescription, operation: OperationDescription): 
 }
 
 function toolOf(agent: AgentDescription, operation: OperationDescription): MeshTool {
-  const { kind, input = { type: 'object' }, output, metadata } = operation
+  const { kind, metadata } = operation
   const type = operation.type === '*' ? DEFAULT_TYPE : operation.type
   const hosted = metadata?.[TOOL_METADATA]
   const ownName = isJsonObject(hosted) && typeof hosted.name === 'string' ? hosted.name : type
   const description = isJsonObject(hosted)
     ? operation.description
     : (operation.description ?? agent.description ?? `Calls "${type}" on the agent "${agent.name}".`)
-  const wrapsInput = input.type !== 'object'
+  const { schema, ...form } = inputOf(operation)
+  const outputSchema = outputOf(operation)
   const definition = {
-    ...(output !== undefined && { outputSchema: kind === 'stream' ? listOf(output) : output }),
+    ...(outputSchema !== undefined && { outputSchema }),
     ...(isJsonObject(hosted) ? hosted : kind !== 'message' && { execution: { taskSupport: 'optional' } }),
     name: `${agent.name}_${type === DEFAULT_TYPE ? kind : ownName}`.replace(UNSAFE_CHARACTERS, '_'),
     ...(description !== undefined && { description }),
-    inputSchema: withValidHeaderParams(wrapsInput ? argumentsOf(input) : input)
+    inputSchema: withValidHeaderParams(schema)
   } as Tool
   return {
     definition,
     agent: agent.name,
     type,
     kind: isJsonObject(hosted) ? 'hosted' : kind,
-    wrapsInput,
+    ...form,
     digest: operation.digest
   }
 }
@@ -102,19 +100,4 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
 function uniqueName({ definition, agent, type, kind }: MeshTool): string {
   const hash = createHash('sha256').update(`${agent}\n${type}\n${kind}`).digest('hex').slice(0, 8)
   return `${definition.name.slice(0, MAX_NAME_LENGTH - hash.length - 1)}_${hash}`
-}
-
-function argumentsOf(input: Schema): Schema {
-  return { type: 'object', properties: { input: movedTo('#/properties/input', input) }, required: ['input'] }
-}
-
-function listOf(item: Schema): Schema {
-  return { type: 'array', items: movedTo('#/items', item) }
-}
-
-/** Adjusts a schema's local references for its position inside another schema. */
-function movedTo(pointer: string, { $schema: _dialect, $id: _id, ...schema }: Schema): Schema {
-  return JSON.parse(JSON.stringify(schema), (key, value: unknown) =>
-    key === '$ref' && typeof value === 'string' ? value.replace(/^#(?=\/|$)/, pointer) : value
-  )
 }

@@ -1,0 +1,99 @@
+/** Exports the JSON Schemas that describe a contract's validators to other programs. */
+
+import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec'
+import type { JsonSchema } from '../types.ts'
+import { type ExportSettings, libraryOptionsOf } from './library-options.ts'
+import { admitsAll, merge } from './merge.ts'
+import { OPTIONAL, taggedForm } from './tagged-forms.ts'
+import { isSchema, mapChildren, mapSchemas, schemasIn } from './traverse.ts'
+
+/** MCP clients enforce formats. Their rules for others, such as `uri` and `email`, are stricter than a validator's. */
+const REPLY_FORMATS = new Set<unknown>(['date', 'date-time', 'uuid'])
+
+/** The data that a validator accepts. Undefined if it cannot export a schema. */
+export function inputSchemaOf(validator: StandardSchemaV1): JsonSchema | undefined {
+  const schema = exported(validator, { side: 'input', isReply: false })
+  if (schema === undefined) return undefined
+  return { ...spellOutUndefined(schema, false), ...(isOptional(schema) && { [OPTIONAL]: true }) }
+}
+
+/**
+ * The replies that a validator allows. It never runs on them, so a handler may return either a value that it accepts,
+ * such as an object with extra fields, or a value of its result type. Undefined if it cannot export a schema.
+ */
+export function replySchemaOf(validator: StandardSchemaV1): JsonSchema | undefined {
+  const exports = (['input', 'output'] as const).map((side) => exported(validator, { side, isReply: true }))
+  const sides: JsonSchema[] = exports.filter((schema) => schema !== undefined)
+  if (sides.length === 0) return undefined
+  const [first, second = first] = sides.map((side) => mapSchemas(side, withoutStricterRules))
+  const merged = merge(first!, second!)
+  const { $schema, $defs, ...schema } = spellOutUndefined(merged, true)
+  // An undefined reply becomes null.
+  return { $schema, ...(isOptional(merged) ? orElse(schema, { type: 'null' }) : schema), $defs }
+}
+
+function exported(validator: StandardSchemaV1, settings: ExportSettings): JsonSchema | undefined {
+  const { jsonSchema, vendor } = validator['~standard'] as StandardSchemaV1.Props & Partial<StandardJSONSchemaV1.Props>
+  try {
+    const libraryOptions = libraryOptionsOf(vendor, settings)
+    const schema = jsonSchema?.[settings.side]({ target: 'draft-2020-12', libraryOptions })
+    if (schema === undefined) return undefined
+    // Arktype leaves `undefined` out of a union.
+    const optional = vendor === 'arktype' && (validator as unknown as ArktypeSchema).overlaps('undefined')
+    return mapSchemas(optional ? { ...schema, [OPTIONAL]: true } : schema, compilable)
+  } catch {
+    return undefined
+  }
+}
+
+interface ArktypeSchema {
+  overlaps(definition: string): boolean
+}
+
+/** Removes what a client's validator would fail to compile. It reads patterns in Unicode mode. */
+function compilable({ id: _, ...schema }: JsonSchema): JsonSchema {
+  try {
+    new RegExp(String(schema.pattern ?? ''), 'u')
+    return schema
+  } catch {
+    const { pattern: _, ...rest } = schema
+    return rest
+  }
+}
+
+/** Removes or widens the rules by which a client would reject a reply that the validator accepts. */
+function withoutStricterRules({ format, multipleOf, oneOf, ...schema }: JsonSchema): JsonSchema {
+  return {
+    ...schema,
+    ...(REPLY_FORMATS.has(format) && { format }),
+    // In floating-point arithmetic, 0.07 is not a multiple of 0.01.
+    ...(Number.isInteger(multipleOf) && { multipleOf }),
+    // A validator takes the first branch that fits, although several may.
+    ...(oneOf !== undefined && { anyOf: oneOf })
+  }
+}
+
+/**
+ * Replaces the `OPTIONAL` annotations with what JSON has in place of `undefined`: nothing for a property, and a tagged
+ * form in a list. The caller deals with the root.
+ */
+function spellOutUndefined({ [OPTIONAL]: _, ...schema }: JsonSchema, isReply: boolean): JsonSchema {
+  const result = mapChildren(schema, (child, keyword) => {
+    const spelled = spellOutUndefined(child, isReply)
+    const isItem = keyword === 'items' || keyword === 'prefixItems'
+    return isItem && isOptional(child) ? orElse(spelled, taggedForm('$undefined')) : spelled
+  })
+  const { required, properties } = schema
+  if (!isReply || !Array.isArray(required) || !isSchema(properties)) return result
+  const isAlwaysSent = (property: unknown): boolean =>
+    !isSchema(property) || !(isOptional(property) || admitsAll(property))
+  return { ...result, required: required.filter((key) => isAlwaysSent(properties[key])) }
+}
+
+function isOptional(schema: JsonSchema): boolean {
+  return schema[OPTIONAL] === true || schemasIn(schema.anyOf).some(isOptional)
+}
+
+function orElse(schema: JsonSchema, alternative: JsonSchema): JsonSchema {
+  return admitsAll(schema) ? schema : { anyOf: [schema, alternative] }
+}
