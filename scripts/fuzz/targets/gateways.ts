@@ -26,10 +26,21 @@ import { routeOf } from '../../../protocols/http2/resources.ts'
 import { restoreRequest } from '../../../src/gateways/a2a/conventions.ts'
 import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
 import { messageIn } from '../../../src/gateways/mcp/exact-messages.ts'
+import { capabilitiesIn } from '../../../src/gateways/mcp/http-sessions.ts'
 import { repairTool } from '../../../src/gateways/mcp/list-repair.ts'
+import {
+  decodePart,
+  decodeRequest as decodeRelayRequest,
+  encodeFrame as encodeRelayFrame,
+  formatHandle,
+  parseHandle
+} from '../../../src/gateways/mcp/relay/frames.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
+
+const RELAY_LIMIT = { decodedBytes: 2 ** 20 }
+const HANDLE = formatHandle({ agent: 'a', type: 't', peer: 'p', id: 'i' })
 
 const refuseAll = responseGuard({ decodedBytes: 0 }, () => {})
 
@@ -127,6 +138,28 @@ export const gateways: readonly Target[] = [
     inputs: ['{"name":"a","title":null,"icons":[{}],"inputSchema":{"properties":{"b":true}}}', 'null'].map((result) =>
       Buffer.from(`{"jsonrpc":"2.0","id":1,"result":${result}}`)
     )
+  }),
+  target({
+    name: 'MCP relay request',
+    read: (input) => decodeRelayRequest(input, RELAY_LIMIT),
+    inputs: [
+      encodeRelayFrame({
+        op: 'call',
+        params: { arguments: { n: 2n ** 60n } },
+        client: { modern: true, capabilities: {} }
+      }),
+      encodeRelayFrame({ op: 'answer', handle: HANDLE, outcome: { error: { code: -1, message: '\ud83d' } } })
+    ]
+  }),
+  target({
+    name: 'MCP relay part',
+    read: (input) => decodePart(input, RELAY_LIMIT),
+    inputs: [{ result: { content: [] } }, { question: { id: HANDLE, method: 'roots/list' } }].map(encodeRelayFrame)
+  }),
+  target({
+    name: 'MCP handle and session id',
+    read: (input) => [parseHandle(text(input)), capabilitiesIn(text(input))],
+    inputs: [HANDLE, `id.${Buffer.from('{"roots":{}}').toString('base64url')}`].map((each) => Buffer.from(each))
   }),
   target({
     name: 'HTTP events',

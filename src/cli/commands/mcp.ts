@@ -2,7 +2,7 @@
 
 import { addAbortSignal, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { InvalidArgumentError } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import * as v from 'valibot'
 import { MeshError } from '../../../protocols/errors.ts'
 import { exposeSchema } from '../../gateways/expose.ts'
@@ -14,6 +14,12 @@ import { type StartFlags, startNode, withStartFlags } from './start.ts'
 
 /** Leaves room for escaping the line within a control message. */
 const MAX_INPUT_LENGTH = MAX_LINE / 4
+const SESSIONS = ['shared', 'per-caller']
+
+interface HostFlags {
+  env?: string[]
+  sessions?: string
+}
 
 export const mcp: Register = (program, cli) => {
   const group = program.command('mcp').description('Connect Model Context Protocol clients and servers')
@@ -27,11 +33,13 @@ export const mcp: Register = (program, cli) => {
     .argument('<name>', 'the agent name; hosts with the same name form a pool')
     .argument('<command...>', 'the server program and its arguments, after --')
     .option('--env <name[=value]>', 'pass a variable to the server; repeatable', collect)
+    .addOption(new Option('--sessions <mode>', 'one process for all callers, or one for each').choices(SESSIONS))
     .addHelpText('after', '\nExamples:\n  $ phoenix mcp host files -- npx -y @modelcontextprotocol/server-filesystem .')
-    .action(async (name: string, [command, ...args]: string[], flags: StartFlags & { env?: string[] }) => {
+    .action(async (name: string, [command, ...args]: string[], flags: StartFlags & HostFlags) => {
       const env = Object.fromEntries((flags.env ?? []).map((text) => variableOf(cli, text)))
+      const server = { command, args, env, ...(flags.sessions && { sessions: flags.sessions }) }
       // The default folder would clash with the other hosts, and with `phoenix start`, in the same directory.
-      await startNode(cli, flags, { given: { mcp: { servers: { [name]: { command, args, env } } } }, ephemeral: true })
+      await startNode(cli, flags, { given: { mcp: { servers: { [name]: server } } }, ephemeral: true })
     })
   host.options.find(({ long }) => long === '--data')!.description =
     'the folder for the identity and control socket (none by default)'
