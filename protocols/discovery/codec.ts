@@ -19,7 +19,8 @@ const QUERY = v.object({
   names: v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(MAX_PATTERNS))),
   tag: text,
   type: text,
-  digests: v.exactOptional(v.array(v.string()))
+  digests: v.exactOptional(v.array(v.string())),
+  hosting: v.exactOptional(v.boolean())
 })
 
 const DESCRIPTION = v.object({
@@ -35,7 +36,8 @@ const DESCRIPTION = v.object({
       input: document,
       output: document,
       metadata: document,
-      digest: text
+      digest: text,
+      validated: v.exactOptional(v.boolean())
     })
   ),
   instances: v.pipe(v.number(), v.safeInteger(), v.minValue(1))

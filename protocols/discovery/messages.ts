@@ -19,6 +19,12 @@ export interface OperationDescription {
   readonly digest?: string
 }
 
+/** An operation in the answer to a query with `hosting`. */
+export interface DeclaredOperation extends OperationDescription {
+  /** Whether the host validates the input. A host that does not know `hosting` omits it. */
+  readonly validated?: boolean
+}
+
 /** An agent as `discover()` reports it. Treat it as read-only, because results share cached objects. */
 export interface AgentDescription {
   readonly name: string
@@ -42,4 +48,6 @@ export interface Query {
   readonly type?: string | undefined
   /** Asks for the operations behind these summaries. */
   readonly digests?: readonly string[] | undefined
+  /** The node hosts these agents too, and asks which inputs their contracts validate. */
+  readonly hosting?: boolean | undefined
 }

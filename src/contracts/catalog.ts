@@ -1,10 +1,11 @@
 import { DIGEST_KEY } from '../../protocols/discovery/constants.ts'
-import type { AgentDescription, Query } from '../../protocols/discovery/messages.ts'
+import type { AgentDescription, DeclaredOperation, Query } from '../../protocols/discovery/messages.ts'
 import { fingerprint } from '../base/core/fingerprint.ts'
 import type { Directory } from '../directory/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import { merge, providedKeys, satisfies } from './core/descriptions.ts'
+import type { CompiledContract } from './define.ts'
 import { detailsIn } from './summaries.ts'
 
 export interface CatalogComponents {
@@ -18,6 +19,7 @@ export class Catalog {
   readonly #components: CatalogComponents
   readonly #changed: () => void
   readonly #instances = new Map<string, AgentDescription>()
+  readonly #contracts = new Map<string, CompiledContract>()
   /** Reference counts of the provided directory keys. */
   readonly #keys = new Map<string, number>()
   /** A hash chain over all changes. It never returns to an earlier value, so it can validate cached answers. */
@@ -34,8 +36,9 @@ export class Catalog {
   }
 
   /** Adds or updates an instance. One without handlers cannot be called and is not listed. */
-  set(instance: string, description: AgentDescription): void {
+  set(instance: string, description: AgentDescription, contract?: CompiledContract): void {
     if (description.operations.length === 0) return
+    if (contract !== undefined) this.#contracts.set(instance, contract)
     this.#count(description, 1)
     this.#count(this.#instances.get(instance), -1)
     this.#instances.set(instance, description)
@@ -43,6 +46,7 @@ export class Catalog {
   }
 
   delete(instance: string): void {
+    this.#contracts.delete(instance)
     this.#count(this.#instances.get(instance), -1)
     if (this.#instances.delete(instance)) this.#announce(instance)
   }
@@ -54,10 +58,33 @@ export class Catalog {
     await Promise.all(providedKeys(description).map((key) => this.#components.directory.provided(key)))
   }
 
+  /** The contracts of an agent's instances on this node, by instance. */
+  contractsOf(name: string): Map<string, CompiledContract> {
+    return new Map(this.#contracts.entries().filter(([, { description }]) => description.name === name))
+  }
+
   /** The matching agents, reduced to the operations that the query's caller on `peer` may use. */
   answer(query: Query, peer: string): AgentDescription[] {
+    if (query.hosting) return this.#declared(query, peer)
     const agents = this.#permitted(query, peer)
     return query.digests === undefined ? agents : detailsIn(agents, query.digests)
+  }
+
+  /** A node that may host an agent receives its callers' data, so it may know every input of the contract. */
+  #declared(query: Query, peer: string): AgentDescription[] {
+    const { authority } = this.#components
+    const matching = this.#contracts
+      .values()
+      .filter(({ description }) => satisfies(description, query) && authority.mayHost(description.name, peer))
+    return merge(
+      matching.map(({ description: { name, operations }, handle, receive }) => {
+        const declared = operations.map(({ type, kind, input }): DeclaredOperation => {
+          const validated = handle.has(type) || receive.has(type)
+          return { type, kind, validated, ...(validated && input !== undefined && { input }) }
+        })
+        return { name, tags: [], operations: declared, instances: 1 }
+      })
+    )
   }
 
   #permitted(query: Query, peer: string): AgentDescription[] {

@@ -2,8 +2,8 @@
 
 import { decodeAnswer } from '../../protocols/discovery/codec.ts'
 import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
-import type { OperationDescription, Query } from '../../protocols/discovery/messages.ts'
-import { describeThrown, MeshError } from '../../protocols/errors.ts'
+import type { DeclaredOperation, OperationDescription, Query } from '../../protocols/discovery/messages.ts'
+import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
 import { GenerationalCache } from '../base/core/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
@@ -13,6 +13,7 @@ import { checkWait, checkWaitKeys } from '../messaging/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { Router } from '../routing/core/router.ts'
+import { agentKey } from '../routing/route-sync.ts'
 import { hasWildcard } from '../security/authorization/core/pattern.ts'
 import { Catalog, type CatalogComponents } from './catalog.ts'
 import { lookupKeys, merge, satisfies } from './core/descriptions.ts'
@@ -56,13 +57,18 @@ export class Discovery {
   readonly #details = new GenerationalCache<OperationDescription>(CACHE_PERIOD_MS, 4 * MAX_ANSWER_BYTES)
   readonly #listeners = new Set<() => void>()
   #notice: { timer: Timer; at: number } | undefined
+  #revision = 0
   #stopped = false
 
   constructor(components: DiscoveryComponents) {
     this.#components = components
-    this.catalog = new Catalog(components, () => this.#notify(COALESCE_MS))
+    this.catalog = new Catalog(components, () => {
+      this.#revision++
+      this.#notify(COALESCE_MS)
+    })
     this.#links = new DiscoveryLinks(components.links, components.clock, this.catalog)
     components.membership.subscribe((event) => {
+      this.#revision++
       if (event.kind !== 'entry' || event.entry.key === DIGEST_KEY) this.#notify(COALESCE_MS)
     })
   }
@@ -77,6 +83,46 @@ export class Discovery {
     checkWait(options)
     checkWaitKeys(options)
     return withDeadline(this.#collect(toQuery(source, given), new Set(given.details)), this.#components.clock, options)
+  }
+
+  /** Changes as soon as the result of `instancesWithContract` may have. `onChange` reports changes with a delay. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** True if the mesh may have hosts outside the view, which only a lookup finds. */
+  get crowded(): boolean {
+    return this.#components.membership.crowded
+  }
+
+  /** The instances of an agent that announce a contract, on this node and in its view. It sends no query. */
+  instancesWithContract(name: string): { peer: string; instance: string }[] {
+    const { host, membership, router } = this.#components
+    const found = Array.from(this.catalog.contractsOf(name).keys(), (instance) => ({ peer: host.peer, instance }))
+    const prefix = agentKey(name, '')
+    const group = router.group(name)
+    for (const peer of group?.targets.keys() ?? []) {
+      if (peer === host.peer) continue
+      for (const [key, { value }] of membership.member(peer)?.entries ?? []) {
+        if (!key.startsWith(prefix) || propertyOf(value, 'contract') !== true) continue
+        const instance = key.slice(prefix.length)
+        if (group!.member(peer, instance) !== undefined) found.push({ peer, instance })
+      }
+    }
+    return found
+  }
+
+  /** The operations in the contracts that other nodes have for an agent, for a node that hosts it too. */
+  async declaredElsewhere(name: string): Promise<DeclaredOperation[]> {
+    const { host, authority } = this.#components
+    const outside = this.crowded ? await this.#providers(name) : []
+    const peers = new Set([...this.instancesWithContract(name).map(({ peer }) => peer), ...outside])
+    const hosts = [...peers].filter((peer) => peer !== host.peer && authority.mayHost(name, peer)).sort()
+    const answers = await this.#answersOf(hosts, { names: [name], hosting: true })
+    return answers
+      .flat()
+      .flatMap((agent): readonly DeclaredOperation[] => (agent.name === name ? agent.operations : []))
+      .filter(({ validated }) => validated !== undefined)
   }
 
   onChange(listener: () => void): () => void {
@@ -102,17 +148,10 @@ export class Discovery {
   }
 
   async #collect(query: Query, details: ReadonlySet<string>): Promise<AgentDescription[]> {
-    const { host, membership, authority } = this.#components
+    const { host, membership } = this.#components
     const outside = membership.crowded ? await Promise.all(lookupKeys(query).map((key) => this.#providers(key))) : []
     const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
-    const answers: AgentDescription[][] = []
-    const remaining = peers.entries()
-    const work = async (): Promise<void> => {
-      for (const [i, peer] of remaining) {
-        answers[i] = (await this.#answerOf(peer, query)).filter(({ name }) => authority.mayHost(name, peer))
-      }
-    }
-    await Promise.all(peers.slice(0, CONCURRENCY).map(work))
+    const answers = await this.#answersOf(peers, query)
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
     const agents = merge([...this.catalog.answer(query, host.peer), ...answers.flat()])
     if (details.size === 0) return agents
@@ -129,6 +168,20 @@ export class Discovery {
       ...agent,
       operations: agent.operations.map((operation) => found.get(operation.digest) ?? operation)
     }))
+  }
+
+  /** The answer of each peer, without the agents that it may not host. */
+  async #answersOf(peers: readonly string[], query: Query): Promise<AgentDescription[][]> {
+    const { authority } = this.#components
+    const answers: AgentDescription[][] = []
+    const remaining = peers.entries()
+    const work = async (): Promise<void> => {
+      for (const [i, peer] of remaining) {
+        answers[i] = (await this.#answerOf(peer, query)).filter(({ name }) => authority.mayHost(name, peer))
+      }
+    }
+    await Promise.all(peers.slice(0, CONCURRENCY).map(work))
+    return answers
   }
 
   /** Fills the empty entries of `found` that the peer offers. The others stay summaries. */

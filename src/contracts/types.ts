@@ -80,7 +80,11 @@ export interface DiscoveryQuery {
   details?: readonly string[] | undefined
 }
 
-/** A node did not answer a discovery query, or a typed subscription skipped `count` invalid messages. */
+/**
+ * A node did not answer a discovery query, a typed subscription skipped `count` invalid messages, or a gateway cannot
+ * validate a type for its HTTP workers.
+ */
 export type ContractEvent =
   | { kind: 'discovery-failed'; peer: string; message: string }
   | { kind: 'invalid-publication'; owner: string; pattern: string; count: number; message: string }
+  | { kind: 'input-unvalidated'; agent: string; type: string; message: string }

@@ -7,7 +7,8 @@ import type { ExternalSlots } from '../agent/handler-queue.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { DecodeBudget } from '../base/decode-budget.ts'
 import type { Clock, Gatekeeper } from '../base/ports.ts'
-import type { AgentContract } from '../contracts/types.ts'
+import type { Discovery } from '../contracts/discovery.ts'
+import type { AgentContract, ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { IdempotentActions } from '../delivery/sender/idempotent-actions.ts'
 import type { TurnJobs } from '../jobs/turns.ts'
@@ -49,13 +50,18 @@ export interface GatewayComponents {
   hostRefusal(caller: string, name: string): MeshError | undefined
   /** The identity of a message's sender, which no other caller can assume. */
   callerOf(message: Pick<Message, 'source' | 'guarantee'>): string
+  /** Finds the contract of an agent that a gateway hosts. */
+  readonly discovery: Pick<
+    Discovery,
+    'catalog' | 'crowded' | 'revision' | 'instancesWithContract' | 'declaredElsewhere' | 'onChange'
+  >
   readonly departures: Departures
   readonly actions: IdempotentActions
   /** The agents that external callers can reach. Excludes agents on external hosts. */
   agents(name?: string): Iterable<AgentLocation>
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
-  emit(event: A2aEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent): void
+  emit(event: A2aEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent): void
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
   metrics(): Metric[]

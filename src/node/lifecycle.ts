@@ -79,6 +79,7 @@ export class Lifecycle {
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
       hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
       callerOf: (message) => callerOf(services.authority, message),
+      discovery: services.discovery,
       departures: new Departures(services.membership, clock),
       jobs: (caller) => services.jobs.api(caller ?? 'anonymous'),
       actions: services.delivery.actions,

@@ -187,14 +187,16 @@ export class AgentManager {
   #publish({ name, instance, inbox, coordinated }: Hosted): number {
     const { routeSync, membership, catalog, ephemeral } = this.#components
     const { operations } = inbox
+    const contract = inbox.contract?.description.operations.length ? inbox.contract : undefined
     const announcement = {
       ...(coordinated !== undefined && { coordinated }),
       ...(operations.length <= MAX_ANNOUNCED_OPERATIONS && { types: operations }),
+      ...(contract !== undefined && { contract: true }),
       ...(ephemeral() && { ephemeral: true })
     }
     routeSync.localUp(name, instance, announcement)
     // The catalog's digest is set first, so that the version covers it. A pipeline's internal agent is not listed.
-    if (pipelineOf(name) === undefined) catalog.set(instance, inbox.describe())
+    if (pipelineOf(name) === undefined) catalog.set(instance, inbox.describe(), contract)
     return membership.set(agentKey(name, instance), announcement)
   }
 

@@ -1,5 +1,6 @@
 /** Assigns an agent's jobs to the HTTP workers that poll for them. */
 
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
@@ -9,10 +10,12 @@ import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
 import type { ExternalSlots } from '../../../agent/handler-queue.ts'
 import type { Context } from '../../../agent/types.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
+import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { refuse } from '../refuse.ts'
 import { LeasedJob, type LeasedJobHost } from './leased-job.ts'
+import { type KnownContracts, PoolContract } from './pool-contract.ts'
 
 /** The most jobs of each kind that one pool runs at once. */
 const MAX_RUNNING = 4_096
@@ -22,6 +25,7 @@ const MIN_IDLE_MS = 5_000
 export interface WorkerPoolOptions {
   name: string
   maxDuration: number | undefined
+  contracts: KnownContracts
   /** Called when a job is leased, and when it ends. */
   leased(job: LeasedJob): void
   ended(job: LeasedJob): void
@@ -42,26 +46,31 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly clock: Clock
   readonly #options: WorkerPoolOptions
   readonly #agent: Promise<Agent>
+  readonly #contract: PoolContract
   /** Oldest first. */
   readonly #pulls = new Set<Pull>()
   /** Started jobs without a worker. A pull can end while the start of a message is being reported to its sender. */
   readonly #unassigned = new Set<LeasedJob>()
   readonly #leased = new Set<LeasedJob>()
   readonly #queues: (() => void)[] = []
+  /** Started jobs whose validator has not finished. Each holds a slot. */
+  readonly #validating = new Set<Context>()
   #idleMs = MIN_IDLE_MS
   #idleTimer: Timer | undefined
-  #closed = false
+  #closed: { reason: unknown } | undefined
 
-  constructor({ clock, register }: Pick<GatewayComponents, 'clock' | 'register'>, options: WorkerPoolOptions) {
-    this.clock = clock
+  constructor(components: GatewayComponents, options: WorkerPoolOptions) {
+    this.clock = components.clock
     this.#options = options
+    this.#contract = new PoolContract(components, options.name, options.contracts, () => this.#advance())
     const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration: options.maxDuration }] as const
-    this.#agent = register(options.name, { receive: handler, handle: { '*': handler } }, this)
+    this.#agent = components.register(options.name, { receive: handler, handle: { '*': handler } }, this)
     this.#agent.catch((error: unknown) => this.close(error))
   }
 
   get free(): number {
-    return Math.max(0, this.#pulls.size - this.#unassigned.size)
+    if (!this.#contract.isReady()) return 0
+    return Math.max(0, this.#pulls.size - this.#unassigned.size - this.#validating.size)
   }
 
   onFree(listener: () => void): void {
@@ -80,8 +89,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     this.#idleMs = Math.max(MIN_IDLE_MS, leaseMs)
     this.#watchIdle()
     this.#assign()
-    // Messages and requests take turns, so that neither starves the other.
-    for (const advance of this.#queues.reverse()) advance()
+    this.#advance()
   }
 
   ended(job: LeasedJob): void {
@@ -93,7 +101,8 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
 
   close(reason: unknown): void {
     if (this.#closed) return
-    this.#closed = true
+    this.#closed = { reason }
+    this.#contract.close()
     this.#idleTimer?.cancel()
     this.#options.closed()
     for (const pull of this.#pulls) {
@@ -110,11 +119,39 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     if (context instanceof CallContext && context.call.streamed) {
       throw new MeshError('ERR_UNSUPPORTED', 'An HTTP worker cannot take a request whose data is a stream.')
     }
+    const validator = this.#contract.validatorOf(message.type)
+    return validator === undefined ? this.#start(message, context) : this.#validate(validator, message, context)
+  }
+
+  #validate(validator: StandardSchemaV1, message: Message, context: Context): unknown {
+    let started = false
+    const result = validating(() => {
+      started = true
+      this.#validating.delete(context)
+      if (this.#closed) throw this.#closed.reason
+      return this.#start(message, context)
+    }, validator)(message, context)
+    if (started) return result
+    // The validator is asynchronous.
+    const release = (): void => {
+      if (this.#validating.delete(context)) this.#advance()
+    }
+    this.#validating.add(context)
+    context.signal.addEventListener('abort', release)
+    return (result as Promise<unknown>).finally(release)
+  }
+
+  #start(message: Message, context: Context): unknown {
     context.signal.throwIfAborted()
     const job = new LeasedJob(message, context as ReceiveContext | CallContext, this)
     this.#unassigned.add(job)
     this.#assign()
     return job.result
+  }
+
+  #advance(): void {
+    // Messages and requests take turns, so that neither starves the other.
+    for (const advance of this.#queues.reverse()) advance()
   }
 
   #assign(): void {

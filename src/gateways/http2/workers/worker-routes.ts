@@ -6,6 +6,7 @@ import { fromPlain } from '../../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
 import type { CallsInFlight } from '../../calls-in-flight.ts'
 import type { GatewayComponents } from '../../gateway.ts'
@@ -13,11 +14,14 @@ import type { HttpExchange } from '../exchange.ts'
 import { pollTimeOf, preferencesOf } from '../options.ts'
 import { refuse } from '../refuse.ts'
 import type { LeasedJob } from './leased-job.ts'
+import type { KnownContracts } from './pool-contract.ts'
 import { WorkerPool } from './worker-pool.ts'
 
 const DEFAULT_LEASE_MS = 30_000
 /** Even a pull that does not want to wait needs time to fetch a job that waits at its sender. */
 const MIN_WAIT_MS = 100
+/** The most agents whose contracts are remembered while they have no workers. */
+const MAX_KNOWN_CONTRACTS = 1_024
 
 /** Serves the routes by which a program hosts an agent: pull a job, extend its lease, reply or fail. */
 export class WorkerRoutes {
@@ -27,6 +31,7 @@ export class WorkerRoutes {
   readonly #pools = new Map<string, WorkerPool>()
   /** By id and caller, so that no caller can answer another's job. */
   readonly #jobs = new Map<string, LeasedJob>()
+  readonly #contracts: KnownContracts = new BoundedMap(MAX_KNOWN_CONTRACTS)
   #stopped = false
 
   /** `allowed` lists the agent names that each caller may host. */
@@ -107,6 +112,7 @@ export class WorkerRoutes {
     const pool = new WorkerPool(this.#components, {
       name,
       maxDuration,
+      contracts: this.#contracts,
       leased: (job) => this.#jobs.set(`${job.id}/${caller}`, job),
       ended: (job) => this.#jobs.delete(`${job.id}/${caller}`),
       closed: () => this.#pools.delete(key)
