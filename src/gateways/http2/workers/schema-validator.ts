@@ -58,7 +58,8 @@ export function schemaValidator(schema: JsonSchema): StandardSchemaV1 {
     try {
       if (withTimeout(VALIDATE_TIMEOUT_MS, () => check(value))) return { value }
       // The errors of a union's branches come before its own.
-      return { issues: [issueOf(check.errors!.at(-1)!, value)] }
+      const error = check.errors!.findLast(({ keyword }) => keyword !== 'if')!
+      return { issues: [issueOf(error, value)] }
     } catch (error) {
       if (propertyOf(error, 'code') === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return { issues: [TOO_SLOW] }
       throw error
@@ -74,7 +75,11 @@ export function schemaValidator(schema: JsonSchema): StandardSchemaV1 {
 function forDecodedData({ $async: _, [DECODED]: __, ...schema }: JsonSchema): JsonSchema {
   const tag = tagOf(schema)
   if (tag !== undefined && isDeepStrictEqual(schema.properties, taggedForm(tag).properties)) return { [DECODED]: tag }
-  const { required, properties } = schema
+  const { required, properties, additionalProperties } = schema
+  // A schema does not say whether the values of a record are optional. The worker's JSON omits an undefined one.
+  if (isSchema(additionalProperties) && !admitsAll(additionalProperties)) {
+    Object.assign(schema, { additionalProperties: { if: { [DECODED]: '$undefined' }, else: additionalProperties } })
+  }
   if (!Array.isArray(required) || !isSchema(properties)) return schema
   // Ajv takes a property whose value is undefined for a missing one.
   return { ...schema, required: required.filter((key) => !admitsUndefined(properties[key])) }
