@@ -53,7 +53,7 @@ export function channelOf(
   }
 }
 
-export function isModern(server: Server): boolean {
+function isModern(server: Server): boolean {
   return (server.getNegotiatedProtocolVersion() ?? '') >= '2026'
 }
 

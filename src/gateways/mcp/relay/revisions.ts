@@ -81,7 +81,7 @@ export function invalidState(): Outcome {
   return { error: { code: ProtocolErrorCode.InvalidParams, message, data: { reason: 'invalid_request_state' } } }
 }
 
-export function without(object: JsonObject, ...keys: string[]): JsonObject {
+function without(object: JsonObject, ...keys: string[]): JsonObject {
   return Object.fromEntries(Object.entries(object).filter(([key]) => !keys.includes(key)))
 }
 

@@ -1,0 +1,167 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { LATEST_RELEASE, releaseRoot } from '../../../../scripts/release.ts'
+import type { Node } from '../../../../src/index.ts'
+import { needs } from '../../../kit/programs.ts'
+import { until } from '../../../kit/until.ts'
+import { Scope } from '../kit.ts'
+import { connect, eventsOf, GATEWAY, STATEFUL, type User } from './kit.ts'
+
+describe('a shared session of a hosted MCP server', () => {
+  let scope: Scope
+  let gateway: Node
+  let host: Node
+  let ada: User
+  let bob: User
+  const startHost = (): Promise<Node> =>
+    scope.node({ bootstrap: gateway.multiaddrs, mcp: { servers: { s: STATEFUL } } })
+  const waiting = (count: number): Promise<void> =>
+    until(`${count} waiting calls`, async () => (await ada.call('state')).waiting === count)
+
+  beforeEach(async () => {
+    scope = new Scope()
+    gateway = await scope.node(GATEWAY)
+    host = await startHost()
+    await until('the host', () => gateway.agents('s').length === 1)
+    ada = await connect(scope, gateway, 'ada')
+    bob = await connect(scope, gateway, 'bob', true)
+  })
+  afterEach(() => scope.disposeAsync())
+
+  it('warns once that callers share it, and refuses the roots that the server wants at its start', async () => {
+    const warnings = eventsOf(host, 'mcp-session-shared')
+    await ada.call('set', { value: 'a' })
+    await bob.call('state')
+    const { value, firstRoots } = await bob.call('state')
+    assert.deepEqual([value, firstRoots], ['a', 'refused'])
+    assert.deepEqual(
+      warnings.map(({ callers }) => callers),
+      [['client:ada', 'client:bob']]
+    )
+  })
+
+  it('takes the answer to a question at any gateway, and refuses it for an agent', async () => {
+    const second = await scope.node({ ...GATEWAY, bootstrap: gateway.multiaddrs })
+    await until('the host', () => second.agents('s').length === 1)
+    for (const modern of [false, true]) {
+      const eve = await connect(scope, [gateway, second], 'eve', modern)
+      for (const message of ['a', 'b']) assert.deepEqual(await eve.call('ask', { message }), { by: 'eve', to: message })
+    }
+    const { data } = await (await second.agent('plain')).request(
+      's',
+      { message: 'c' },
+      { type: 'ask', timeout: 60_000 }
+    )
+    assert.deepEqual(data.structuredContent, { refused: -32601 })
+  })
+
+  it("holds a question until another client's call has ended", async () => {
+    const slow = ada.call('wait', { name: 'slow' })
+    await waiting(1)
+    const answered = bob.call('ask', { message: 'for bob' })
+    await until('the question', async () => (await ada.call('state')).questions === 1)
+    assert.deepEqual(bob.asked, [])
+    await ada.call('open', { name: 'slow' })
+    assert.deepEqual(await Promise.all([slow, answered]), [{}, { by: 'bob', to: 'for bob' }])
+    assert.deepEqual(ada.asked, [])
+  })
+
+  it('refuses simultaneous questions of two clients, and then lets them take turns', async () => {
+    const problems = eventsOf(host, 'mcp-relay-problem')
+    const both = (name?: string) =>
+      Promise.all([ada.call('ask', { message: 'ada', name }), bob.call('ask', { message: 'bob', name })])
+    const first = both('both')
+    await waiting(2)
+    await ada.call('open', { name: 'both' })
+    assert.deepEqual(await first, [{ refused: -32603 }, { refused: -32603 }])
+    assert.equal(problems.length, 2)
+    await both()
+    assert.deepEqual([ada.asked, bob.asked], [['ada'], ['bob']])
+  })
+
+  it('answers more simultaneous questions than a handler has slots', async () => {
+    const messages = Array.from({ length: 280 }, (_, index) => String(index))
+    ada.beforeAnswer = () => until('all questions', () => ada.asked.length >= 256)
+    const answers = await Promise.all(messages.map((message) => ada.call('ask', { message })))
+    assert.deepEqual(
+      answers.map(({ to }) => to),
+      messages
+    )
+  })
+
+  for (const modern of [false, true]) {
+    it(`finishes a call whose ${modern ? 2026 : 2025} client answers while the host drains`, async () => {
+      const user = modern ? bob : ada
+      let stopped: Promise<void> | undefined
+      user.beforeAnswer = () => {
+        stopped = host.stop({ timeout: 120_000 })
+        return until('the withdrawal', () => gateway.agents('s').length === 0)
+      }
+      assert.equal((await user.call('ask', { message: 'late' })).to, 'late')
+      await stopped
+    })
+  }
+
+  it("filters logs by the client's level, and keeps them from other callers", async () => {
+    const logs: unknown[] = []
+    const output = eventsOf(host, 'mcp-server-output')
+    ada.client.setNotificationHandler(
+      'notifications/message',
+      ({ params }) => void logs.push(`${params.level} ${params.data}`)
+    )
+    await ada.client.setLoggingLevel('warning')
+    await ada.call('log')
+    await ada.call('release')
+    await until('the late message', () => logs.length === 2)
+    await bob.call('log')
+    await bob.call('release')
+    await until('the message in the log', () => output.length > 0)
+    assert.deepEqual(logs, ['error during', 'error between'])
+  })
+
+  it('shares a subscription, and renews it on another host', async () => {
+    const uri = 'value://1'
+    const updates = [ada, bob].map(({ client }) => {
+      const uris: string[] = []
+      client.setNotificationHandler('notifications/resources/updated', ({ params }) => void uris.push(params.uri))
+      return uris
+    })
+    const received = (count: number) => until(`${count} updates`, () => updates.every(({ length }) => length === count))
+    await ada.client.subscribeResource({ uri })
+    const listening = await bob.client.listen({ resourceSubscriptions: [uri] })
+    await ada.call('touch', { uri })
+    await received(1)
+    await startHost()
+    await host.stop()
+    await received(2)
+    await ada.client.unsubscribeResource({ uri })
+    await ada.call('touch', { uri })
+    await until("bob's update", () => updates[1]!.length === 3)
+    await listening.close()
+    await until('the end', async () => (await ada.call('state')).subscribed.length === 0)
+    assert.equal(updates[0]!.length, 2)
+  })
+
+  needs('git', 'tar').it('works with gateways and hosts of the latest release', async () => {
+    const { createNode } = await import(join(releaseRoot(LATEST_RELEASE), 'src/index.ts'))
+    const start = async (options: object): Promise<Node> =>
+      scope.adopt(await createNode({ ...options, bootstrap: gateway.multiaddrs }), (node: Node) =>
+        node.stop({ drain: false })
+      )
+    const oldGateway = await start(GATEWAY)
+    await start({ mcp: { servers: { old: STATEFUL } } })
+    await until('the hosts', () => gateway.agents('old').length + oldGateway.agents('s').length === 2)
+    const eve = await connect(scope, oldGateway, 'eve')
+    for (const options of [{}, { onprogress() {} }]) {
+      const call = async ({ client }: User, name: string): Promise<unknown> =>
+        ((await client.callTool({ name, arguments: { value: name } }, options)).structuredContent as { value: string })
+          .value
+      assert.deepEqual([await call(eve, 's_set'), await call(bob, 'old_set')], ['s_set', 'old_set'])
+    }
+    const { resources } = await ada.client.listResources()
+    assert.deepEqual(
+      resources.map(({ uri }) => uri),
+      ['value://old_set', 'value://s_set']
+    )
+  })
+})
