@@ -1,13 +1,19 @@
 /** The JSON Schemas of the values that JSON can hold only in a tagged form, such as `{ "$date": "…" }`. */
 
 import type { JsonSchema } from '../types.ts'
-import { isSchema } from './traverse.ts'
+import { dereferenced, isSchema } from './traverse.ts'
 
 /**
  * The annotation of a schema that also accepts `undefined`. An exported schema keeps it only at the root of an input,
  * where it means that the data may be left out.
  */
 export const OPTIONAL = 'x-optional'
+
+/**
+ * The annotation at the root of a reply's schema that lacks the type `object` only because it also admits other values,
+ * such as `null` for an optional object. A gateway sends such an object without a wrapper, as released nodes do.
+ */
+export const BARE_OBJECT = 'x-bare-object'
 
 const BASE64 = { type: 'string', contentEncoding: 'base64' }
 const DATE_TIME = { type: 'string', format: 'date-time' }
@@ -50,6 +56,12 @@ export function tagOf({ properties, additionalProperties }: JsonSchema): Tag | u
   if (additionalProperties !== false || !isSchema(properties)) return undefined
   const [key = '', ...others] = Object.keys(properties)
   return others.length === 0 && Object.hasOwn(FORMS, key) ? (key as Tag) : undefined
+}
+
+/** Whether a schema, or the named schema that it refers to, has the type `object` and is not a tagged form. */
+export function describesObject(schema: JsonSchema | undefined): boolean {
+  const target = dereferenced(schema ?? {})
+  return target.type === 'object' && tagOf(target) === undefined
 }
 
 /** Replaces a tagged form with the schema of the same value in plain JSON. */

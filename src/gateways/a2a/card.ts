@@ -2,6 +2,7 @@
 
 import { AgentCard } from '@a2a-js/sdk'
 import { fingerprint } from '../../base/core/fingerprint.ts'
+import { describesObject } from '../../contracts/json-schema/tagged-forms.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
 import { RELAY_TAG } from './conventions.ts'
 
@@ -49,7 +50,7 @@ export function cardOf(agent: AgentDescription, url: string, security?: Listener
       name: type,
       description: description ?? `Handles ${kind}s of type "${type}"`,
       tags: tags.length > 0 ? tags : [kind],
-      inputModes: input?.type === 'object' ? ['application/json'] : []
+      inputModes: describesObject(input) ? ['application/json'] : []
     }))
   })
 }

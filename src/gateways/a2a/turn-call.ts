@@ -4,6 +4,7 @@ import { Role, SendMessageRequest } from '@a2a-js/sdk'
 import { RequestMalformedError } from '@a2a-js/sdk/errors'
 import { parseText } from '../../../protocols/envelope/json.ts'
 import { describeThrown } from '../../../protocols/errors.ts'
+import { describesObject } from '../../contracts/json-schema/tagged-forms.ts'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import { fromJsonValue, isJsonObject, mayHaveTags } from '../json-values.ts'
@@ -75,7 +76,7 @@ export function callOf(request: SendMessageRequest, options: CallOptions): TurnC
   if (omitted.length > 0) extensions[Extension.omitted] = omitted.join()
   try {
     const data = fromParts(given.parts)
-    return { ...call, data: input?.type === 'object' ? (objectIn(data) ?? data) : data }
+    return { ...call, data: describesObject(input) ? (objectIn(data) ?? data) : data }
   } catch (error) {
     throw new RequestMalformedError(describeThrown(error))
   }
