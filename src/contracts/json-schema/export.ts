@@ -4,7 +4,7 @@ import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/sp
 import type { JsonSchema } from '../types.ts'
 import { type ExportSettings, libraryOptionsOf } from './library-options.ts'
 import { admitsAll, merge } from './merge.ts'
-import { OPTIONAL, taggedForm } from './tagged-forms.ts'
+import { BARE_OBJECT, OPTIONAL, taggedForm, tagOf } from './tagged-forms.ts'
 import { isSchema, mapChildren, mapSchemas, schemasIn } from './traverse.ts'
 
 /** MCP clients enforce formats. Their rules for others, such as `uri` and `email`, are stricter than a validator's. */
@@ -14,7 +14,7 @@ const REPLY_FORMATS = new Set<unknown>(['date', 'date-time', 'uuid'])
 export function inputSchemaOf(validator: StandardSchemaV1): JsonSchema | undefined {
   const schema = exported(validator, { side: 'input', isReply: false })
   if (schema === undefined) return undefined
-  return { ...spellOutUndefined(schema, false), ...(isOptional(schema) && { [OPTIONAL]: true }) }
+  return { ...asRoot(spellOutUndefined(schema, false)), ...(isOptional(schema) && { [OPTIONAL]: true }) }
 }
 
 /**
@@ -29,7 +29,26 @@ export function replySchemaOf(validator: StandardSchemaV1): JsonSchema | undefin
   const merged = merge(first!, second!)
   const { $schema, $defs, ...schema } = spellOutUndefined(merged, true)
   // An undefined reply becomes null.
-  return { $schema, ...(isOptional(merged) ? orElse(schema, { type: 'null' }) : schema), $defs }
+  const root = asRoot(isOptional(merged) ? orElse(schema, { type: 'null' }) : schema)
+  const isBare = typeof root.type !== 'string' && returnsBareObject(validator)
+  return { $schema, ...root, $defs, ...(isBare && { [BARE_OBJECT]: true }) }
+}
+
+/** Gateways take the type `object` at the root to mean a plain object, so a tagged form has its type as a list. */
+function asRoot(schema: JsonSchema): JsonSchema {
+  return tagOf(schema) === undefined ? schema : { ...schema, type: ['object'] }
+}
+
+/** Released nodes advertise the library's uncorrected export, and wrap an object only if that has another root type. */
+function returnsBareObject(validator: StandardSchemaV1): boolean {
+  const { jsonSchema, vendor } = validator['~standard'] as StandardSchemaV1.Props & StandardJSONSchemaV1.Props
+  const libraryOptions =
+    vendor === 'zod' ? { unrepresentable: 'any' } : vendor === 'valibot' ? { errorMode: 'ignore' } : {}
+  try {
+    return jsonSchema.output({ target: 'draft-2020-12', libraryOptions }).type === 'object'
+  } catch {
+    return true
+  }
 }
 
 function exported(validator: StandardSchemaV1, settings: ExportSettings): JsonSchema | undefined {

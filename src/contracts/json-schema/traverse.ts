@@ -59,7 +59,9 @@ export function allSchemas(schema: JsonSchema): JsonSchema[] {
 export function targetOf(reference: unknown, root: JsonSchema): JsonSchema | undefined {
   if (typeof reference !== 'string') return undefined
   if (!/^#(?:\/|$)/.test(reference)) {
-    return allSchemas(root).find(({ $id, $anchor }) => $id === reference || `#${$anchor}` === reference)
+    return allSchemas(root).find(
+      ({ $id, $anchor }) => $id === reference || (typeof $anchor === 'string' && `#${$anchor}` === reference)
+    )
   }
   let target: unknown = root
   for (const key of keysOf(reference)) {

@@ -1,6 +1,6 @@
 /** Turns the JSON Schemas of contracts into the schemas of an OpenAPI document. */
 
-import { OPTIONAL } from '../../contracts/json-schema/tagged-forms.ts'
+import { BARE_OBJECT, OPTIONAL } from '../../contracts/json-schema/tagged-forms.ts'
 import {
   allSchemas,
   keysOf,
@@ -13,7 +13,7 @@ import type { JsonSchema } from '../../contracts/types.ts'
 import { ref } from './openapi-parts.ts'
 
 /** Keywords that only make sense in a document of their own. */
-const DOCUMENT_KEYWORDS = new Set(['$defs', 'definitions', '$id', '$anchor', OPTIONAL])
+const DOCUMENT_KEYWORDS = new Set(['$defs', 'definitions', '$id', '$anchor', OPTIONAL, BARE_OBJECT])
 /** The names that zod and valibot make up for a recursive schema. */
 const ANONYMOUS = /^(?:__schema)?\d*$/
 

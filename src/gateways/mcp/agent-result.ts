@@ -1,7 +1,7 @@
 /** Turns an agent's reply into an MCP tool result, in which files become content blocks. */
 
 import { isUtf8 } from 'node:buffer'
-import type { CallToolResult, ContentBlock, Tool } from '@modelcontextprotocol/server'
+import type { CallToolResult, ContentBlock } from '@modelcontextprotocol/server'
 import { isFile } from '../files.ts'
 import { isJsonObject } from '../json-values.ts'
 
@@ -29,20 +29,18 @@ const MEDIA_TYPES = new Map([
 ])
 
 /**
- * `json` is the reply, or the list of a stream's parts, as `toJsonValue` returns it. Clients show both the text and the
- * structured content to a model, so a file's bytes are repeated only where an output schema may require them.
+ * `json` is the reply, or the list of a stream's parts, as `toJsonValue` returns it. The structured content is always the
+ * whole reply. The text, which a model reads, leaves out the bytes of files.
  */
-export function agentResultOf(json: unknown, { outputSchema }: Pick<Tool, 'outputSchema'>): CallToolResult {
+export function agentResultOf(json: unknown): CallToolResult {
   const files: JsonFile[] = []
   const summary = withoutBytes(json, files)
-  if (files.length === 0) return { content: [textBlockOf(json)], structuredContent: json }
   const uris = new Set<string>()
-  const items = Array.isArray(json) ? json : [json]
-  const inOrder = items.map((item) => (typeof item === 'string' ? item : fileOf(item)))
-  const content = inOrder.every((item) => item !== undefined)
-    ? inOrder.map((item) => (typeof item === 'string' ? textBlockOf(item) : blockOf(item, uris)))
+  const hasBytes = files.some(({ base64 }) => base64 !== undefined)
+  const items = hasBytes ? [json].flat().map((item) => (typeof item === 'string' ? item : fileOf(item))) : undefined
+  const content = items?.every((item) => item !== undefined)
+    ? items.map((item) => (typeof item === 'string' ? textBlockOf(item) : blockOf(item, uris)))
     : [textBlockOf(summary), ...files.map((file) => blockOf(file, uris))]
-  if (outputSchema === undefined) return { content, structuredContent: summary }
   // The SDK would add a list as text, with its bytes, to a result that has no text.
   if (Array.isArray(json) && !content.some(({ type }) => type === 'text')) content.push(textBlockOf(summary))
   return { content, structuredContent: json }

@@ -19,6 +19,7 @@ import { RelayServer } from './relay-server.ts'
 import { TASK_CAPABILITIES } from './tasks/caller-tasks.ts'
 import { errorResultOf, ToolCall } from './tool-call.ts'
 import type { MeshTool } from './tool-definitions.ts'
+import { forRevision } from './tool-schemas.ts'
 
 /** Fixed, because a server with resources or prompts may join the mesh after the client has connected. */
 const capabilities = {
@@ -45,7 +46,10 @@ export function createMeshServer(view: CallerView, session: ClientSession, instr
   const server = new RelayServer(IMPLEMENTATION, { capabilities, ...(instructions !== undefined && { instructions }) })
   const lists = (context: ServerContext): HostedLists =>
     new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context) })
-  server.setRequestHandler('tools/list', ({ params }) => catalog.listTools(params?.cursor))
+  server.setRequestHandler('tools/list', async ({ params }, { mcpReq }) => {
+    const page = await catalog.listTools(params?.cursor)
+    return { ...page, tools: page.tools.map((tool) => forRevision(tool, mcpReq.envelope !== undefined)) }
+  })
   server.setRequestHandler('resources/list', ({ params }, context) => lists(context).listResources(params?.cursor))
   server.setRequestHandler('resources/templates/list', ({ params }, context) =>
     lists(context).listTemplates(params?.cursor)
@@ -128,7 +132,8 @@ class RelayedRequest {
     if (task !== undefined) return { result: await task }
     if (tool.kind === 'hosted') return this.#callHosted(tool, params)
     const result = await new ToolCall(catalog.agent(), tool, this.#context, settings).run(args)
-    return { result: this.#server.projectCallToolResult(result, tool.definition.outputSchema) }
+    const { outputSchema } = forRevision(tool.definition, this.#context.mcpReq.envelope !== undefined)
+    return { result: this.#server.projectCallToolResult(result, outputSchema) }
   }
 
   async #callHosted({ agent, type, definition }: MeshTool, { task: _, ...params }: JsonObject): Promise<Outcome> {

@@ -54,7 +54,7 @@ export class ToolCall {
     try {
       if (this.#progressToken !== undefined) this.#scheduleHeartbeat()
       const json = await this.#callAgent(fromJsonValue(dataOf(this.#tool, args)))
-      return agentResultOf(json, this.#tool.definition)
+      return agentResultOf(json)
     } catch (error) {
       return errorResultOf(error)
     } finally {

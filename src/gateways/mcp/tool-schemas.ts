@@ -1,8 +1,9 @@
 /** Adapts the JSON Schemas of an agent's operation to the forms that MCP and its clients require. */
 
 import { isDeepStrictEqual } from 'node:util'
+import type { Tool } from '@modelcontextprotocol/server'
 import { admitsAll } from '../../contracts/json-schema/merge.ts'
-import { OPTIONAL, tagOf } from '../../contracts/json-schema/tagged-forms.ts'
+import { BARE_OBJECT, OPTIONAL, tagOf } from '../../contracts/json-schema/tagged-forms.ts'
 import {
   allSchemas,
   dereferenced,
@@ -51,10 +52,22 @@ export function outputOf({ output, kind, metadata }: OperationDescription): Json
   // A hosted tool's schemas are relayed as they are.
   if (output === undefined || metadata?.[TOOL_METADATA] !== undefined) return output
   const schema = mapSchemas(withoutId(output), portableTuple)
-  if (kind === 'stream') return nested(schema, '#/items', (items) => ({ type: 'array', items }))
-  const root = withoutUnusedDefinitions(dereferenced(schema))
-  // With the type `object` at its root, a 2025 client would get a tagged value without the `result` around it.
-  return tagOf(root) === undefined ? root : { allOf: [root] }
+  if (kind !== 'stream') return schema
+  const { [BARE_OBJECT]: _, ...part } = schema
+  return nested(part, '#/items', (items) => ({ type: 'array', items }))
+}
+
+/**
+ * The definition that a client of one revision gets. A 2025 client gets every result as `{ result }` unless the output
+ * schema has the type `object`. For a bare object, its schema therefore admits both the object and a wrapped other value.
+ */
+export function forRevision(definition: Tool, modern: boolean): Tool {
+  if (definition.outputSchema?.[BARE_OBJECT] !== true) return definition
+  const { [BARE_OBJECT]: _, ...schema } = definition.outputSchema
+  if (modern) return { ...definition, outputSchema: schema }
+  const wrapped = { type: 'object', properties: { result: { $ref: '#/anyOf/0' } }, required: ['result'] }
+  const outputSchema = nested(schema, '#/anyOf/0', (reply) => ({ type: 'object', anyOf: [reply, wrapped] }))
+  return { ...definition, outputSchema }
 }
 
 function isObject(schema: JsonSchema): boolean {
@@ -75,7 +88,8 @@ function asObject(schema: JsonSchema, root: JsonSchema, budget: { left: number }
   )
   if (branches.length === 0 || !branches.every((branch) => branch !== undefined)) return undefined
   // A pointer into a branch would no longer resolve.
-  if (allSchemas(root).some(({ $ref }) => String($ref).startsWith(`#/${keyword}/`))) return undefined
+  if (allSchemas(root).some(({ $ref }) => typeof $ref === 'string' && $ref.startsWith(`#/${keyword}/`)))
+    return undefined
   const members = branches.flatMap(({ properties }) => (isSchema(properties) ? Object.entries(properties) : []))
   const properties = Array.from(
     Map.groupBy(members, ([name]) => name),

@@ -7,6 +7,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import { type AgentContract, defineAgent, type Message } from '../../../src/index.ts'
 import { HTTP, INFO, Scope, urlOf } from './kit.ts'
+import { legacyClient, modernClient } from './tasks/kit.ts'
 
 type Schema = NonNullable<AgentContract['requests']>[string]['output']
 
@@ -64,6 +65,62 @@ describe("an agent's schemas and files over MCP", () => {
         assert.ok(!(await each.callTool({ name: `a_${name}`, arguments: { i: 1 } })).isError, name)
         await assert.rejects(each.callTool({ name: `a_${name}`, arguments: { i: 2 } }), /output schema/, name)
       }
+    }
+  })
+
+  it('keep the shape of the results that 2025 clients get from released nodes', async () => {
+    const user = { name: 'Ada' }
+    const plain = z.object({ name: z.string() })
+    const Chain: z.ZodType = z.object({ name: z.string(), next: z.lazy(() => Chain) }).optional()
+    const shapes: Record<string, [Schema, unknown, unknown]> = {
+      plain: [plain, user, user],
+      named: [User, user, { result: user }],
+      nullable: [plain.nullable(), user, { result: user }],
+      optional: [plain.optional(), user, user],
+      absent: [plain.optional(), undefined, { result: null }],
+      chain: [Chain, { ...user, next: user }, { ...user, next: user }],
+      caught: [plain.catch(user), user, user],
+      date: [z.date(), at, { result: { $date: at.toISOString() } }],
+      union: [type({ name: 'string' }).or({ at: 'Date' }), user, { result: user }]
+    }
+    const requests = Object.fromEntries(Object.entries(shapes).map(([name, [output]]) => [name, { output }]))
+    const { node } = await serve({ requests }, { '*': ({ type }: Message) => shapes[type]![1] })
+    const { client, start, result } = await legacyClient(scope, urlOf(node))
+    const modern = await modernClient(scope, node)
+    assert.doesNotMatch(JSON.stringify([await client.listTools(), await modern.client.listTools()]), /x-bare-object/)
+    for (const [name, [, , expected]] of Object.entries(shapes)) {
+      assert.deepEqual((await client.callTool({ name: `a_${name}` })).structuredContent, expected, name)
+      assert.deepEqual((await result(await start(`a_${name}`))).structuredContent, expected, name)
+    }
+    assert.equal((await modern.client.callTool({ name: 'a_absent' })).structuredContent, null)
+  })
+
+  it('give a task the same result as a plain call', async () => {
+    const image = { bytes: new Uint8Array([1, 2, 3]), mediaType: 'image/png' }
+    const link = { url: 'https://example.test/a', filename: 'a' }
+    const { node, client } = await serve(
+      { requests: { report: { input: User } } },
+      {
+        report: ({ data }: Message) => ({ data, image }),
+        image: () => image,
+        link: () => link,
+        *parts() {
+          yield image
+        }
+      }
+    )
+    const [legacy, modern] = [await legacyClient(scope, urlOf(node)), await modernClient(scope, node)]
+    const types = { a_report: 'text image', a_image: 'image', a_link: 'text resource_link', a_parts: 'image text' }
+    const args = { input: { name: 'Ada' } }
+    for (const [name, expected] of Object.entries(types)) {
+      const plain = await legacy.client.callTool({ name, arguments: args })
+      const { _meta, ...result } = await legacy.result(await legacy.start(name, args))
+      assert.deepEqual(result, plain, name)
+      assert.equal(result.content.map(({ type }) => type).join(' '), expected)
+      assert.match(JSON.stringify(result.structuredContent), /AQID|example\.test/)
+      const { content, structuredContent } = await client.callTool({ name, arguments: args })
+      const task = await modern.finish(await modern.start(name, args))
+      assert.partialDeepStrictEqual(task, { result: { content, structuredContent } })
     }
   })
 

@@ -15,6 +15,7 @@ import type { Agent } from '../../../agent/agent.ts'
 import { fromJsonValue } from '../../json-values.ts'
 import { withDigits } from '../large-integers.ts'
 import type { MeshTool } from '../tool-definitions.ts'
+import { dataOf, forRevision } from '../tool-schemas.ts'
 import {
   CLIENT_CAPABILITIES,
   type Json,
@@ -220,7 +221,7 @@ export class CallerTasks {
 }
 
 function callOf(tool: MeshTool, params: Json, { mcpReq, http }: ServerContext): TaskCall {
-  const { agent, type, kind, wrapsInput, definition } = tool
+  const { agent, type, kind, definition } = tool
   const { envelope, inputResponses } = mcpReq
   const headers = http?.req?.headers
   const trace =
@@ -228,10 +229,11 @@ function callOf(tool: MeshTool, params: Json, { mcpReq, http }: ServerContext): 
     receivedTrace(headers?.get('traceparent'), headers?.get('tracestate') ?? undefined)
   const wanted = envelope === undefined ? propertyOf(params.task, 'ttl') : undefined
   const ttl = typeof wanted === 'number' ? Math.min(TASK_TTL_MS, Math.max(MIN_TTL_MS, Math.ceil(wanted))) : TASK_TTL_MS
-  const wrapsOutput = definition.outputSchema !== undefined && definition.outputSchema.type !== 'object'
+  const { outputSchema } = forRevision(definition, false)
+  const wrapsOutput = outputSchema !== undefined && outputSchema.type !== 'object'
   const record = { kind: kind === 'message' ? 'request' : kind, ttl, wrapsOutput } as const
   const args = (params.arguments ?? {}) as Json
-  if (kind !== 'hosted') return { agent, type, trace, record, data: fromJsonValue(wrapsInput ? args.input : args) }
+  if (kind !== 'hosted') return { agent, type, trace, record, data: fromJsonValue(dataOf(tool, args)) }
   const { progressToken: _, ...meta } = mcpReq._meta ?? {}
   const call = { arguments: args, _meta: meta, inputResponses, requestState: mcpReq.requestState() }
   const start: TaskStart = { params: call, capabilities: propertyOf(envelope, CLIENT_CAPABILITIES) as Json, ttl }

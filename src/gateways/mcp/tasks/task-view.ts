@@ -2,6 +2,7 @@
 
 import { toRemoteShape } from '../../../../protocols/errors.ts'
 import { isJsonObject, toJsonValue } from '../../json-values.ts'
+import { agentResultOf, summaryOf } from '../agent-result.ts'
 import { type Json, keepDigits, type Outcome, RELATED_TASK, type TaskFrame } from './frames.ts'
 import type { StoredTask } from './store.ts'
 
@@ -30,13 +31,13 @@ export function viewOf(stored: StoredTask): TaskView {
 function agentView(stored: StoredTask): TaskView {
   const { state, record, parts } = stored
   if (state === 'working') {
-    const statusMessage = parts.length === 0 ? undefined : textOf(toJsonValue(parts.at(-1))).slice(0, MAX_STATUS_CHARS)
+    const statusMessage =
+      parts.length === 0 ? undefined : summaryOf(toJsonValue(parts.at(-1))).slice(0, MAX_STATUS_CHARS)
     return { stored, status: state, statusMessage }
   }
   try {
     const json = record.kind === 'stream' ? parts.map((part) => toJsonValue(part)) : toJsonValue(parts[0])
-    const result = { content: [{ type: 'text', text: textOf(json) }], structuredContent: json }
-    return { stored, status: 'completed', outcome: { result } }
+    return { stored, status: 'completed', outcome: { result: agentResultOf(json) } }
   } catch (error) {
     return { stored, status: 'completed', outcome: { result: failureOf(error) } }
   }
@@ -93,8 +94,4 @@ function failureOf(error: unknown): Json {
   const { code, message, retryable } = toRemoteShape(error)
   const content = [{ type: 'text', text: `${code}: ${message}` }]
   return { isError: true, content, _meta: { 'phoenix-mesh/error': { code, retryable } } }
-}
-
-function textOf(json: unknown): string {
-  return typeof json === 'string' ? json : JSON.stringify(json)
 }
