@@ -24,6 +24,7 @@ import { PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/quer
 import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replicated-jobs.ts'
 import { routeOf } from '../../../protocols/http2/resources.ts'
 import { restoreRequest } from '../../../src/gateways/a2a/conventions.ts'
+import { parsePrefix } from '../../../src/gateways/http2/public-url.ts'
 import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
 import { messageIn } from '../../../src/gateways/mcp/exact-messages.ts'
 import { capabilitiesIn } from '../../../src/gateways/mcp/http-sessions.ts'
@@ -35,6 +36,7 @@ import {
   formatHandle,
   parseHandle
 } from '../../../src/gateways/mcp/relay/frames.ts'
+import { parseTaskMessage } from '../../../src/gateways/mcp/tasks/host.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
@@ -48,6 +50,14 @@ const refuseAll = responseGuard({ decodedBytes: 0 }, () => {})
 function replacementOf(input: Uint8Array): unknown {
   const replacement = refuseAll(input)
   return replacement === input ? undefined : JSON.parse(text(replacement))
+}
+
+/** A prefix must not change the host, add a query or leave its own path. */
+function checkedPrefix(input: Uint8Array): string {
+  const prefix = parsePrefix(text(input))
+  const { host, pathname } = new URL(`${prefix}/a`, 'http://mesh.test')
+  if (host !== 'mesh.test' || pathname !== `${prefix}/a`) throw new Error(`The prefix "${prefix}" is not a plain path.`)
+  return prefix
 }
 
 /** Parses header lines, an empty line and a body. */
@@ -160,6 +170,21 @@ export const gateways: readonly Target[] = [
     name: 'MCP handle and session id',
     read: (input) => [parseHandle(text(input)), capabilitiesIn(text(input))],
     inputs: [HANDLE, `id.${Buffer.from('{"roots":{}}').toString('base64url')}`].map((each) => Buffer.from(each))
+  }),
+  target({
+    name: 'MCP task message',
+    read: (input) => parseTaskMessage({ type: 'tool', data: text(input) }),
+    inputs: [
+      '{"params":{"arguments":{"n":9007199254740993}},"capabilities":{},"ttl":1000}',
+      '{"run":"a","answers":{"name":{"result":{"action":"accept"}}}}'
+    ].map((json) => Buffer.from(json)),
+    codes: ['ERR_VALIDATION']
+  }),
+  target({
+    name: 'HTTP forwarded prefix',
+    read: checkedPrefix,
+    write: (prefix) => Buffer.from(prefix),
+    inputs: ['/mesh/', '/a, /b%20c', '/a/%2e./b', '//other.test'].map((header) => Buffer.from(header))
   }),
   target({
     name: 'HTTP events',

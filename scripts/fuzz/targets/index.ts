@@ -9,6 +9,7 @@ import { monitoring } from './monitoring.ts'
 import { replicas } from './replicas.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { roles } from './roles.ts'
+import { schemas } from './schemas.ts'
 import { security } from './security.ts'
 import { storage } from './storage.ts'
 import { structures } from './structures.ts'
@@ -27,6 +28,7 @@ export const targets: readonly Target[] = [
   ...roles,
   ...storage,
   ...gateways,
+  ...schemas,
   ...connections,
   ...monitoring,
   ...waits,

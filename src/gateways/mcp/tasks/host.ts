@@ -29,6 +29,13 @@ export function advertisingTasks(tool: Tool, client: Client): Tool {
   return hasTasks ? { ...tool, execution: { taskSupport: 'optional' } } : tool
 }
 
+/** Throws `ERR_VALIDATION` unless the data is the JSON text of a task's start or of answers to its questions. */
+export function parseTaskMessage({ type, data }: Pick<Message, 'type' | 'data'>): TaskStart | TaskAnswers {
+  const parsed = v.safeParse(taskMessage, data)
+  if (!parsed.success) throw new MeshError('ERR_VALIDATION', `The data of "${type}" is not a task message.`)
+  return parsed.output as TaskStart | TaskAnswers
+}
+
 /** Serves the messages of tasks, and leaves all others to `handler`. */
 export function withTasks(
   handler: RequestHandler,
@@ -53,10 +60,8 @@ export function withTasks(
   }
   return (message, context) => {
     if (message.extensions?.[TASK_MESSAGE] !== true) return handler(message, context)
-    const parsed = v.safeParse(taskMessage, message.data)
-    if (!parsed.success) throw new MeshError('ERR_VALIDATION', `The data of "${message.type}" is not a task message.`)
-    const { output } = parsed
+    const output = parseTaskMessage(message)
     if ('params' in output) return run(message, output, context.signal)
-    return tasks.get(output.run)?.answer(output.answers as TaskAnswers['answers'])
+    return tasks.get(output.run)?.answer(output.answers)
   }
 }
