@@ -6,7 +6,7 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { type AgentContract, defineAgent, type Message } from '../../../src/index.ts'
-import { HTTP, INFO, Scope, urlOf } from './kit.ts'
+import { HTTP, INFO, MODERN, Scope, urlOf } from './kit.ts'
 import { legacyClient, modernClient } from './tasks/kit.ts'
 
 type Schema = NonNullable<AgentContract['requests']>[string]['output']
@@ -86,13 +86,13 @@ describe("an agent's schemas and files over MCP", () => {
     const requests = Object.fromEntries(Object.entries(shapes).map(([name, [output]]) => [name, { output }]))
     const { node } = await serve({ requests }, { '*': ({ type }: Message) => shapes[type]![1] })
     const { client, start, result } = await legacyClient(scope, urlOf(node))
-    const modern = await modernClient(scope, node)
-    assert.doesNotMatch(JSON.stringify([await client.listTools(), await modern.client.listTools()]), /x-bare-object/)
+    const modern = await scope.client(node, MODERN)
+    assert.doesNotMatch(JSON.stringify([await client.listTools(), await modern.listTools()]), /x-bare-object/)
     for (const [name, [, , expected]] of Object.entries(shapes)) {
       assert.deepEqual((await client.callTool({ name: `a_${name}` })).structuredContent, expected, name)
       assert.deepEqual((await result(await start(`a_${name}`))).structuredContent, expected, name)
     }
-    assert.equal((await modern.client.callTool({ name: 'a_absent' })).structuredContent, null)
+    assert.equal((await modern.callTool({ name: 'a_absent' })).structuredContent, null)
   })
 
   it('give a task the same result as a plain call', async () => {
