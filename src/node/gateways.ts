@@ -1,5 +1,6 @@
 import type { RandomSource } from '../base/ports.ts'
 import type { Gateway } from '../gateways/gateway.ts'
+import { acceptsTokens } from '../gateways/http2/config.ts'
 import type { HttpMount } from '../gateways/http2/mount.ts'
 import type { NodeConfig } from './config/config.ts'
 
@@ -26,7 +27,7 @@ export async function gatewaysOf(
       mounts.push(
         new A2aMount(
           a2a,
-          { bearer: !http2.mutual && Object.keys(http2.tokens).length > 0, mutual: http2.mutual },
+          { bearer: !http2.mutual && acceptsTokens(http2), mutual: http2.mutual, issuer: http2.oauth?.issuer },
           messageBytes
         )
       )

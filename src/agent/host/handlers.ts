@@ -11,6 +11,7 @@ import type {
   RequestHandler,
   WithOptions
 } from '../../agent/types.ts'
+import { isOAuthName, RESERVED_NAME } from '../../base/core/oauth-name.ts'
 
 const KEYS = new Set([
   'receive',
@@ -113,5 +114,8 @@ export function checkName(name: string): void {
         details: { key: 'name' }
       }
     )
+  }
+  if (isOAuthName(name)) {
+    throw new MeshError('ERR_CONFIG', `The agent name "${name}" ${RESERVED_NAME}.`, { details: { key: 'name' } })
   }
 }

@@ -34,7 +34,7 @@ const COMMAND_KEYS = ['agents']
 
 /** A blank value here is validated like any other, so that a secret that failed to expand cannot open the node. */
 const ACCESS_CONTROL =
-  /^(privateNetwork|authority|relay\.peers|security\.connections\.allow|security\.certificate$)|\b(tokens?|cookie|tls|mutual|ca|cert|key|crl)(File)?\b/
+  /^(privateNetwork|authority|relay\.peers|security\.connections\.allow|security\.certificate$)|\.oauth(\.(issuer|audience|claim|scopes|realm))?$|\b(tokens?|cookie|tls|mutual|ca|cert|key|crl)(File)?\b/
 
 /** Templates leave an empty variable, or a key without a value, for a setting that was not given. */
 export function isUnset(key: string, value: unknown): boolean {

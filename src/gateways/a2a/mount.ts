@@ -32,6 +32,8 @@ const legacyCompat = { enabled: true }
 /** Serves each exposed agent under `/a2a/<name>`: JSON-RPC at that path, and the card and REST below it. */
 export class A2aMount implements HttpMount {
   readonly paths = ['/a2a/', ROOT_CARD_PATH]
+  readonly isSubscription = (path: string, method: unknown): boolean =>
+    method === 'SubscribeToTask' || method === 'tasks/resubscribe' || /:subscribe\/?(?:\?|$)/i.test(path)
   readonly #config: A2aConfig
   readonly #security: ListenerSecurity
   readonly #messageBytes: number

@@ -1,7 +1,8 @@
-/** Authenticates HTTP clients by bearer token or client certificate. */
+/** Authenticates HTTP clients by static bearer token or client certificate. */
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
+import { isOAuthName } from '../../base/core/oauth-name.ts'
 import { certifiedName } from '../../system/tls/names.ts'
 
 export interface AuthenticatorOptions {
@@ -24,10 +25,8 @@ export class Authenticator {
   /** Returns undefined if authentication fails. */
   nameOf(authorization: string | undefined, socket: Pick<TLSSocket, 'authorized' | 'getPeerX509Certificate'>) {
     if (authorization !== undefined) return this.#byToken(authorization)
-    return (
-      (socket.authorized ? certifiedName(socket.getPeerX509Certificate()?.subjectAltName) : undefined) ??
-      this.#anonymous
-    )
+    const name = socket.authorized ? certifiedName(socket.getPeerX509Certificate()?.subjectAltName) : undefined
+    return name === undefined || isOAuthName(name) ? this.#anonymous : name
   }
 
   /** Compares against every token in constant time. */

@@ -1,15 +1,17 @@
 import * as v from 'valibot'
+import { isOAuthName, RESERVED_NAME } from '../../base/core/oauth-name.ts'
 import type { Duration } from '../../base/units.ts'
 import { hostAndPort, isLoopback, token } from '../listener-config.ts'
+import { type OAuthOptions, oauth } from './oauth/config.ts'
 
 /** Options under `transports.http2`: the HTTP/1.1 and HTTP/2 server, and the remote nodes to call over HTTP/2. */
 export interface Http2Options {
   /**
    * The `host:port` to serve on. Port 0 picks a free port; see `node.endpoints`. An address other than loopback
-   * requires `mutual` or `tokens`. On loopback, a server without `cert` serves plain HTTP. Default: no server.
+   * requires `mutual`, `tokens` or `oauth`. On loopback, a server without `cert` serves plain HTTP. Default: no server.
    */
   listen?: string | undefined
-  /** Serves plain HTTP under any address and host name, behind a proxy that terminates TLS. Requires `tokens`. */
+  /** Serves plain HTTP on any address and host name, behind a proxy that terminates TLS. Needs `tokens` or `oauth`. */
   cleartext?: boolean | undefined
   /**
    * The URL at which clients reach the listener through a proxy, such as `https://api.example.com/mesh`. The proxy
@@ -28,9 +30,11 @@ export interface Http2Options {
   mutual?: boolean | undefined
   /** Bearer tokens by caller name. Each needs at least 16 characters. */
   tokens?: Readonly<Record<string, string>> | undefined
+  /** Accepts the JWT access tokens of an OAuth issuer, in addition to `tokens`. */
+  oauth?: OAuthOptions | undefined
   /**
    * The agents that each caller may host by pulling jobs, such as `{ gpu: ['embedder'] }`. `'*'` allows every name.
-   * Default: every name on a plain loopback listener without tokens, otherwise none.
+   * Default: every name on a plain loopback listener without credentials, otherwise none.
    */
   workers?: Readonly<Record<string, readonly string[]>> | undefined
   /** Maximum concurrent connections. Default 1,000. */
@@ -97,9 +101,18 @@ export const http2 = v.pipe(
       cleartext: v.optional(v.boolean('must be true or false')),
       mutual: v.optional(v.boolean('must be true or false'), false),
       tokens: v.optional(
-        v.record(v.pipe(v.string(), v.minLength(1, 'must have a name')), token, 'must be an object'),
+        v.record(
+          v.pipe(
+            v.string(),
+            v.minLength(1, 'must have a name'),
+            v.check((name) => !isOAuthName(name), RESERVED_NAME)
+          ),
+          token,
+          'must be an object'
+        ),
         {}
       ),
+      oauth: v.optional(oauth),
       workers: v.optional(
         v.record(
           v.string(),
@@ -138,8 +151,8 @@ export const http2 = v.pipe(
   ),
   v.forward(
     v.check(
-      ({ cleartext, cert, tokens }) => !cleartext || (cert === undefined && Object.keys(tokens).length > 0),
-      'requires tokens, and cannot be combined with cert'
+      (config) => !config.cleartext || (config.cert === undefined && acceptsTokens(config)),
+      'requires tokens or oauth, and cannot be combined with cert'
     ),
     ['cleartext']
   ),
@@ -152,9 +165,9 @@ export const http2 = v.pipe(
   ),
   v.forward(
     v.check(
-      ({ listen, mutual, tokens }) =>
-        listen === undefined || isLoopback(listen.host) || mutual || Object.keys(tokens).length > 0,
-      'would let anyone on the network call any agent: set tokens, or mutual with ca, or listen on 127.0.0.1'
+      (config) =>
+        config.listen === undefined || isLoopback(config.listen.host) || config.mutual || acceptsTokens(config),
+      'would let anyone on the network call any agent: set tokens or oauth, or mutual with ca, or listen on 127.0.0.1'
     ),
     ['listen']
   )
@@ -164,8 +177,13 @@ export const http2 = v.pipe(
 export type Http2Config = v.InferOutput<typeof http2>
 
 /** Whether the listener authenticates its callers. */
-export function hasCredentials({ mutual, tokens }: Http2Config): boolean {
-  return mutual || Object.keys(tokens).length > 0
+export function hasCredentials(config: Http2Config): boolean {
+  return config.mutual || acceptsTokens(config)
+}
+
+/** Whether the listener accepts bearer tokens of either kind. */
+export function acceptsTokens(config: { tokens: object; oauth?: object | undefined }): boolean {
+  return config.oauth !== undefined || Object.keys(config.tokens).length > 0
 }
 
 function isBaseUrl(text: string): boolean {

@@ -5,6 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { coalesceChunks } from '../../../protocols/framing/frame-reader.ts'
 import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
 import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
+import type { Timer } from '../../base/ports.ts'
 import { BodyReader } from './body-reader.ts'
 import type { InboundSession } from './inbound-session.ts'
 import type { StreamOwner } from './owned-stream.ts'
@@ -35,10 +36,13 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   abstract readonly path: string
   /** The host and port that the client addressed. */
   abstract readonly authority: string | undefined
-  /** Called if the stream closes before the response has ended. */
+  /** Called if the stream closes before the response has ended, or if a subscription expires. */
   onGone: (() => void) | undefined
   /** Called when the stream has closed: the whole response was written, or the client is gone. */
   onClosed: (() => void) | undefined
+  /** Set if the caller's credentials expire. Calls `expire` at that time. */
+  scheduleExpiry: ((expire: () => void) => Timer) | undefined
+  #expiry: Timer | undefined
   /** Monotonic time since which the server has been waiting for the client, or infinity. */
   waitingSince = Number.POSITIVE_INFINITY
   setIndex = -1
@@ -77,7 +81,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   protected abstract sendEnd(): void
   protected abstract sendReset(stalled: boolean): void
 
-  /** The authenticated caller, or undefined if authentication fails. */
+  /** The caller that a static token or a certificate identifies, if any. Expiring tokens are verified elsewhere. */
   get caller(): string | undefined {
     return this.session.nameOf(this.headers.authorization)
   }
@@ -159,10 +163,18 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     if (!this.over) this.#host.refused(this, new MeshError('ERR_MESSAGE_TOO_LARGE', reason))
   }
 
-  /** Sends the headers of a streamed response. */
-  open(status: number, headers: ResponseHeaders): void {
+  /**
+   * Sends the headers of a streamed response. A subscription ends when the caller's credentials expire, while a call
+   * runs to its end. Every streamed response to a GET request is a subscription.
+   */
+  open(status: number, headers: ResponseHeaders, isSubscription?: () => boolean): void {
     if (this.over) return
     this.sendHeaders(status, headers, () => this.#drained())
+    this.#expiry = this.scheduleExpiry?.(() => {
+      if (this.over || !(this.method === 'GET' || isSubscription?.())) return
+      this.end()
+      this.onGone?.()
+    })
   }
 
   /** Always accepts the bytes. The caller must await `whenWritable()` for backpressure. */
@@ -203,6 +215,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   }
 
   closed(): void {
+    this.#expiry?.cancel()
     const answered = this.#ended
     this.#ended = true
     this.#drained()

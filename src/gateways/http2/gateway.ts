@@ -10,6 +10,7 @@ import { Http2Peer } from './client/peer.ts'
 import { type Http2Config, hasCredentials } from './config.ts'
 import { HttpHandler } from './http-handler.ts'
 import type { HttpMount } from './mount.ts'
+import type { ProtectedResource } from './oauth/protected-resource.ts'
 import { PublicUrl } from './public-url.ts'
 import { RemoteHostMonitor } from './remote-host-monitor.ts'
 import { HttpServer } from './server.ts'
@@ -111,10 +112,17 @@ export class Http2Gateway implements Gateway {
     const plain = config.cert === undefined
     const loopbackOnly = plain && !config.cleartext
     const workers = config.workers ?? (open && plain ? { anonymous: ['*'] } : {})
+    const publicUrl = new PublicUrl(config)
+    let oauth: ProtectedResource | undefined
+    if (config.oauth !== undefined) {
+      const { ProtectedResource } = await import('./oauth/protected-resource.ts')
+      oauth = new ProtectedResource(nodeComponents, { config: config.oauth, publicUrl, mounts, refusals })
+    }
     const handler = new HttpHandler(nodeComponents, refusals, {
       maxBytes: messageBytes,
       loopbackOnly,
-      publicUrl: new PublicUrl(config),
+      publicUrl,
+      oauth,
       mounts,
       authenticated: !open,
       workers

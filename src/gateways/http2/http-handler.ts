@@ -20,6 +20,7 @@ import { CallReader, type CallRoute, type HttpCall } from './call-reader.ts'
 import type { HttpExchange, ResponseHeaders } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
 import { type HttpCaller, type HttpMount, isMountedAt, serveMount } from './mount.ts'
+import type { ProtectedResource } from './oauth/protected-resource.ts'
 import { openApiDocument } from './openapi.ts'
 import { targetOf } from './options.ts'
 import { ProxyAgents } from './proxy-agents.ts'
@@ -66,9 +67,12 @@ export interface HttpHandlerOptions {
   mounts: readonly HttpMount[]
   /** Whether callers need credentials. */
   authenticated: boolean
+  oauth: ProtectedResource | undefined
   /** The agent names that each caller may host. */
   workers: Readonly<Record<string, readonly string[]>>
 }
+
+type Serve = (caller: string) => Promise<void> | undefined
 
 /** The receipt for a replicated job. */
 interface Submission {
@@ -97,6 +101,7 @@ export class HttpHandler {
   readonly #workers: WorkerRoutes
   readonly #jobs: JobRoutes
   readonly #authenticated: boolean
+  readonly #oauth: ProtectedResource | undefined
   readonly #guard: BrowserGuard
   readonly #publicUrl: PublicUrl
   readonly #mounts: readonly HttpMount[]
@@ -104,12 +109,13 @@ export class HttpHandler {
   constructor(
     components: GatewayComponents,
     refusals: RefusalReporter,
-    { maxBytes, loopbackOnly, publicUrl, mounts, authenticated, workers }: HttpHandlerOptions
+    { maxBytes, loopbackOnly, publicUrl, mounts, authenticated, oauth, workers }: HttpHandlerOptions
   ) {
     this.#guard = new BrowserGuard(loopbackOnly, HOST_ADVICE, publicUrl)
     this.#publicUrl = publicUrl
     this.#mounts = mounts
     this.#authenticated = authenticated
+    this.#oauth = oauth
     this.#reader = new CallReader(components.clock)
     this.#workers = new WorkerRoutes(components, this.#calls, workers)
     this.#jobs = new JobRoutes(components, maxBytes, publicUrl)
@@ -142,6 +148,7 @@ export class HttpHandler {
   stop(): void {
     this.#workers.stop()
     this.#jobs.stop()
+    this.#oauth?.stop()
   }
 
   #answer(exchange: HttpExchange): Promise<void> | undefined {
@@ -154,8 +161,7 @@ export class HttpHandler {
       this.#calls.assertAccepting()
       return void exchange.answer(200, JSON_BODY, JSON.stringify({ status: 'ok' }))
     }
-    const caller = this.#admit(exchange)
-    return caller === undefined ? undefined : this.#dispatch(exchange, caller, route)
+    return this.#admit(exchange, (caller) => this.#dispatch(exchange, caller, route))
   }
 
   #dispatch(exchange: HttpExchange, caller: string, route: Route): Promise<void> | undefined {
@@ -192,19 +198,19 @@ export class HttpHandler {
   }
 
   /** Answers the validation request of a CloudEvents webhook sender, and refuses any other method. */
-  #answerOtherMethod(exchange: HttpExchange, { kind }: Route): undefined {
+  #answerOtherMethod(exchange: HttpExchange, { kind }: Route): Promise<void> | undefined {
     const allow = METHODS[kind].join(', ')
     const origin = exchange.headers['webhook-request-origin']
     if (exchange.method !== 'OPTIONS' || typeof origin !== 'string') {
       return refuse(exchange, usageProblem(405, `${exchange.path} accepts only ${allow}`), { allow })
     }
-    if (this.#admit(exchange) === undefined) return undefined
-    return void exchange.answer(200, { allow, 'webhook-allowed-origin': origin, 'webhook-allowed-rate': '*' }, '')
+    const headers = { allow, 'webhook-allowed-origin': origin, 'webhook-allowed-rate': '*' }
+    return this.#admit(exchange, () => void exchange.answer(200, headers, ''))
   }
 
   async #describe(exchange: HttpExchange, caller: string): Promise<void> {
     const agents = await this.#proxies.as(caller, '/openapi.json').discover()
-    const document = openApiDocument(this.#authenticated, agents, this.#publicUrl.baseOf(exchange))
+    const document = openApiDocument(this.#authenticated, agents, this.#publicUrl.baseOf(exchange), this.#oauth?.issuer)
     exchange.answer(200, { ...JSON_BODY, 'cache-control': 'no-store' }, JSON.stringify(document))
   }
 
@@ -214,24 +220,32 @@ export class HttpHandler {
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
+    if (this.#oauth?.serveMetadata(exchange)) return undefined
     const { method, path } = exchange
     const mount = this.#mounts.find((each) => isMountedAt(each, path))
     if (mount === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}. See /openapi.json.`))
-    const name = this.#admit(exchange)
-    if (name === undefined) return undefined
-    if (method === 'POST') this.#count(exchange)
-    return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
+    return this.#admit(exchange, (name) => {
+      if (method === 'POST') this.#count(exchange)
+      return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
+    })
   }
 
-  /** Returns the authenticated caller, or refuses the request. */
-  #admit(exchange: HttpExchange): string | undefined {
+  /** Serves the request as its authenticated caller, or refuses it. A JWT is verified anew for every request. */
+  #admit(exchange: HttpExchange, serve: Serve): Promise<void> | undefined {
     const { caller } = exchange
-    if (caller === undefined) {
+    if (caller !== undefined) return this.#serveAs(caller, exchange, serve)
+    if (this.#oauth === undefined) {
       const error = new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token or client certificate')
       return this.#refuseClient(exchange, error)
     }
+    return this.#oauth
+      .authenticate(exchange)
+      .then((name) => (name === undefined || exchange.over ? undefined : this.#serveAs(name, exchange, serve)))
+  }
+
+  #serveAs(caller: string, exchange: HttpExchange, serve: Serve): Promise<void> | undefined {
     const encoding = exchange.headers['content-encoding']
-    if (encoding === undefined || /^(?:identity)?$/i.test(encoding)) return caller
+    if (encoding === undefined || /^(?:identity)?$/i.test(encoding)) return serve(caller)
     // A compressed body could expand past the size limit, so it is refused (RFC 9110 §15.5.16).
     return refuse(exchange, usageProblem(415, 'a body must not be compressed'), PLAIN)
   }

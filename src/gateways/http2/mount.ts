@@ -8,7 +8,7 @@ import type { HttpExchange } from './exchange.ts'
 
 /** The authenticated client of a request. */
 export interface HttpCaller {
-  /** The name of the token or certificate, or `anonymous` on a loopback listener without credentials. */
+  /** The name of the token, OAuth caller or certificate, or `anonymous` on a loopback listener without credentials. */
   readonly name: string
   /**
    * The URL at which this client reaches the listener, without a trailing slash. It includes a proxy's path prefix,
@@ -27,12 +27,14 @@ export interface HttpCaller {
  * The request body is already buffered, and a response other than JSON is streamed with backpressure. If the client
  * disconnects, `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details.
  * A drain waits for the responses to POST requests and refuses new ones with 503. Other methods are served until the
- * node stops.
+ * node stops. The request has no `Authorization` header, so a handler cannot forward the client's token.
  */
 export interface HttpMount {
   /** Exact paths such as `/mcp`, or prefixes with a trailing slash such as `/a2a/`. Built-in routes take precedence. */
   readonly paths: readonly string[]
   handle(request: Request, caller: HttpCaller): Response | Promise<Response>
+  /** Whether a POST request with a streamed response is a subscription, which ends when the caller's token expires. */
+  isSubscription?(path: string, rpcMethod: unknown): boolean
   /** Called before the listener opens. */
   start?(components: GatewayComponents): void | Promise<void>
   /** Resolves when work that outlives its request is done. */
@@ -74,13 +76,22 @@ export async function serveMount(
     exchange.answer(response.status, headers, new Uint8Array(await response.arrayBuffer()))
     return
   }
-  exchange.open(response.status, headers)
+  exchange.open(response.status, headers, () => mount.isSubscription?.(exchange.path, rpcMethodOf(body)) === true)
   const write = (chunk: Uint8Array): Promise<void> | undefined => {
     exchange.write(chunk)
     return exchange.whenWritable()
   }
   await response.body.pipeTo(new WritableStream({ write }), { signal: gone.signal })
   exchange.end()
+}
+
+/** The mount has accepted the body by now, so it is within the decoding limits. */
+function rpcMethodOf(body: Uint8Array | null): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(body ?? undefined)).method
+  } catch {
+    return undefined
+  }
 }
 
 /** MCP and A2A both put the reason for a failure in `error.message`. */
@@ -96,7 +107,7 @@ function toRequest(
   body: Uint8Array | null
 ): Request {
   const fields = Object.entries({ ...headers, host: authority })
-    .filter(([name]) => !name.startsWith(':'))
+    .filter(([name]) => !name.startsWith(':') && name !== 'authorization')
     .map(([name, value]): [string, string] => [name, String(value)])
   try {
     const { origin } = new URL(baseUrl)

@@ -67,7 +67,12 @@ const TAGGED = {
 const BYTES_REPLY = { 200: { description: 'The reply', content: { [Media.bytes]: {} } } }
 
 /** Each operation of `agents` gets the path `/agents/{agent}/{route}/{type}`. */
-export function openApiDocument(authenticated: boolean, agents: readonly AgentDescription[], baseUrl = '/'): object {
+export function openApiDocument(
+  authenticated: boolean,
+  agents: readonly AgentDescription[],
+  baseUrl = '/',
+  issuer?: string
+): object {
   const paths: Record<string, object> = { ...callerPaths(), ...workerPaths(), ...replicatedPaths() }
   const components = new SchemaComponents({ ...SCHEMAS, ...REPLICATED_SCHEMAS })
   const operations = agents.flatMap(({ name, operations }) => operations.map((each) => ({ ...each, agent: name })))
@@ -90,16 +95,23 @@ export function openApiDocument(authenticated: boolean, agents: readonly AgentDe
     const required = Object.keys(input).length > 0 && input[OPTIONAL] !== true
     paths[path] = { post: { ...post, requestBody: { content, required } } }
   }
+  const securitySchemes = {
+    token: { type: 'http', scheme: 'bearer' },
+    certificate: { type: 'mutualTLS' },
+    ...(issuer !== undefined && {
+      oauth: {
+        type: 'openIdConnect',
+        openIdConnectUrl: `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
+      }
+    })
+  }
   return {
     openapi: '3.1.0',
     info: { title: 'phoenix-mesh HTTP gateway', version: '1.2' },
     servers: [{ url: baseUrl }],
-    security: authenticated ? [{ token: [] }, { certificate: [] }] : [],
+    security: authenticated ? Object.keys(securitySchemes).map((name) => ({ [name]: [] })) : [],
     paths,
-    components: {
-      schemas: Object.fromEntries(components.schemas),
-      securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } }
-    }
+    components: { schemas: Object.fromEntries(components.schemas), securitySchemes }
   }
 }
 

@@ -29,6 +29,11 @@ export function own(stream: Http2Stream, owner: StreamOwner): void {
  * task per frame.
  */
 export function receive(stream: Http2Stream): void {
+  // An empty body may have ended while the owner was waiting, for example to verify a token.
+  if (stream.readableEnded) {
+    end.call(stream)
+    return
+  }
   stream.on('end', end)
   // Data that was buffered before this call.
   const early: Uint8Array | null = stream.readableLength > 0 ? stream.read() : null

@@ -36,6 +36,12 @@ describe('a handler mounted on the HTTP listener', () => {
     assert.deepEqual(JSON.parse((await client.post('/many/a?b', headers, 'é')).body), expected)
   })
 
+  it("never sees the client's token", async () => {
+    const url = await mount((request) => Response.json([...request.headers]))
+    const seen = await (await fetch(`${url}/one`, { headers: { ...headers, 'x-other': 'kept' } })).text()
+    assert.ok(seen.includes('kept') && !seen.includes(TOKEN), seen)
+  })
+
   it('is behind the checks, limits and drain of the listener', async () => {
     const url = await mount(() => new Response(null, { status: 204 }))
     const status = async (init: RequestInit, path = '/one') =>
