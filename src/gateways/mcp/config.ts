@@ -11,8 +11,8 @@ export interface McpOptions {
   expose?: readonly string[] | undefined
   /** MCP servers to host, by agent name. The shape is that of `mcpServers` in MCP clients' configuration files. */
   servers?: Readonly<Record<string, McpCommandServer | McpUrlServer>> | undefined
-  /** Where the clients' tasks are kept. `'replicated'` needs a control plane, and lets any gateway serve them. Default `'memory'`. */
-  tasks?: 'memory' | 'replicated' | undefined
+  /** Where the clients' tasks are kept. `'replicated'` needs a control plane, and lets any gateway serve them. Default `'local'`. */
+  tasks?: 'local' | 'replicated' | undefined
 }
 
 /** How the callers of a hosted MCP server use it. */
@@ -127,7 +127,7 @@ const agentName = v.pipe(v.string(), v.regex(/^\P{Cc}{1,64}$/u, 'must have a nam
 export const mcp = v.strictObject(
   {
     expose: v.optional(exposeSchema),
-    tasks: v.optional(v.picklist(['memory', 'replicated'], "must be 'memory' or 'replicated'")),
+    tasks: v.optional(v.picklist(['local', 'replicated'], "must be 'local' or 'replicated'"), 'local'),
     servers: v.optional(
       v.record(agentName, v.pipe(server, v.check(hasValidSessions, PER_CALLER)), 'must map agent names to servers')
     )

@@ -8,7 +8,7 @@ import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock } from '../../base/ports.ts'
 import { authorOf } from '../../messaging/source.ts'
-import type { RequestOptions, Target } from '../../messaging/types.ts'
+import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
 import type { ClientChannel } from './client-channel.ts'
 import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
@@ -66,9 +66,9 @@ export class HostedCalls {
     this.#pins = new SessionPins(catalog, clock, limit)
   }
 
-  /** The host of the caller's session, or the whole pool if sessions are shared. */
-  async targetOf(agent: string, type: string): Promise<Target> {
-    return { name: agent, peer: await this.#pins.peerOf(agent, type) }
+  /** The host of the caller's session. Undefined if sessions are shared. */
+  peerOf(agent: string, type: string): Promise<string | undefined> {
+    return this.#pins.peerOf(agent, type)
   }
 
   /** Where a link to this resource was last seen. */
@@ -179,6 +179,7 @@ export class HostedCalls {
     const state = parseHandle(params.requestState)
     const preferred = state?.agent === agent ? state.peer : request.peer
     let parts = this.#open(agent, preferred, { op: 'call', params, client }, options, state !== undefined)
+    let outcome: Outcome | undefined
     try {
       for (;;) {
         let resume: { handle: string; peer: string } | undefined
@@ -186,15 +187,16 @@ export class HostedCalls {
           if ('notification' in part) await channel.notify(part.notification)
           else if ('question' in part) await channel.ask(part.question)
           else if ('paused' in part) resume = { handle: part.paused, peer }
-          else return this.#noteLinks(part, { agent, peer })
+          else outcome = this.#noteLinks(part, { agent, peer })
         }
+        if (outcome !== undefined) return outcome
         if (resume === undefined) throw new MeshError('ERR_LINK_CLOSED', `"${agent}" ended the call without a result.`)
         await sleep(RESUME_MS, undefined, { signal })
         parts = this.#open(agent, resume.peer, { op: 'resume', handle: resume.handle }, options, true)
       }
     } catch (error) {
-      // A host of an earlier release refuses a frame before it calls its server.
-      if (!wasThrown(error) || toRemoteShape(error).code !== 'ERR_UNREPRESENTABLE') throw error
+      if (outcome !== undefined) return outcome
+      if (!isFrameRefusal(error)) throw error
       return this.#callPlainly(request, channel, options)
     }
   }
@@ -263,4 +265,10 @@ export class HostedCalls {
     }
     return outcome
   }
+}
+
+/** A host of an earlier release refuses bytes in this way, before it calls its server. */
+function isFrameRefusal(error: unknown): boolean {
+  const { code, message } = toRemoteShape(error)
+  return wasThrown(error) && code === 'ERR_UNREPRESENTABLE' && message.startsWith('MCP cannot carry')
 }

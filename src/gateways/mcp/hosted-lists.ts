@@ -142,7 +142,9 @@ export class HostedLists {
     const params = part.from === undefined ? {} : { from: part.from }
     try {
       const { data } = await withFailover(async () =>
-        this.#catalog.agent().request(await this.#hosted.targetOf(server, method), params, options)
+        this.#catalog
+          .agent()
+          .request({ name: server, peer: await this.#hosted.peerOf(server, method) }, params, options)
       )
       return { items: withDigits([...data[LIST_FIELDS[method].field]]), next: data.next }
     } catch (cause) {

@@ -119,7 +119,7 @@ class RelayedRequest {
   }
 
   async #callTool(params: JsonObject): Promise<Outcome> {
-    const { catalog, settings } = this.#view
+    const { catalog, hosted, settings } = this.#view
     const name = stringIn(params, 'name')
     const tool = await catalog.tool(name)
     if (tool === undefined) {
@@ -128,7 +128,11 @@ class RelayedRequest {
     }
     const args = params.arguments ?? {}
     if (!isJsonObject(args)) throw new ProtocolError(ProtocolErrorCode.InvalidParams, '"arguments" must be an object.')
-    const task = settings.tasks?.call(tool, params, this.#context, this.#session.id)
+    const peer = async (): Promise<string | undefined> => {
+      const isPool = tool.kind === 'hosted' && (await catalog.describe(tool.agent))?.instances !== 1
+      return isPool ? hosted.peerOf(tool.agent, tool.type) : undefined
+    }
+    const task = settings.tasks?.call(tool, params, this.#context, { session: this.#session.id, peer })
     if (task !== undefined) return { result: await task }
     if (tool.kind === 'hosted') return this.#callHosted(tool, params)
     const result = await new ToolCall(catalog.agent(), tool, this.#context, settings).run(args)
@@ -146,6 +150,8 @@ class RelayedRequest {
       if (isJsonRpcError(error)) throw toProtocolError(error)
       return { result: errorResultOf(error) }
     })
+    // The call may have opened the caller's session, or lost its host.
+    if (!channel.profile.modern) this.#session.followLogs(agent)
     if ('error' in outcome || outcome.result.resultType === 'input_required') return outcome
     // Revision 2026-07-28 requires content, and earlier ones allow only an object as structured content.
     const result = (channel.profile.modern ? { content: [], ...outcome.result } : outcome.result) as CallToolResult

@@ -28,19 +28,24 @@ export interface ToolCallSettings {
   readonly tasks?: CallerTasks
 }
 
+interface Bounds {
+  readonly clock: Pick<Clock, 'after'>
+  readonly maxBytes: number
+}
+
 /** One `tools/call`, carried out as a mesh request, stream or message. */
 export class ToolCall {
   readonly #caller: Agent
   readonly #tool: MeshTool
   readonly #context: ServerContext
-  readonly #settings: ToolCallSettings
+  readonly #settings: Bounds
   readonly #options: RequestOptions
   readonly #progressToken: string | number | undefined
   #progress: number | undefined
   #progressBytes = 0
   #heartbeat: Timer | undefined
 
-  constructor(caller: Agent, tool: MeshTool, context: ServerContext, settings: ToolCallSettings) {
+  constructor(caller: Agent, tool: MeshTool, context: ServerContext, settings: Bounds) {
     this.#caller = caller
     this.#tool = tool
     this.#context = context

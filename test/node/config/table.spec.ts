@@ -37,7 +37,12 @@ function keysOf(schema: object, isWhole: (key: string) => boolean, prefix = ''):
 }
 
 /** Keys below an omitted key also have defaults. */
-const DEFAULTS = resolveConfig({ transports: { http2: {}, erlang: {} }, observability: { tracing: {} }, a2a: {} })
+const DEFAULTS = resolveConfig({
+  transports: { http2: {}, erlang: {} },
+  observability: { tracing: {} },
+  a2a: {},
+  mcp: {}
+})
 
 /** A key's default as the table has it: `16 MiB`, `5,000 ms`, `true`, or `none`. */
 function described(key: string): string {

@@ -78,17 +78,13 @@ export class HostedServer {
     return wantsProgress ? plainParts(parts) : plainResult(parts)
   }
 
-  /** The caller's session, for a request that is not relayed. Its server's questions are refused. */
+  /** The caller's session, for a list or a task. A server marks the questions of a task, and asks none for a list. */
   async lease(message: Message, signal: AbortSignal, shared: HostedSession): Promise<Lease> {
     const call = this.#createCall(message, PLAIN_CLIENT)
     signal.addEventListener('abort', () => call.cancel(), { once: true })
     const lease = await this.#lease(call, shared)
-    const entered = await lease.session.enter(call)
-    const release = (): void => {
-      entered[Symbol.dispose]()
-      lease[Symbol.dispose]()
-    }
-    return { session: lease.session, [Symbol.dispose]: release }
+    lease.session.noteCaller(call.caller)
+    return lease
   }
 
   rethrow(session: HostedSession, error: unknown): Promise<never> {
@@ -159,7 +155,8 @@ export class HostedServer {
     const isListener = target.tool === undefined && LISTENING_METHODS.includes(message.type)
     if (isListener && this.#draining) throw new MeshError('ERR_STOPPED', `"${name}" is draining on this node.`)
     if (this.#calls.size >= MAX_CALLS) throw new MeshError('ERR_OVERLOADED', `"${name}" has ${MAX_CALLS} open calls.`)
-    const call = this.#createCall(message, profile)
+    // A gateway passes on no questions from a listener's stream.
+    const call = this.#createCall(message, isListener ? { ...profile, capabilities: {} } : profile)
     if (isListener) this.#listeners.add(call)
     else this.#calls.set(call.id, call)
     call.signal.addEventListener('abort', () => {
@@ -186,12 +183,17 @@ export class HostedServer {
     call.finish(outcome)
   }
 
-  /** A subscription keeps its caller's session open. A listener for logs does not. */
+  /** A subscription opens its caller's session and keeps it open. A listener for logs does neither. */
   async #listen(call: RelayedCall, params: JsonObject, { shared }: Target): Promise<void> {
+    const wantsLogs = call.address.type === 'logging/setLevel'
+    if (wantsLogs && this.#options.callerSessions?.locate(call.caller).present === false) {
+      call.finish({ result: {} })
+      return
+    }
     using lease = await this.#lease(call, shared)
     const { session } = lease
     if (call.signal.aborted) return
-    if (call.address.type === 'logging/setLevel') {
+    if (wantsLogs) {
       await session.lowerLogLevel(call)
       session.subscribers.listen(call)
       return

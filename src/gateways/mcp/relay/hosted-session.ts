@@ -13,7 +13,7 @@ import type { RelayedCall } from './relayed-call.ts'
 import { envelopeOf, invalidState, runRounds, withMissingCapability } from './revisions.ts'
 import { Subscribers } from './subscribers.ts'
 
-const CONTROL_TIMEOUT_MS = 10_000
+const CONTROL_TIMEOUT_MS = 2_000
 /** Nothing tells a client when a server has applied its roots. */
 const ROOTS_PAUSE_MS = 100
 const MAX_LOG_LINE = 1_000
@@ -65,21 +65,13 @@ export class HostedSession {
     if (trusted !== undefined) await this.#questions.enter(trusted)
     try {
       await this.upstream.connect()
-      if (this.upstream.isModern) return
+      if (this.upstream.isModern || this.#options.capabilities.roots === undefined) return
       // The second ping is read after the server has finished with the messages that came with the first.
-      await this.#control('ping', {})
-      await this.#control('ping', {})
+      if (await this.#control('ping', {})) await this.#control('ping', {})
       if (trusted !== undefined && (await this.#questions.settled(trusted.signal))) await sleep(ROOTS_PAUSE_MS)
     } finally {
       if (trusted !== undefined) this.#questions.leave(trusted, false)
     }
-  }
-
-  /** Counts the call as a possible cause of questions and logs, until the result is disposed. */
-  async enter(call: RelayedCall): Promise<Disposable> {
-    this.noteCaller(call.caller)
-    await this.#questions.enter(call)
-    return { [Symbol.dispose]: () => this.#questions.leave(call) }
   }
 
   noteCaller(caller: string): void {
@@ -91,8 +83,9 @@ export class HostedSession {
 
   async run(call: RelayedCall, request: RpcMessage, headers?: Record<string, string>): Promise<Outcome> {
     await this.lowerLogLevel(call)
-    using _entered = await this.enter(call)
-    return await this.#send(call, request, headers)
+    this.noteCaller(call.caller)
+    await this.#questions.enter(call)
+    return this.#send(call, request, headers).finally(() => this.#questions.leave(call))
   }
 
   async #send(call: RelayedCall, request: RpcMessage, headers?: Record<string, string>): Promise<Outcome> {
@@ -128,10 +121,10 @@ export class HostedSession {
     await this.#control('logging/setLevel', { level })
   }
 
-  /** The answer does not matter, and a lost connection is reported elsewhere. */
-  async #control(method: string, params: JsonObject): Promise<void> {
+  /** Returns whether the server answered. Some ignore what they do not know, and a lost connection is reported elsewhere. */
+  async #control(method: string, params: JsonObject): Promise<boolean> {
     const signal = AbortSignal.timeout(CONTROL_TIMEOUT_MS)
-    await this.upstream.request({ method, params }, { signal }).catch(() => {})
+    return (await this.upstream.request({ method, params }, { signal }).catch(() => {})) !== undefined
   }
 
   #route(notification: RpcMessage, origin: RelayedCall | undefined): boolean {

@@ -53,6 +53,8 @@ export class RelayedCall {
   readonly profile: ClientProfile
   /** The capability for which a question was refused. */
   missing: JsonObject | undefined
+  /** The `requestState` with which the call was last parked. */
+  state: string | undefined
   readonly #options: RelayedCallOptions
   readonly #ended = new AbortController()
   readonly #questions = new Map<string, OpenQuestion>()
@@ -179,17 +181,13 @@ export class RelayedCall {
     yield last
   }
 
-  /** The `requestState` of a parked call. It differs for each set of questions. */
-  get state(): string {
-    return this.#handle + this.#asked
-  }
-
   get #handle(): string {
     return formatHandle({ ...this.address, id: this.id })
   }
 
   #inputRequired(): JsonObject {
     const inputRequests = Object.fromEntries(Array.from(this.#questions, ([key, { request }]) => [key, request]))
+    this.state = this.#handle + this.#asked
     return { resultType: 'input_required', inputRequests, requestState: this.state }
   }
 }

@@ -11,7 +11,7 @@ import {
 import * as v from 'valibot'
 import { receivedTrace } from '../../../../protocols/envelope/trace.ts'
 import { describeThrown, propertyOf } from '../../../../protocols/errors.ts'
-import type { Agent } from '../../../agent/agent.ts'
+import { type Agent, targetForContinuing } from '../../../agent/agent.ts'
 import { fromJsonValue } from '../../json-values.ts'
 import { withDigits } from '../large-integers.ts'
 import type { MeshTool } from '../tool-definitions.ts'
@@ -46,6 +46,12 @@ const BY_ID = { params: v.looseObject({ taskId: v.string() }) }
 const BY_CURSOR = { params: v.optional(v.looseObject({ cursor: v.optional(v.string()) }), {}) }
 const MARKED = { [TASK_MESSAGE]: true }
 
+interface CallOrigin {
+  /** The client's session id. */
+  readonly session: string | undefined
+  peer(): Promise<TaskCall['peer']>
+}
+
 export class CallerTasks {
   readonly #store: TaskStore
   readonly #sender: () => Agent
@@ -78,12 +84,12 @@ export class CallerTasks {
   }
 
   /** Answers a `tools/call` that may become a task. Returns undefined for any other. */
-  call(tool: MeshTool, params: Json, context: ServerContext, session?: string): Promise<Json> | undefined {
+  call(tool: MeshTool, params: Json, context: ServerContext, origin: CallOrigin): Promise<Json> | undefined {
     const support = tool.definition.execution?.taskSupport ?? 'forbidden'
     const { envelope } = context.mcpReq
     if (support === 'forbidden') return undefined
     if (envelope === undefined ? params.task !== undefined : declaresTasks(context))
-      return this.#start(tool, params, context, session).catch(rethrow)
+      return this.#start(tool, params, context, origin).catch(rethrow)
     if (support === 'optional') return undefined
     const message = `The tool "${tool.definition.name}" runs only as a task.`
     if (envelope !== undefined) throw missingExtension(message)
@@ -100,14 +106,13 @@ export class CallerTasks {
     return this.#answer(taskId, { [key.join(' ')]: outcome })
   }
 
-  async #start(tool: MeshTool, params: Json, context: ServerContext, session?: string): Promise<Json> {
+  async #start(tool: MeshTool, params: Json, context: ServerContext, origin: CallOrigin): Promise<Json> {
     const { envelope, signal } = context.mcpReq
-    const id = await this.#store.start(callOf(tool, params, context))
+    const id = await this.#store.start({ ...callOf(tool, params, context), peer: await origin.peer() })
     let view = await this.#get(id)
     if (envelope === undefined) {
-      this.#report(view, session).catch(() => {})
-      // The SDK's server refuses a tool result without content.
-      return { task: legacyTask(view), content: [] }
+      this.#report(view, origin.session).catch(() => {})
+      return { task: legacyTask(view) }
     }
     // A hosted server decides whether the call becomes a task.
     try {
@@ -148,8 +153,9 @@ export class CallerTasks {
     const isOpen = (): boolean => Object.keys(answers).some((key) => Object.hasOwn(view.inputRequests ?? {}, key))
     if (!isOpen()) return
     const { agent, type, worker } = view.stored
+    const sender = this.#sender()
     const data = JSON.stringify(withDigits({ run: view.run!, answers } satisfies TaskAnswers))
-    await this.#sender().request({ name: agent, peer: worker }, data, { type, extensions: MARKED }).catch(rethrow)
+    await sender.request(targetForContinuing(sender, agent, worker!), data, { type, extensions: MARKED }).catch(rethrow)
     const signal = AbortSignal.timeout(5_000)
     // MCP allows the status to lag, so a slow update is no failure.
     while (isOpen() && !signal.aborted)

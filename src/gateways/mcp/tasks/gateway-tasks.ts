@@ -7,6 +7,7 @@ import type { McpOptions } from '../config.ts'
 import { CallerTasks, TASK_TTL_MS } from './caller-tasks.ts'
 import { MemoryTasks } from './memory-store.ts'
 import { ReplicatedStore } from './replicated-store.ts'
+import type { TaskStore } from './store.ts'
 
 export interface GatewayTasksOptions {
   readonly storage: McpOptions['tasks']
@@ -26,11 +27,10 @@ export class GatewayTasks {
 
   of(owner: string, sender: () => Agent): CallerTasks {
     const { storage, clock, jobs } = this.#options
-    const store =
-      storage === 'replicated'
-        ? new ReplicatedStore({ owner, sender, clock, jobs: jobs(owner), ttl: TASK_TTL_MS })
-        : this.#memory.storeOf(owner, sender)
-    return new CallerTasks(store, sender)
+    const local = this.#memory.storeOf(owner, sender)
+    if (storage !== 'replicated') return new CallerTasks(local, sender)
+    const replicated = new ReplicatedStore({ owner, sender, clock, jobs: jobs(owner), ttl: TASK_TTL_MS })
+    return new CallerTasks(withPinnedTasks(replicated, local), sender)
   }
 
   /** Resolves when the tasks that would be lost with this process have ended. */
@@ -40,5 +40,21 @@ export class GatewayTasks {
 
   stop(): void {
     this.#memory.stop()
+  }
+}
+
+/** A replicated job cannot name its host, so a task that must run on one stays in this gateway's memory. */
+function withPinnedTasks(replicated: TaskStore, local: TaskStore): TaskStore {
+  const storeOf = async (id: string): Promise<TaskStore> => ((await local.get(id)) === undefined ? replicated : local)
+  return {
+    start: ({ peer, ...call }) => (peer === undefined ? replicated.start(call) : local.start({ ...call, peer })),
+    get: async (id) => (await local.get(id)) ?? replicated.get(id),
+    changed: async (known, signal) => (await storeOf(known.id)).changed(known, signal),
+    cancel: async (id) => (await storeOf(id)).cancel(id),
+    forget: (id) => local.forget?.(id),
+    async *ids() {
+      yield* local.ids()
+      yield* replicated.ids()
+    }
   }
 }

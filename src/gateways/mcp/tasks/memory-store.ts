@@ -92,11 +92,11 @@ export class MemoryTasks {
     return id
   }
 
-  async #run(entry: Entry, sender: Agent, { agent, data, record, ...options }: TaskCall): Promise<void> {
+  async #run(entry: Entry, sender: Agent, { agent, peer, data, record, ...options }: TaskCall): Promise<void> {
     const { signal } = entry.abort
     const parts: unknown[] = []
     let partBytes = 0
-    for await (const part of sender.stream(agent, data, { ...options, signal, timeout: record.ttl })) {
+    for await (const part of sender.stream({ name: agent, peer }, data, { ...options, signal, timeout: record.ttl })) {
       if (signal.aborted) return
       if (record.kind === 'hosted') {
         this.#charge(entry, -partBytes)

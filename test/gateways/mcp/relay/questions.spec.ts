@@ -79,6 +79,14 @@ describe('a shared session of a hosted MCP server', () => {
     assert.deepEqual([ada.asked, bob.asked], [['ada'], ['bob']])
   })
 
+  it('asks a 2026 client a second question that arrived while it answered the first', async () => {
+    bob.beforeAnswer = () => bob.call('open', { name: 'second' })
+    assert.deepEqual((await bob.call('twice')).both, [
+      { by: 'bob', to: 'first' },
+      { by: 'bob', to: 'second' }
+    ])
+  })
+
   it('answers more simultaneous questions than a handler has slots', async () => {
     const messages = Array.from({ length: 280 }, (_, index) => String(index))
     ada.beforeAnswer = () => until('all questions', () => ada.asked.length >= 256)

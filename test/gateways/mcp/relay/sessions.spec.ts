@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { z } from 'zod'
 import { createNode, type McpSessionOptions, type Node, type NodeOptions } from '../../../../src/index.ts'
 import { until } from '../../../kit/until.ts'
 import { Scope } from '../kit.ts'
@@ -37,6 +38,22 @@ describe("a hosted MCP server with sessions: 'per-caller'", () => {
         assert.deepEqual([pid, value, firstRoots], [pids[index], name, 'refused'])
       }
       assert.equal((await user.client.listResources()).resources[0]!.uri, `value://${name}`)
+    }
+  })
+
+  it("runs a task in its caller's session, also if tasks are replicated", async () => {
+    await Promise.all([startHost(), startHost()])
+    const mcp = { ...GATEWAY.mcp, tasks: 'replicated' } as const
+    const second = await scope.node({ ...GATEWAY, mcp, bootstrap: gateway.multiaddrs })
+    await until('the pool', () => second.agents('s').length === 2)
+    for (const node of [gateway, second]) {
+      const { client, call } = await connect(scope, node, 'ada')
+      const { pid } = await call('state')
+      const request = (method: string, params: Record<string, unknown>) => client.request({ method, params }, z.any())
+      for (let round = 0; round < 6; round++) {
+        const { task } = await request('tools/call', { name: 's_state', task: {} })
+        assert.equal((await request('tasks/result', { taskId: task.taskId })).structuredContent.pid, pid)
+      }
     }
   })
 

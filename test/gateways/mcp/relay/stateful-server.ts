@@ -43,6 +43,11 @@ const tools: Record<string, (args: Json) => unknown> = {
     })
     return result?.content ?? { refused: error.code }
   },
+  async twice() {
+    const first = tools.ask!({ message: 'first' })
+    await wait('second')
+    return { both: await Promise.all([first, tools.ask!({ message: 'second' })]) }
+  },
   log() {
     for (const level of ['debug', 'error']) log(level, 'during')
     gates.delete('log')
@@ -57,14 +62,25 @@ const tools: Record<string, (args: Json) => unknown> = {
 const methods: Record<string, (params: Json) => unknown> = {
   initialize({ capabilities }) {
     state.declared = Object.keys(capabilities)
-    const offered = { tools: {}, logging: {}, resources: { subscribe: true } }
+    const offered = {
+      tools: {},
+      logging: {},
+      resources: { subscribe: true },
+      tasks: { requests: { tools: { call: {} } } }
+    }
     return { protocolVersion: '2025-11-25', capabilities: offered, serverInfo: { name: 'stateful', version: '1' } }
   },
   'notifications/initialized': async () => {
     if (state.declared.includes('roots')) state.firstRoots = (await ask('roots/list')).result?.roots ?? 'refused'
   },
   'notifications/cancelled': () => state.cancelled++,
-  'tools/list': () => ({ tools: Object.keys(tools).map((name) => ({ name, inputSchema: { type: 'object' } })) }),
+  'tools/list': () => ({
+    tools: Object.keys(tools).map((name) => ({
+      name,
+      inputSchema: { type: 'object' },
+      execution: { taskSupport: 'optional' }
+    }))
+  }),
   'tools/call': async ({ name, arguments: args }) => ({
     content: [],
     structuredContent: (await tools[name]!(args)) ?? {}

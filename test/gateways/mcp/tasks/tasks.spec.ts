@@ -19,7 +19,7 @@ const servers = {
   legacy: { command: process.execPath, args: [fileURLToPath(import.meta.resolve('./fixture-legacy.ts'))] }
 }
 
-for (const storage of ['memory', 'replicated'] as const) {
+for (const storage of ['local', 'replicated'] as const) {
   describe(`MCP tasks with the storage '${storage}'`, function () {
     this.timeout(120_000)
     const scope = new Scope()
@@ -130,7 +130,7 @@ for (const storage of ['memory', 'replicated'] as const) {
       await assert.rejects(plain.callTool({ name: 'legacy_ask' }), { code: -32021 })
     })
 
-    if (storage === 'memory') {
+    if (storage === 'local') {
       it("run the reference server's research query", async () => {
         await until('the server', () => gateway.agents('everything').length > 0)
         const { start, result } = await legacyClient(scope, urlOf(gateway), ALICE)
