@@ -1,5 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { isOAuthName } from '../base/core/oauth-name.ts'
 import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
@@ -117,7 +118,9 @@ export class Subscriptions {
   lag(): SubscriptionLag[] {
     const lags = new Map<string, SubscriptionLag>()
     for (const subscription of this.#open.keys()) {
-      const { owner, pattern } = subscription
+      const { pattern } = subscription
+      // The owner becomes a metric label, and there is no limit to the number of OAuth callers.
+      const owner = isOAuthName(subscription.owner) ? '@oauth' : subscription.owner
       const key = `${pattern} ${owner}`
       const { queued, delivered, dropped } = subscription.stats()
       const sum = lags.get(key) ?? { owner, pattern, messages: 0, delivered: 0, dropped: 0 }

@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers'
 import { Client, ClientCredentialsProvider, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import fc from 'fast-check'
 import { SignJWT, UnsecuredJWT } from 'jose'
+import { MeshError } from '../../../protocols/errors.ts'
 import { isOAuthName, toOAuthName } from '../../../src/base/core/oauth-name.ts'
 import { Authenticator } from '../../../src/gateways/http2/authenticator.ts'
 import { IssuerKeys } from '../../../src/gateways/http2/oauth/issuer-keys.ts'
@@ -286,6 +287,47 @@ describe('OAuth on the HTTP listener', function () {
     }
     resolve()
     assert.match(await call.response.text(), /first.*last/s)
+  })
+
+  it('ends A2A subscriptions at expiry, and hides a task from other callers', async () => {
+    await using scope = new Scope()
+    const { issuer, node, url, post } = await setUp(scope, {}, {}, { a2a: { expose: ['ask'] } })
+    await node.agent('ask', { handle: { ask: () => Promise.reject(new MeshError('ERR_INPUT_REQUIRED', 'Which?')) } })
+    const headersOf = (token: string) => ({
+      ...bearer(token),
+      'a2a-version': '1.0',
+      'content-type': 'application/json'
+    })
+    const rpc = (method: string, params: object) => ({ jsonrpc: '2.0', id: 1, method, params })
+    const message = { messageId: 'm', role: 'ROLE_USER', parts: [{ text: 'a' }] }
+    const sent = await post('/a2a/ask', rpc('SendMessage', { message }), headersOf(await issuer.sign()))
+    const { id } = sent.body.result.task
+    const other = await post('/a2a/ask', rpc('GetTask', { id }), headersOf(await issuer.sign({ sub: 'bob' })))
+    assert.equal(other.body.error.code, -32001)
+    const subscribe = async (path: string, body: object) => {
+      const { response } = await openExpiring(issuer, (token) =>
+        fetch(url + path, { method: 'POST', body: JSON.stringify(body), headers: headersOf(token) })
+      )
+      assert.match(`${response.status} ${response.headers.get('content-type')}`, /^200 text\/event-stream/)
+      await response.text()
+    }
+    await Promise.all([
+      subscribe('/a2a/ask', rpc('SubscribeToTask', { id })),
+      subscribe(`/a2a/ask/tasks/${id}:subscribe`, {})
+    ])
+  })
+
+  it('puts no caller name in metrics', async () => {
+    await using scope = new Scope()
+    const { issuer, node, url, statusOf } = await setUp(scope)
+    assert.equal(await statusOf(), 200)
+    for (const sub of ['alice', 'bob']) {
+      const response = await fetch(`${url}/topics/news`, { headers: bearer(await issuer.sign({ sub })) })
+      scope.defer(() => response.body!.cancel())
+    }
+    const metrics = JSON.stringify(await node.metrics())
+    assert.match(metrics, /@oauth/)
+    assert.doesNotMatch(metrics, /alice|bob/)
   })
 
   it('is discovered by the official MCP client, and sends no token to a hosted server', async () => {
