@@ -13,7 +13,8 @@ const OTHERS = ['PHOENIX_CONFIG']
 /** Types that cannot be derived from the schema. */
 const KINDS = [
   ['bootstrap', 'array'],
-  ['agents', 'string']
+  ['agents', 'string'],
+  ['transports.http2.oauth.audience', 'array']
 ] as const
 
 interface Setting {

@@ -9,6 +9,8 @@ import fc from 'fast-check'
 import { SignJWT, UnsecuredJWT } from 'jose'
 import { MeshError } from '../../../protocols/errors.ts'
 import { isOAuthName, toOAuthName } from '../../../src/base/core/oauth-name.ts'
+import { environmentLayer } from '../../../src/cli/settings/environment.ts'
+import { resolveLayers } from '../../../src/cli/settings/layers.ts'
 import { Authenticator } from '../../../src/gateways/http2/authenticator.ts'
 import { IssuerKeys } from '../../../src/gateways/http2/oauth/issuer-keys.ts'
 import { createNode, type Http2Options, type NodeOptions, type OAuthOptions } from '../../../src/index.ts'
@@ -209,6 +211,15 @@ describe('OAuth on the HTTP listener', function () {
     for (const audience of ['', [], undefined]) assert.throws(resolve({ audience }), /oauth\.audience/)
     assert.throws(resolve({ jwksUrl: 'http://issuer.test/keys' }), /oauth\.jwksUrl must/)
     assert.throws(resolve({ scopes: ['a"'] }), /oauth\.scopes/)
+  })
+
+  it('reads its options from the environment, and refuses a blank issuer', () => {
+    const read = (issuer: string) => {
+      const env = { PHOENIX_TRANSPORTS_HTTP2_OAUTH_ISSUER: issuer, PHOENIX_TRANSPORTS_HTTP2_OAUTH_AUDIENCE: '123,b' }
+      return resolveConfig(resolveLayers([environmentLayer(env)]).options).transports.http2?.oauth
+    }
+    assert.deepEqual(read('https://issuer.test')?.audience, ['123', 'b'])
+    assert.throws(() => read(''), /oauth\.issuer/)
   })
 
   it('describes itself in challenges, metadata, the A2A card and the OpenAPI document', async () => {
