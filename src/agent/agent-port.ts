@@ -27,7 +27,10 @@ export interface AgentNode {
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   /** The instances known now. If `instance` is undefined, the receiving node chooses one. */
   members(name: string): { peer: string; instance: string | undefined }[]
+  /** Keeps an agent reachable on a node that has withdrawn it. */
   routeToUnlisted(name: string, peer: string): void
+  /** Makes a drain wait for the work, as it does for a request. */
+  counted<T>(work: () => Promise<T>): Promise<T>
   /** Looks the name up in the directory. Rejects with `ERR_NO_RESPONDERS`. */
   resolve(name: string, options: WaitOptions): Promise<void>
   request(template: Template, data: unknown, options: AgentCallOptions): Promise<Message>

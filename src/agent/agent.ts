@@ -46,6 +46,8 @@ import type { AgentState, CloseOptions, HandlerOptions, Receiver, RequestHandler
  * no longer listed. It is not a method, because only gateways use it.
  */
 export let targetForContinuing: (agent: Agent, name: string, peer: string) => Target
+/** Runs work that a drain of the agent's node must wait for. A drain does not wait for streams as such. */
+export let awaitedByDrain: <T>(agent: Agent, work: () => Promise<T>) => Promise<T>
 
 /** One registered instance of an agent, as returned by `node.agent()`. It sends messages and holds their handlers. */
 export class Agent {
@@ -69,6 +71,7 @@ export class Agent {
   #closing: Promise<void> | undefined
 
   static {
+    awaitedByDrain = (agent, work) => agent.#node.counted(work)
     targetForContinuing = (agent, name, peer) => {
       agent.#node.routeToUnlisted(name, peer)
       return { name, peer }

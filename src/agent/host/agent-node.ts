@@ -86,6 +86,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
     nextSequence: (template, id, key, timeout) => delivery.nextSequence(template, id, key, timeout),
     routeToUnlisted: (name, peer) => resolver.routeToUnlisted(name, peer),
+    counted: (work) => caller.counted(work),
     members: (name) => resolver.members(name),
     resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),
     withDeadline: (promise, options) => withDeadline(promise, clock, options),

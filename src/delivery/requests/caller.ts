@@ -95,6 +95,17 @@ export class Caller {
     this.#countedUpTo = this.#components.pools.nextTicket()
   }
 
+  /** Counts work that consists of streams as one request. */
+  async counted<T>(work: () => Promise<T>): Promise<T> {
+    const weight = this.#countedUpTo === Infinity ? 1 : 0
+    this.#outstanding += weight
+    try {
+      return await work()
+    } finally {
+      this.#outstanding -= weight
+    }
+  }
+
   #concluded({ began, stream, ticket }: OutgoingRequest): void {
     this.#components.asked.end(began)
     if (!stream && ticket < this.#countedUpTo) this.#outstanding--

@@ -28,7 +28,7 @@ export const Extension = {
 } as const
 
 /** With the other extensions, this fits the header of a replicated job. */
-export const MAX_REQUEST_BYTES = 6_144
+const MAX_REQUEST_BYTES = 6_144
 
 /** Says that a task still waits for its authorization, but that its agent has closed the stream. */
 export const STREAM_CLOSED = { a2aEvent: {} }

@@ -8,24 +8,15 @@ import {
   type Server,
   type ServerContext
 } from '@modelcontextprotocol/server'
-import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { isJsonObject } from '../json-values.ts'
 import type { ClientSession } from './client-session.ts'
+import type { ClientChannel } from './hosted-calls.ts'
 import { withDigits } from './large-integers.ts'
 import { traceOf } from './mesh-requests.ts'
-import type { ClientProfile, JsonObject, Question, RpcMessage } from './relay/frames.ts'
+import type { ClientProfile, JsonObject } from './relay/frames.ts'
 
 /** The approximate size of a notification without its parameters. */
 const NOTIFICATION_BYTES = 128
-
-export interface ClientChannel {
-  readonly signal: AbortSignal
-  readonly trace: TraceContext | undefined
-  readonly profile: ClientProfile
-  notify(notification: RpcMessage): Promise<void>
-  /** Only delivers the question. The answer is a message of its own, which may reach another gateway. */
-  ask(question: Question): Promise<void>
-}
 
 /** `maxBytes` limits the request's progress and logs, which the SDK buffers without bound. */
 export function channelOf(

@@ -2,15 +2,15 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { MeshError, propertyOf, toRemoteShape, wasThrown } from '../../../protocols/errors.ts'
-import { targetForContinuing } from '../../agent/agent.ts'
+import { awaitedByDrain, targetForContinuing } from '../../agent/agent.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock } from '../../base/ports.ts'
 import { authorOf } from '../../messaging/source.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
-import type { ClientChannel } from './client-channel.ts'
 import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
 import { isJsonRpcError, withFailover } from './mesh-requests.ts'
 import {
@@ -21,6 +21,7 @@ import {
   type Outcome,
   outcomeOf,
   parseHandle,
+  type Question,
   type RelayPart,
   type RelayRequest,
   type RpcMessage
@@ -35,6 +36,16 @@ const MAX_LINKS = 1_024
 const MAX_LINK_LENGTH = 2_048
 /** With these codes, a request has not reached the host that it was addressed to. */
 const ABSENT = ['ERR_NO_RESPONDERS', 'ERR_NO_HANDLER']
+
+/** The way back to the client of one request. */
+export interface ClientChannel {
+  readonly signal: AbortSignal
+  readonly trace: TraceContext | undefined
+  readonly profile: ClientProfile
+  notify(notification: RpcMessage): Promise<void>
+  /** Only delivers the question. The answer is a message of its own, which may reach another gateway. */
+  ask(question: Question): Promise<void>
+}
 
 export interface HostedRequest {
   readonly agent: string
@@ -89,7 +100,7 @@ export class HostedCalls {
       }
       return this.#attempt(request, { ...channel, notify })
     }
-    return request.idempotent ? withFailover(attempt) : attempt()
+    return awaitedByDrain(this.#catalog.agent(), () => (request.idempotent ? withFailover(attempt) : attempt()))
   }
 
   /** Delivers a client's response to the host that asked. Returns undefined for any other message. */

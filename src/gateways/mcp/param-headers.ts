@@ -7,7 +7,6 @@
 import { PROTOCOL_VERSION_META_KEY } from '@modelcontextprotocol/server'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { isJsonObject } from '../json-values.ts'
-import type { Catalog } from './catalog.ts'
 import { withDigits } from './large-integers.ts'
 
 const KEYWORD = 'x-mcp-header'
@@ -41,7 +40,7 @@ export function paramHeaders(inputSchema: Schema, args: unknown): Record<string,
 
 /** Returns the HTTP response for a 2026 tool call whose headers differ from its arguments. */
 export async function refuseHeaderMismatch(
-  catalog: Catalog,
+  catalog: { tool(name: string): Promise<{ readonly definition: { readonly inputSchema: Schema } } | undefined> },
   call: unknown,
   headers: Headers
 ): Promise<Response | undefined> {

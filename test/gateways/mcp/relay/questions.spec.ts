@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { LATEST_RELEASE, releaseRoot } from '../../../../scripts/release.ts'
+import { StdioSession } from '../../../../src/gateways/mcp/stdio-session.ts'
 import type { Node } from '../../../../src/index.ts'
+import { systemClock } from '../../../../src/system/clock.ts'
 import { needs } from '../../../kit/programs.ts'
 import { until } from '../../../kit/until.ts'
 import { Scope } from '../kit.ts'
@@ -109,6 +112,22 @@ describe('a shared session of a hosted MCP server', () => {
       await stopped
     })
   }
+
+  it("finishes a stdio client's call while that client's node drains", async () => {
+    const node = await scope.node({ bootstrap: gateway.multiaddrs })
+    await until('the host', () => node.agents('s').length === 1)
+    const settings = { clock: systemClock, maxBytes: 2 ** 20, limit: node.config.limits }
+    await using session = new StdioSession(await node.agent('cli'), ['s'], settings)
+    const params = { name: 's_wait', arguments: { name: 'drain' } }
+    await session.receive(JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params }))
+    await waiting(1)
+    const stopped = node.stop({ timeout: 120_000 })
+    await sleep(500)
+    await ada.call('open', { name: 'drain' })
+    const { value } = await session.output[Symbol.asyncIterator]().next()
+    assert.deepEqual(JSON.parse(value).result, { content: [], structuredContent: {} })
+    await stopped
+  })
 
   it("filters logs by the client's level, and keeps them from other callers", async () => {
     const logs: unknown[] = []
