@@ -216,7 +216,11 @@ export class HttpHandler {
 
   #callerOf(name: string, exchange: HttpExchange): HttpCaller {
     const baseUrl = this.#publicUrl.baseOf(exchange)
-    return { name, baseUrl, limit: exchange.limit, agent: (source) => this.#proxies.as(name, source) }
+    const exemptFromDrain = (): void => {
+      exchange.onClosed?.()
+      exchange.onClosed = undefined
+    }
+    return { name, baseUrl, limit: exchange.limit, agent: (source) => this.#proxies.as(name, source), exemptFromDrain }
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {

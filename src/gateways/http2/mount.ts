@@ -19,6 +19,8 @@ export interface HttpCaller {
   readonly limit: DecodeLimit
   /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
   agent(source: string): Agent
+  /** Keeps a drain from waiting for this request's response, which may never end. */
+  exemptFromDrain(): void
 }
 
 /**

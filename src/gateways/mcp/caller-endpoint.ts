@@ -6,11 +6,11 @@ import {
   type Server,
   WebStandardStreamableHTTPServerTransport
 } from '@modelcontextprotocol/server'
-import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { parsePlain } from '../../../protocols/envelope/json.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
+import type { HttpCaller } from '../http2/mount.ts'
 import type { CallerView } from './caller-view.ts'
 import { ClientSession } from './client-session.ts'
 import { HttpSessions, sessionIdFor } from './http-sessions.ts'
@@ -58,12 +58,12 @@ export class CallerEndpoint {
     return this.#listens + this.#notifiers.size + this.#inFlight.size > 0
   }
 
-  async handle(request: Request, limit: DecodeLimit): Promise<Response> {
+  async handle(request: Request, caller: HttpCaller): Promise<Response> {
     const id = request.headers.get(SESSION_HEADER)
     const session = id === null ? undefined : this.#sessions.get(id)
     this.#wasUsed = true
     if (id !== null && session === undefined) return Response.json(NO_SESSION, { status: 404 })
-    if (request.method === 'POST') return this.#post(request, limit, session)
+    if (request.method === 'POST') return this.#post(request, caller, session)
     if (request.method === 'GET' && session !== undefined) return this.#openNotifications(request, session)
     if (request.method === 'DELETE' && session !== undefined) return this.#delete(session)
     return this.#handler.fetch(request)
@@ -90,12 +90,12 @@ export class CallerEndpoint {
     await Promise.all(open.map((each) => each.close()))
   }
 
-  async #post(request: Request, limit: DecodeLimit, session: ClientSession | undefined): Promise<Response> {
+  async #post(request: Request, caller: HttpCaller, session: ClientSession | undefined): Promise<Response> {
     let parsedBody: unknown
     try {
       // The SDK's own parser would round large integers and apply a different size limit.
       const bytes = new Uint8Array(await request.arrayBuffer())
-      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes), limit)
+      parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes), caller.limit)
     } catch (error) {
       return Response.json(parseErrorOf(error), { status: problemOf(error).status })
     }
@@ -112,7 +112,10 @@ export class CallerEndpoint {
     const isGreeting = method === 'initialize' || method === 'server/discover'
     const instructions = isGreeting ? await this.#view.instructions() : undefined
     this.#facts.set(request, { session, body: parsedBody, instructions })
-    if (method === 'subscriptions/listen') return this.#listen(request, parsedBody)
+    if (method === 'subscriptions/listen') {
+      caller.exemptFromDrain()
+      return this.#listen(request, parsedBody)
+    }
     const response = await withKeepAlive(this.#handler.fetch(request, { parsedBody }), this.#view.settings.clock)
     if (method === 'initialize' && response.ok) {
       response.headers.set(SESSION_HEADER, sessionIdFor(propertyOf(params, 'capabilities')))

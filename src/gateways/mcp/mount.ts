@@ -46,7 +46,7 @@ export class McpMount implements HttpMount {
     this.#endpoints.delete(caller.name)
     this.#endpoints.set(caller.name, endpoint)
     this.#sweeper ??= this.#settings.clock.after(SWEEP_MS, () => this.#sweep())
-    return endpoint.handle(request, caller.limit)
+    return endpoint.handle(request, caller)
   }
 
   async drain(): Promise<void> {
