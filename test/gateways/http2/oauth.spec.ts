@@ -75,6 +75,8 @@ describe('OAuth on the HTTP listener', function () {
       ...[undefined, '', 7, ['alice'], 'a'.repeat(249)].map((sub) => ({ sub }))
     ]
     for (const claims of invalid) assert.equal(await statusOf(claims), 401, JSON.stringify(claims))
+    const { detail } = (await call(await issuer.sign({ aud: 'b' }))).body
+    assert.match(detail, /"oauth.audience" does not match its "aud" claim, "b"/)
     assert.equal(issuer.paths.filter((path) => path.endsWith('/keys')).length, 1)
     const [head, , signature] = (await issuer.sign()).split('.')
     const [, other] = (await issuer.sign({ sub: 'bob' })).split('.')

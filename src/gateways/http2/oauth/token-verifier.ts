@@ -40,7 +40,7 @@ export class TokenVerifier {
   async verify(token: string): Promise<VerifiedToken> {
     if (!JWT.test(token)) throw invalidToken('it is neither a configured token nor a signed JWT')
     const claims = await this.#claimsOf(token).catch((error: Error) => {
-      throw error instanceof MeshError ? error : invalidToken(error.message)
+      throw error instanceof MeshError ? error : invalidToken(reasonOf(error))
     })
     const { claim, realm, scopes } = this.#config
     const name = toOAuthName(claims[claim], realm)
@@ -94,6 +94,15 @@ export class TokenVerifier {
       throw new errors.JWSSignatureVerificationFailed()
     }
   }
+}
+
+/** Claims are checked after the signature, so a quoted value comes from the issuer. */
+function reasonOf(error: Error): string {
+  if (!(error instanceof errors.JWTClaimValidationFailed) || error.reason !== 'check_failed') return error.message
+  const { claim, payload } = error
+  if (claim !== 'aud' && claim !== 'iss') return error.message
+  const setting = claim === 'aud' ? 'oauth.audience' : 'oauth.issuer'
+  return `"${setting}" does not match its "${claim}" claim, ${JSON.stringify(payload[claim])}`
 }
 
 function invalidToken(reason: string): MeshError {
