@@ -9,6 +9,10 @@ export class CallsInFlight {
     return this.#count > 0
   }
 
+  get isDraining(): boolean {
+    return this.#drained !== undefined
+  }
+
   /** Throws `ERR_OVERLOADED` during a drain. That code tells a caller that nothing ran and it may try elsewhere. */
   assertAccepting(): void {
     if (this.#drained === undefined) return
@@ -18,6 +22,11 @@ export class CallsInFlight {
   /** Counts a call until `end`. Throws like `assertAccepting`. */
   begin(): void {
     this.assertAccepting()
+    this.continue()
+  }
+
+  /** Counts a request until `end`, also during a drain, because an accepted call may depend on it. */
+  continue(): void {
     this.#count++
   }
 

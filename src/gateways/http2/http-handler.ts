@@ -216,11 +216,18 @@ export class HttpHandler {
 
   #callerOf(name: string, exchange: HttpExchange): HttpCaller {
     const baseUrl = this.#publicUrl.baseOf(exchange)
-    const exemptFromDrain = (): void => {
-      exchange.onClosed?.()
-      exchange.onClosed = undefined
+    const isLate = this.#calls.isDraining
+    return {
+      name,
+      baseUrl,
+      limit: exchange.limit,
+      agent: (source) => this.#proxies.as(name, source),
+      assertAccepting: () => void (isLate && this.#calls.assertAccepting()),
+      exemptFromDrain: () => {
+        exchange.onClosed?.()
+        exchange.onClosed = undefined
+      }
     }
-    return { name, baseUrl, limit: exchange.limit, agent: (source) => this.#proxies.as(name, source), exemptFromDrain }
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
@@ -229,7 +236,7 @@ export class HttpHandler {
     const mount = this.#mounts.find((each) => isMountedAt(each, path))
     if (mount === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}. See /openapi.json.`))
     return this.#admit(exchange, (name) => {
-      if (method === 'POST') this.#count(exchange)
+      if (method === 'POST') this.#count(exchange, mount.continuesCalls)
       return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
     })
   }
@@ -254,9 +261,10 @@ export class HttpHandler {
     return refuse(exchange, usageProblem(415, 'a body must not be compressed'), PLAIN)
   }
 
-  /** Makes a drain wait for the exchange. Throws if the drain has begun. */
-  #count(exchange: HttpExchange): void {
-    this.#calls.begin()
+  /** Makes a drain wait for the exchange. Throws if the drain has begun, unless it may continue a call. */
+  #count(exchange: HttpExchange, mayContinueCall = false): void {
+    if (mayContinueCall) this.#calls.continue()
+    else this.#calls.begin()
     exchange.onClosed = this.#callEnded
   }
 

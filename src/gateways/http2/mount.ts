@@ -19,6 +19,8 @@ export interface HttpCaller {
   readonly limit: DecodeLimit
   /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
   agent(source: string): Agent
+  /** Throws if the request arrived during a drain. Only a mount with `continuesCalls` needs this. */
+  assertAccepting(): void
   /** Keeps a drain from waiting for this request's response, which may never end. */
   exemptFromDrain(): void
 }
@@ -34,6 +36,8 @@ export interface HttpCaller {
 export interface HttpMount {
   /** Exact paths such as `/mcp`, or prefixes with a trailing slash such as `/a2a/`. Built-in routes take precedence. */
   readonly paths: readonly string[]
+  /** Set if a call may depend on later POST requests. During a drain, the mount itself must then refuse new calls. */
+  readonly continuesCalls?: boolean
   handle(request: Request, caller: HttpCaller): Response | Promise<Response>
   /** Whether a POST request with a streamed response is a subscription, which ends when the caller's token expires. */
   isSubscription?(path: string, rpcMethod: unknown): boolean

@@ -19,6 +19,14 @@ import { createMeshServer, createNotifyingServer, parseErrorOf, RELAYED_METHODS 
 import { refuseHeaderMismatch } from './param-headers.ts'
 
 const SESSION_HEADER = 'mcp-session-id'
+/** A draining gateway still serves these, and answers to questions, because the calls that it waits for need them. */
+const CONTINUATIONS = new Set<unknown>([
+  'notifications/cancelled',
+  'tasks/get',
+  'tasks/result',
+  'tasks/update',
+  'tasks/cancel'
+])
 const NO_SESSION = { jsonrpc: '2.0', id: null, error: { code: -32_001, message: 'Session not found' } }
 
 /** What `#post` knows about a request, for the server that the SDK then asks for. */
@@ -102,6 +110,7 @@ export class CallerEndpoint {
     const answered = this.#view.takeAnswer(parsedBody)
     if (answered !== undefined) return answered.then(() => new Response(null, { status: 202 }))
     const method = propertyOf(parsedBody, 'method')
+    if (!CONTINUATIONS.has(method)) caller.assertAccepting()
     const params = propertyOf(parsedBody, 'params')
     if (session !== undefined && method === 'notifications/cancelled') {
       await this.#inFlight.get(keyOf(session, propertyOf(params, 'requestId')))?.close()

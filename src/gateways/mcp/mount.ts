@@ -19,6 +19,7 @@ const MAX_ENDPOINTS = 1_024
 
 export class McpMount implements HttpMount {
   readonly paths = [PATH]
+  readonly continuesCalls = true
   readonly isSubscription = (_: string, method: unknown): boolean => method === 'subscriptions/listen'
   readonly #expose: readonly string[]
   readonly #maxBytes: number
