@@ -14,7 +14,11 @@ import { Media } from '../../../protocols/http2/constants.ts'
 import type { Gatekeeper } from '../../base/ports.ts'
 import { gatedFetch } from '../../system/gated-fetch.ts'
 import { boundedBody } from '../bounded-body.ts'
+import { isLoopback } from '../listener-config.ts'
 import { taggingIntegers } from './wire-json.ts'
+
+const MAX_REDIRECTS = 5
+const UNSPECIFIED_HOSTS = ['0.0.0.0', '[::]']
 
 export interface RemoteEndpoint {
   readonly url: string
@@ -48,14 +52,9 @@ function confinedFetch({ url, token, maxBytes, limit }: RemoteEndpoint, send: ty
     return json
   }
   return async (input, init) => {
-    const target = new URL(String(input))
-    if (target.origin !== origin) {
-      const problem = `The A2A card at ${origin} points to ${target.origin}. Use that origin in a2a.agents.`
-      throw new MeshError('ERR_CONFIG', problem, { details: { key: 'a2a.agents' } })
-    }
     const headers = new Headers(init?.headers)
     if (token !== undefined) headers.set('authorization', `Bearer ${token}`)
-    const response = await send(target, { ...init, headers, redirect: 'error' })
+    const response = await fetchWithin(new URL(url), new URL(String(input)), { ...init, headers }, send)
     let bytes = 0
     const limiter = new TransformStream<Uint8Array, Uint8Array>({
       transform(chunk, controller) {
@@ -68,4 +67,29 @@ function confinedFetch({ url, token, maxBytes, limit }: RemoteEndpoint, send: ty
     const isEventStream = response.headers.get('content-type')?.startsWith(Media.events) === true
     return new Response(response.ok ? body?.pipeThrough(taggingIntegers(isEventStream)) : body, response)
   }
+}
+
+/** Follows the redirects that keep the method and the body, such as one that adds a trailing slash. */
+async function fetchWithin(home: URL, first: URL, init: RequestInit, send: typeof fetch): Promise<Response> {
+  let target = confine(home, first, 'card')
+  for (let redirects = 0; ; redirects++) {
+    const response = await send(target, { ...init, redirect: 'manual' })
+    const location = response.headers.get('location')
+    const followed = (init.method ?? 'GET') === 'GET' ? [301, 302, 303, 307, 308] : [307, 308]
+    if (location === null || !followed.includes(response.status)) return response
+    await response.body?.cancel()
+    if (redirects === MAX_REDIRECTS) throw new Error(`It redirected more than ${MAX_REDIRECTS} times.`)
+    target = confine(home, new URL(location, target), 'redirect')
+  }
+}
+
+/** Many agents advertise the address that they listen on. That address stands for the configured origin. */
+function confine(home: URL, target: URL, source: 'card' | 'redirect'): URL {
+  if (target.origin === home.origin) return target
+  const isOwnLoopback = isLoopback(target.hostname.replace(/^\[|\]$/g, '')) && target.port === home.port
+  if (isOwnLoopback || UNSPECIFIED_HOSTS.includes(target.hostname)) {
+    return new URL(home.origin + target.pathname + target.search)
+  }
+  const problem = `The A2A ${source} at ${home.origin} points to ${target.origin}. Use that origin in a2a.agents.`
+  throw new MeshError('ERR_CONFIG', problem, { details: { key: 'a2a.agents' } })
 }
