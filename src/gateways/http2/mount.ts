@@ -34,7 +34,7 @@ export interface HttpCaller {
  * node stops. The request has no `Authorization` header, so a handler cannot forward the client's token.
  */
 export interface HttpMount {
-  /** Exact paths such as `/mcp`, or prefixes with a trailing slash such as `/a2a/`. Built-in routes take precedence. */
+  /** Paths such as `/mcp`, which also matches `/mcp/`, or prefixes such as `/a2a/`. Built-in routes take precedence. */
   readonly paths: readonly string[]
   /** Set if a call may depend on later POST requests. During a drain, the mount itself must then refuse new calls. */
   readonly continuesCalls?: boolean
@@ -54,7 +54,7 @@ const FRAMING = new Set(['connection', 'keep-alive', 'transfer-encoding', 'upgra
 
 export function isMountedAt({ paths }: HttpMount, pathAndQuery: string): boolean {
   const path = pathAndQuery.split('?', 1)[0]!
-  return paths.some((each) => (each.endsWith('/') ? path.startsWith(each) : path === each))
+  return paths.some((each) => (each.endsWith('/') ? path.startsWith(each) : path === each || path === `${each}/`))
 }
 
 export async function serveMount(
