@@ -1,11 +1,11 @@
 /** Reads a hosted server's tools, and gives each a message type. */
 
 import { createHash } from 'node:crypto'
-import type { Tool } from '@modelcontextprotocol/client'
+import { ProtocolErrorCode, type Tool } from '@modelcontextprotocol/client'
 import { MAX_CONTRACT_BYTES } from '../../../protocols/discovery/constants.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { FORWARDED_METHODS } from './conventions.ts'
-import { readList, START } from './list-pages.ts'
+import { type Page, readList, START } from './list-pages.ts'
 import { repairTool } from './list-repair.ts'
 import { compileProblemOf, withObjectProperties } from './output-schemas.ts'
 import type { Upstream } from './upstream.ts'
@@ -23,7 +23,12 @@ export async function readTools(upstream: Upstream, report: (problem: string) =>
   const tools = new Map<string, Tool>()
   if (upstream.client.getServerCapabilities()?.tools === undefined) return tools
   const isLegacy = upstream.client.getProtocolEra() !== 'modern'
-  const fetchPage = (cursor: string | undefined) => upstream.listPage('tools/list', { cursor }, PAGE_TIMEOUT_MS)
+  const fetchPage = (cursor: string | undefined): Promise<Page> =>
+    upstream.listPage('tools/list', { cursor }, PAGE_TIMEOUT_MS).catch((error: unknown) => {
+      if (cursor !== undefined || propertyOf(error, 'code') !== ProtocolErrorCode.MethodNotFound) throw error
+      report('The server advertises tools but does not implement tools/list, so it is hosted without tools.')
+      return { items: [], nextCursor: undefined }
+    })
   let total = 0
   for await (const { item, position } of readList('tools/list', fetchPage, START, report)) {
     if (item === undefined) continue

@@ -1,6 +1,8 @@
 /** Answers the mesh requests for a hosted server's resources, templates and prompts. */
 
+import { ProtocolErrorCode } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
+import { propertyOf } from '../../../protocols/errors.ts'
 import type { RequestHandler } from '../../agent/types.ts'
 import { isJsonObject } from '../json-values.ts'
 import { LIST_FIELDS, type ListMethod, type ListPosition, PAGE_EXTENSION, POSITION } from './conventions.ts'
@@ -63,6 +65,9 @@ export function listHandler(method: ListMethod, options: ListHandlerOptions): Re
         }
       }
     } catch (error) {
+      // Many servers with resources have no list of templates. A gateway asks often, so this is not a handler failure.
+      const isMissing = propertyOf(error, 'code') === ProtocolErrorCode.MethodNotFound
+      if (part !== undefined && isMissing) return { [field]: items }
       // The request for the next part repeats the page that failed.
       if (part === undefined || items.length === 0) throw error
       return { [field]: items, next }

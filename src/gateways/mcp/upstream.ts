@@ -20,13 +20,17 @@ import { IMPLEMENTATION, LISTS, type ListMethod, type ListName } from './convent
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
 import type { Page } from './list-pages.ts'
+import { Pinger } from './pinger.ts'
 import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
 import type { JsonObject, Outcome, RpcMessage } from './relay/frames.ts'
 import { RawChannel, type RawListener, type RawRequestOptions } from './relay/raw-channel.ts'
 
 /** A first `npx` or `docker run` has to download the server. */
 const START_TIMEOUT_MS = 300_000
-const PROBE_TIMEOUT_MS = 10_000
+/** A minimal 2025 server may never answer `server/discover`. */
+const DISCOVER_TIMEOUT_MS = 5_000
+const SLOW_HANDSHAKE_MS = 500
+const LISTEN_TIMEOUT_MS = 10_000
 const LIST_DEBOUNCE_MS = 50
 /** A server is lost after this many probes in a row were refused or timed out. */
 const MAX_FAILED_PROBES = 3
@@ -58,6 +62,7 @@ export class Upstream {
   #client: Client
   #transport: Transport | undefined
   #channel: RawChannel | undefined
+  #pinger: Pinger | undefined
   #open = true
   #inFlight = 0
   #failedProbes = 0
@@ -93,25 +98,15 @@ export class Upstream {
     return this.#open
   }
 
-  /**
-   * Tries the 2025 handshake first for a command, because the SDK starts a second child to negotiate. A URL without a
-   * type falls back to HTTP+SSE, as MCP recommends.
-   */
   async connect(): Promise<void> {
     const { server } = this.#options
-    const negotiate = 'url' in server && server.type !== 'sse'
     try {
-      await this.#connect(server, negotiate ? 'auto' : 'legacy')
+      if ('url' in server && server.type !== 'sse') await this.#negotiate(server)
+      else await this.#initialize(server)
     } catch (error) {
-      const trySse = negotiate && server.type === undefined && refusesPost(error)
-      if (!trySse && (negotiate || !(error instanceof ProtocolError))) throw this.#exitReason() ?? error
-      await this.#transport?.close()
-      this.#client = this.#createClient()
-      if (!this.#open) return
-      if (!trySse) await this.#connect(server, 'auto')
-      // If both transports fail, the first error is the one that helps with a wrong URL.
-      else await this.#connect({ ...server, type: 'sse' }, 'legacy').catch(() => Promise.reject(error))
+      throw this.#exitReason() ?? error
     }
+    this.#pinger = new Pinger(this.#client)
     this.#client.onclose = () => this.#fail(this.#exitReason() ?? new Error('The connection closed.'))
     hideListEntries(this.#transport!)
     this.#channel = new RawChannel(this.#transport!, this.isModern, this.#options.listener)
@@ -148,6 +143,11 @@ export class Upstream {
     this.#channel?.send(message)
   }
 
+  /** Resolves when the server has answered a request that has no effect. */
+  async ping(): Promise<void> {
+    await this.#pinger?.ping()
+  }
+
   /** Checks a server behind a URL, which has no process or connection whose end would show that it is gone. */
   async probe(): Promise<void> {
     if (!this.#open || !('url' in this.#options.server)) return
@@ -169,11 +169,9 @@ export class Upstream {
   }
 
   async #probe(): Promise<void> {
-    const method = this.isModern ? 'server/discover' : 'ping'
-    const ping = (): Promise<unknown> => this.#client.request({ method }, { timeout: PROBE_TIMEOUT_MS })
     try {
       // One failed connection proves little, because the server may just have closed an idle one.
-      await ping().catch((error: unknown) => (error instanceof TypeError ? ping() : Promise.reject(error)))
+      await this.ping().catch((error: unknown) => (error instanceof TypeError ? this.ping() : Promise.reject(error)))
       this.#failedProbes = 0
     } catch (error) {
       if (this.#provesLoss(error)) return this.#fail(callErrorOf(error))
@@ -184,10 +182,8 @@ export class Upstream {
 
   #provesLoss(error: unknown): boolean {
     const status = statusOf(error)
-    const code = propertyOf(error, 'code')
-    const isAnswer = callErrorOf(error) instanceof ProtocolError || code === SdkErrorCode.InvalidResult
-    const timedOut = code === SdkErrorCode.RequestTimeout
-    if (isAnswer || status === 429 || (timedOut && this.#inFlight > 0)) {
+    const timedOut = isTimeout(error)
+    if (status === 429 || (timedOut && this.#inFlight > 0)) {
       this.#failedProbes = 0
       return false
     }
@@ -203,7 +199,7 @@ export class Upstream {
   /** A failure is left to the next probe. */
   async #resubscribe(): Promise<void> {
     const filter = this.#endedSubscription?.honoredFilter
-    const subscription = filter && (await this.#client.listen(filter, { timeout: PROBE_TIMEOUT_MS }).catch(() => {}))
+    const subscription = filter && (await this.#client.listen(filter, { timeout: LISTEN_TIMEOUT_MS }).catch(() => {}))
     if (!subscription) return
     this.#watch(subscription)
     this.#reportListsChanged()
@@ -245,10 +241,60 @@ export class Upstream {
     return new Client(IMPLEMENTATION, { listChanged, capabilities: this.#options.capabilities })
   }
 
-  #connect(server: McpCommandServer | McpUrlServer, mode: 'auto' | 'legacy'): Promise<void> {
+  /** Tries the 2025 handshake first, because the SDK starts a second child to negotiate. */
+  async #initialize(server: McpCommandServer | McpUrlServer): Promise<void> {
+    try {
+      await this.#connect(server, 'legacy')
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error
+      await this.#connect(server, 'auto')
+    }
+  }
+
+  /** A URL without a type falls back to HTTP+SSE, as MCP recommends. */
+  async #negotiate(server: McpUrlServer): Promise<void> {
+    try {
+      await this.#discover(server)
+    } catch (error) {
+      if (server.type !== undefined || !refusesPost(error)) throw error
+      // If both transports fail, the first error is the one that helps with a wrong URL.
+      await this.#connect({ ...server, type: 'sse' }, 'legacy').catch(() => Promise.reject(error))
+    }
+  }
+
+  /** The SDK falls back to the 2025 handshake only after a well-formed refusal of `server/discover`. */
+  async #discover(server: McpUrlServer): Promise<void> {
+    const attempt = (): Promise<void> => this.#connect(server, 'auto', DISCOVER_TIMEOUT_MS)
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!isTimeout(error) && propertyOf(error, 'code') !== SdkErrorCode.EraNegotiationFailed) throw error
+    }
+    const began = performance.now()
+    try {
+      await this.#connect(server, 'legacy')
+    } catch (error) {
+      if (!(error instanceof ProtocolError) && statusOf(error) !== 400) throw error
+      return this.#connect(server, 'auto')
+    }
+    // A slow handshake suggests that the server was only starting, so it may speak the 2026 revision after all.
+    if (performance.now() - began > SLOW_HANDSHAKE_MS) await attempt().catch(() => this.#connect(server, 'legacy'))
+  }
+
+  /** Replaces the client and transport of an earlier attempt. */
+  async #connect(
+    server: McpCommandServer | McpUrlServer,
+    mode: 'auto' | 'legacy',
+    timeoutMs = START_TIMEOUT_MS
+  ): Promise<void> {
+    if (this.#transport !== undefined) {
+      await this.#transport.close()
+      this.#client = this.#createClient()
+    }
+    if (!this.#open) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
     this.#transport = this.#createTransport(server)
-    this.#client.setVersionNegotiation({ mode })
-    return this.#client.connect(this.#transport, { timeout: START_TIMEOUT_MS })
+    this.#client.setVersionNegotiation({ mode, probe: { timeoutMs } })
+    await this.#client.connect(this.#transport, { timeout: START_TIMEOUT_MS })
   }
 
   #createTransport(server: McpCommandServer | McpUrlServer): Transport {
@@ -282,4 +328,8 @@ export class Upstream {
 
 function refusesPost(error: unknown): boolean {
   return error instanceof SdkHttpError && [400, 404, 405].includes(error.status)
+}
+
+function isTimeout(error: unknown): boolean {
+  return propertyOf(error, 'code') === SdkErrorCode.RequestTimeout
 }

@@ -62,6 +62,7 @@ export class ScriptedServer implements Disposable {
       const serverInfo = { name: 'scripted', version: '1' }
       return reply({ protocolVersion: '2025-11-25', capabilities: this.capabilities, serverInfo })
     }
+    if (method === 'server/discover' && this.on[method]) return this.on[method]({ id, method, params, response, reply })
     if (!this.sessions.has(session!)) return response.writeHead(session === undefined ? 400 : 404).end()
     if (id === undefined) return response.writeHead(202).end()
     if (this.on[method] !== undefined) return this.on[method]({ id, method, params, response, reply })

@@ -13,7 +13,7 @@ import type { RelayedCall } from './relayed-call.ts'
 import { envelopeOf, invalidState, runRounds, withMissingCapability } from './revisions.ts'
 import { Subscribers } from './subscribers.ts'
 
-const CONTROL_TIMEOUT_MS = 2_000
+const SET_LEVEL_TIMEOUT_MS = 2_000
 /** Nothing tells a client when a server has applied its roots. */
 const ROOTS_PAUSE_MS = 100
 const MAX_LOG_LINE = 1_000
@@ -67,7 +67,10 @@ export class HostedSession {
       await this.upstream.connect()
       if (this.upstream.isModern || this.#options.capabilities.roots === undefined) return
       // The second ping is read after the server has finished with the messages that came with the first.
-      if (await this.#control('ping', {})) await this.#control('ping', {})
+      await this.upstream
+        .ping()
+        .then(() => this.upstream.ping())
+        .catch(() => {})
       if (trusted !== undefined && (await this.#questions.settled(trusted.signal))) await sleep(ROOTS_PAUSE_MS)
     } finally {
       if (trusted !== undefined) this.#questions.leave(trusted, false)
@@ -118,13 +121,9 @@ export class HostedSession {
     if (this.#logLevel !== undefined && LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(this.#logLevel)) return
     if (this.upstream.client.getServerCapabilities()?.logging === undefined) return
     this.#logLevel = level
-    await this.#control('logging/setLevel', { level })
-  }
-
-  /** Returns whether the server answered. Some ignore what they do not know, and a lost connection is reported elsewhere. */
-  async #control(method: string, params: JsonObject): Promise<boolean> {
-    const signal = AbortSignal.timeout(CONTROL_TIMEOUT_MS)
-    return (await this.upstream.request({ method, params }, { signal }).catch(() => {})) !== undefined
+    // The answer does not matter, and a lost connection is reported elsewhere.
+    const signal = AbortSignal.timeout(SET_LEVEL_TIMEOUT_MS)
+    await this.upstream.request({ method: 'logging/setLevel', params: { level } }, { signal }).catch(() => {})
   }
 
   #route(notification: RpcMessage, origin: RelayedCall | undefined): boolean {
