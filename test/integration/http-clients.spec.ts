@@ -190,7 +190,7 @@ describe('ordinary HTTP clients', function () {
     const generic = Object.keys(served.paths).filter((path) => !/^\/agents\/[^{]/.test(path))
     assert.deepEqual(Object.keys(paths), [...generic, '/agents/a%20b/requests/x%2Fy'])
     for (const path of Object.keys({ ...paths, ...served.paths })) assert.ok(routeOf(path), path)
-    assert.equal(paths['/agents/a%20b/requests/x%2Fy'].post.requestBody.content['application/json'].schema, input)
+    assert.deepEqual(paths['/agents/a%20b/requests/x%2Fy'].post.requestBody.content['application/json'].schema, input)
   })
 
   it('publish a repeated event once, and resume a quiet subscription, across a restart', async () => {

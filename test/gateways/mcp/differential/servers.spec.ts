@@ -62,7 +62,10 @@ function compare(prepare: (scope: Scope) => Promise<Subject>): void {
   async function exchange(client: WireClient, method: string, params?: Json): Promise<Exchange> {
     const { response, requests, notifications } = await client.exchange(method, params)
     const prompted = requests.filter((request) => request.method !== subject.unprompted)
-    return { response, requests: prompted, notifications: [...notifications] }
+    // The server's timer may ask during any call. That question is withdrawn if the call ends before its answer.
+    const isWithdrawal = ({ method }: Json): boolean =>
+      method === 'notifications/cancelled' && prompted.length < requests.length
+    return { response, requests: prompted, notifications: notifications.filter((each) => !isWithdrawal(each)) }
   }
 
   before(async () => {
