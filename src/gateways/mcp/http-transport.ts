@@ -69,6 +69,10 @@ export class HttpTransport implements Transport {
     this.#events = events
   }
 
+  get hasSession(): boolean {
+    return this.#session.id !== undefined
+  }
+
   async start(): Promise<void> {}
 
   setProtocolVersion(version: string): void {

@@ -129,7 +129,7 @@ export class Supervisor {
     const { name: agent, server, maxBytes } = this.#options
     const { clock, decoding, gate, emit } = this.#components
     const declared = server.clientCapabilities ?? (['elicitation', 'sampling', 'roots'] as const)
-    const session: HostedSession = new HostedSession({
+    return new HostedSession({
       server,
       maxBytes,
       clock,
@@ -143,12 +143,9 @@ export class Supervisor {
       },
       onAmbiguous: (method) => emit({ kind: 'mcp-relay-problem', agent, message: ambiguous(method) }),
       onShared: (...callers) => {
-        // A 2026 server behind a URL has no session, so a second one would change nothing.
-        if (server.sessions !== undefined || ('url' in server && session.upstream.isModern)) return
-        emit({ kind: 'mcp-session-shared', agent, callers, message: SHARED })
+        if (server.sessions === undefined) emit({ kind: 'mcp-session-shared', agent, callers, message: SHARED })
       }
     })
-    return session
   }
 
   #createCallerSessions(): CallerSessions {

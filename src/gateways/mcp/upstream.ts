@@ -47,6 +47,8 @@ export interface UpstreamOptions {
   /** What the node declares as a client of a 2025 server. */
   readonly capabilities: JsonObject
   readonly listener: RawListener
+  /** The 2026 connection to the same server. This one then speaks the 2025 revision, and ends with its parent. */
+  readonly parent?: Upstream | undefined
   onListChanged(list: ListName): void
   /** Receives the child's standard error, and other output that is not a message. */
   onOutput(line: string): void
@@ -59,6 +61,7 @@ export class Upstream {
   readonly #options: UpstreamOptions
   readonly #lost = Promise.withResolvers<never>()
   readonly #guard: JsonGuard
+  readonly #children = new Set<Upstream>()
   #client: Client
   #transport: Transport | undefined
   #channel: RawChannel | undefined
@@ -71,6 +74,7 @@ export class Upstream {
   #isOutdated = false
   /** The list changes of a 2026 server, if their stream has ended. */
   #endedSubscription: McpSubscription | undefined
+  #idle: Promise<void> | undefined
   #onIdle = (): void => {}
   #closing: Promise<void> | undefined
 
@@ -79,6 +83,7 @@ export class Upstream {
     this.#guard = responseGuard(options.limit, (line) => options.onOutput(line))
     this.#client = this.#createClient()
     this.lost.catch(() => {})
+    if (options.parent !== undefined) options.parent.#children.add(this)
   }
 
   /** Rejects with the reason when the connection ends. */
@@ -94,14 +99,19 @@ export class Upstream {
     return this.#client.getProtocolEra() === 'modern'
   }
 
+  get hasHttpSession(): boolean {
+    return this.#transport instanceof HttpTransport && this.#transport.hasSession
+  }
+
   get isOpen(): boolean {
     return this.#open
   }
 
   async connect(): Promise<void> {
-    const { server } = this.#options
+    const { server, parent } = this.#options
     try {
-      if ('url' in server && server.type !== 'sse') await this.#negotiate(server)
+      if (parent !== undefined) await this.#connect(server, 'legacy')
+      else if ('url' in server && server.type !== 'sse') await this.#negotiate(server)
       else await this.#initialize(server)
     } catch (error) {
       throw this.#exitReason() ?? error
@@ -157,7 +167,9 @@ export class Upstream {
 
   /** Closes the connection after the calls in flight. A server that takes no new calls may still finish those. */
   async retire(): Promise<void> {
-    if (this.#inFlight > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
+    if (this.#inFlight > 0) this.#idle ??= new Promise<void>((resolve) => (this.#onIdle = resolve))
+    await this.#idle
+    await Promise.all(Array.from(this.#children, (child) => child.retire()))
     await this.close()
   }
 
@@ -165,7 +177,9 @@ export class Upstream {
   async close(): Promise<void> {
     this.#fail(new MeshError('ERR_STOPPED', 'The node is stopped.'))
     this.#closing ??= this.#transport?.close().catch(() => {})
-    await this.#closing
+    await Promise.all([this.#closing, ...Array.from(this.#children, (child) => child.close())])
+    const { parent } = this.#options
+    if (parent !== undefined) parent.#children.delete(this)
   }
 
   async #probe(): Promise<void> {

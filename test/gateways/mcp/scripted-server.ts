@@ -27,6 +27,8 @@ export class ScriptedServer implements Disposable {
   tools: unknown[] = [{ name: 'work', inputSchema: { type: 'object' } }]
   /** Handlers by method. By default a tool answers with its name. */
   on: Record<string, (request: ScriptedRequest) => void> = {}
+  /** The results of requests without a session, by method. */
+  stateless: Record<string, object> = {}
   resume = (_lastEventId: string, response: ServerResponse): unknown => response.writeHead(400).end()
   readonly #server = createServer((request, response) => void this.#serve(request, response))
 
@@ -62,6 +64,7 @@ export class ScriptedServer implements Disposable {
       const serverInfo = { name: 'scripted', version: '1' }
       return reply({ protocolVersion: '2025-11-25', capabilities: this.capabilities, serverInfo })
     }
+    if (session === undefined && method in this.stateless) return reply(this.stateless[method]!)
     if (method === 'server/discover' && this.on[method]) return this.on[method]({ id, method, params, response, reply })
     if (!this.sessions.has(session!)) return response.writeHead(session === undefined ? 400 : 404).end()
     if (id === undefined) return response.writeHead(202).end()

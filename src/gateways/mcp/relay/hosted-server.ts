@@ -171,7 +171,7 @@ export class HostedServer {
 
   async #run(call: RelayedCall, params: JsonObject, { shared, tool }: Target): Promise<void> {
     using lease = await this.#lease(call, shared)
-    const { session } = lease
+    const session = await lease.session.sessionFor(call)
     // The access rules have judged the message's type, so only that tool may run.
     const request = tool
       ? { method: 'tools/call', params: { ...params, name: tool.name } }

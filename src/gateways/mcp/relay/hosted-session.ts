@@ -6,8 +6,9 @@ import type { Clock } from '../../../base/ports.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { withDigits } from '../large-integers.ts'
 import { Upstream, type UpstreamOptions } from '../upstream.ts'
-import { LOG_LEVELS } from './client-profile.ts'
+import { LOG_LEVELS, relayedPart } from './client-profile.ts'
 import type { JsonObject, Outcome, RpcMessage } from './frames.ts'
+import { LegacySession } from './legacy-session.ts'
 import { Questions } from './questions.ts'
 import type { RelayedCall } from './relayed-call.ts'
 import { envelopeOf, invalidState, runRounds, withMissingCapability } from './revisions.ts'
@@ -32,6 +33,7 @@ export class HostedSession {
   readonly subscribers: Subscribers
   readonly #options: HostedSessionOptions
   readonly #questions: Questions
+  readonly #legacy: LegacySession
   /** By the progress token that the server sees. */
   readonly #progress = new Map<unknown, { readonly call: RelayedCall; readonly token: unknown }>()
   #firstCaller: string | undefined
@@ -53,6 +55,8 @@ export class HostedSession {
         this.subscribers.end()
       }
     })
+    const legacy = { ...options, parent: this.upstream, onListChanged: () => {} }
+    this.#legacy = new LegacySession(() => new HostedSession(legacy), options.clock)
     this.subscribers = new Subscribers(this.upstream)
     this.upstream.lost.catch(() => this.subscribers.end())
   }
@@ -77,11 +81,23 @@ export class HostedSession {
     }
   }
 
+  /** A 2025 client that can answer questions gets a 2025 session if the server has one, as it would directly. */
+  async sessionFor({ profile }: RelayedCall): Promise<HostedSession> {
+    if (profile.modern || !this.#isStateless || !this.upstream.isOpen) return this
+    if (Object.keys(relayedPart(profile.capabilities)).length === 0) return this
+    return (await this.#legacy.get()) ?? this
+  }
+
+  /** A 2026 server behind a URL has no session. */
+  get #isStateless(): boolean {
+    return 'url' in this.#options.server && this.upstream.isModern
+  }
+
   noteCaller(caller: string): void {
     this.#firstCaller ??= caller
     if (this.#isShared || caller === this.#firstCaller) return
     this.#isShared = true
-    this.#options.onShared(this.#firstCaller, caller)
+    if (!this.#isStateless) this.#options.onShared(this.#firstCaller, caller)
   }
 
   async run(call: RelayedCall, request: RpcMessage, headers?: Record<string, string>): Promise<Outcome> {
