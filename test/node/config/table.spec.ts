@@ -44,11 +44,20 @@ const DEFAULTS = resolveConfig({
   mcp: {}
 })
 
+/** These keys have defaults only beside the required ones. */
+const OAUTH_KEY = /^transports\.http2\.oauth\.(?!issuer|audience)/
+const OAUTH_DEFAULTS = resolveConfig({
+  transports: { http2: { listen: '127.0.0.1:0', oauth: { issuer: 'https://issuer.example', audience: 'a' } } }
+})
+
 /** A key's default as the table has it: `16 MiB`, `5,000 ms`, `true`, or `none`. */
 function described(key: string): string {
   const value = key
     .split('.')
-    .reduce<unknown>((at, step) => (at as Record<string, unknown> | undefined)?.[step], DEFAULTS)
+    .reduce<unknown>(
+      (at, step) => (at as Record<string, unknown> | undefined)?.[step],
+      OAUTH_KEY.test(key) ? OAUTH_DEFAULTS : DEFAULTS
+    )
   if (value === undefined) return 'none'
   if (key === 'limits.decodedBytes' && value === defaultDecodedBytes()) return 'an eighth of the heap'
   if (typeof value !== 'number') return `\`${JSON.stringify(value).replaceAll('"', "'").replaceAll(',', ', ')}\``
