@@ -38,7 +38,9 @@ export interface HttpMount {
   readonly paths: readonly string[]
   /** Set if a call may depend on later POST requests. During a drain, the mount itself must then refuse new calls. */
   readonly continuesCalls?: boolean
-  handle(request: Request, caller: HttpCaller): Response | Promise<Response>
+  /** Set to get the body only as the argument `body`. Passing it through a `Request` takes two copies and a stream. */
+  readonly takesBytes?: boolean
+  handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Response | Promise<Response>
   /** Whether a POST request with a streamed response is a subscription, which ends when the caller's token expires. */
   isSubscription?(path: string, rpcMethod: unknown): boolean
   /** Called before the listener opens. */
@@ -66,10 +68,10 @@ export async function serveMount(
   const gone = new AbortController()
   exchange.onGone = () => gone.abort()
   const body = exchange.method === 'GET' || exchange.method === 'HEAD' ? null : await exchange.body(maxBytes)
-  const request = toRequest(exchange, caller.baseUrl, body)
+  const request = toRequest(exchange, caller.baseUrl, mount.takesBytes ? null : body)
   // A Request follows a given signal only until it is garbage collected, and a handler may keep just the signal.
   Object.defineProperty(request, 'signal', { value: gone.signal })
-  const response = await mount.handle(request, caller)
+  const response = await mount.handle(request, caller, body)
   if (response.status === 413) exchange.reportTooLarge(await reasonOf(response))
   const headers = Object.fromEntries([...response.headers].filter(([name]) => !FRAMING.has(name)))
   if (response.body === null || exchange.method === 'HEAD' || exchange.over) {

@@ -66,12 +66,12 @@ export class CallerEndpoint {
     return this.#listens + this.#notifiers.size + this.#inFlight.size > 0
   }
 
-  async handle(request: Request, caller: HttpCaller): Promise<Response> {
+  async handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Promise<Response> {
     const id = request.headers.get(SESSION_HEADER)
     const session = id === null ? undefined : this.#sessions.get(id)
     this.#wasUsed = true
     if (id !== null && session === undefined) return Response.json(NO_SESSION, { status: 404 })
-    if (request.method === 'POST') return this.#post(request, caller, session)
+    if (request.method === 'POST') return this.#post(request, body!, caller, session)
     if (request.method === 'GET' && session !== undefined) return this.#openNotifications(request, session)
     if (request.method === 'DELETE' && session !== undefined) return this.#delete(session)
     return this.#handler.fetch(request)
@@ -98,11 +98,15 @@ export class CallerEndpoint {
     await Promise.all(open.map((each) => each.close()))
   }
 
-  async #post(request: Request, caller: HttpCaller, session: ClientSession | undefined): Promise<Response> {
+  async #post(
+    request: Request,
+    bytes: Uint8Array,
+    caller: HttpCaller,
+    session: ClientSession | undefined
+  ): Promise<Response> {
     let parsedBody: unknown
     try {
       // The SDK's own parser would round large integers and apply a different size limit.
-      const bytes = new Uint8Array(await request.arrayBuffer())
       parsedBody = parsePlain(jsonAsUtf8(request.headers.get('content-type') ?? '', bytes), caller.limit)
     } catch (error) {
       return Response.json(parseErrorOf(error), { status: problemOf(error).status })

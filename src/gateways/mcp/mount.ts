@@ -19,6 +19,7 @@ const MAX_ENDPOINTS = 1_024
 
 export class McpMount implements HttpMount {
   readonly paths = [PATH]
+  readonly takesBytes = true
   readonly continuesCalls = true
   readonly isSubscription = (_: string, method: unknown): boolean => method === 'subscriptions/listen'
   readonly #expose: readonly string[]
@@ -41,13 +42,13 @@ export class McpMount implements HttpMount {
     this.#settings = { clock, maxBytes: this.#maxBytes, limit: decoding }
   }
 
-  handle(request: Request, caller: HttpCaller): Promise<Response> {
+  handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Promise<Response> {
     if (this.#settings === undefined) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
     const endpoint = this.#endpoints.get(caller.name) ?? this.#createEndpoint(caller, this.#settings)
     this.#endpoints.delete(caller.name)
     this.#endpoints.set(caller.name, endpoint)
     this.#sweeper ??= this.#settings.clock.after(SWEEP_MS, () => this.#sweep())
-    return endpoint.handle(request, caller)
+    return endpoint.handle(request, caller, body)
   }
 
   async drain(): Promise<void> {
