@@ -33,7 +33,7 @@ export class HostedSession {
   readonly subscribers: Subscribers
   readonly #options: HostedSessionOptions
   readonly #questions: Questions
-  readonly #legacy: LegacySession
+  readonly #legacy: LegacySession<HostedSession>
   /** By the progress token that the server sees. */
   readonly #progress = new Map<unknown, { readonly call: RelayedCall; readonly token: unknown }>()
   #firstCaller: string | undefined
