@@ -20,8 +20,18 @@ export function supportsErrorDetails(hello: Hello | undefined): boolean {
  */
 export function toAnswerShape(error: unknown): RemoteErrorShape {
   const shape = toRemoteShape(error)
-  const isAnswer = error instanceof RemoteError || (error instanceof MeshError && error.name === 'HandlerError')
-  return isAnswer && error.details !== undefined ? { ...shape, detailsJson: encodeDetails(error.details) } : shape
+  const details = detailsOf(error)
+  return details === undefined ? shape : { ...shape, detailsJson: encodeDetails(details) }
+}
+
+/** Never throws, although `instanceof` does for a revoked proxy. */
+function detailsOf(error: unknown): unknown {
+  try {
+    const isAnswer = error instanceof RemoteError || (error instanceof MeshError && error.name === 'HandlerError')
+    return isAnswer ? error.details : undefined
+  } catch {
+    return undefined
+  }
 }
 
 export function fromAnswerShape(shape: RemoteErrorShape): RemoteError {
