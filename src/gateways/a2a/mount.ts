@@ -80,7 +80,7 @@ export class A2aMount implements HttpMount {
     const missing = (): MeshError => new MeshError('ERR_NO_RESPONDERS', `No A2A resource for ${method} ${pathname}.`)
     if (!isExposed(this.#config.expose, agent)) throw missing()
     const requested = headers.get(A2A_VERSION_HEADER) || searchParams.get(A2A_VERSION_HEADER) || LEGACY_VERSION
-    // The specification excludes patch numbers from the negotiation.
+    // A2A compares only the major and minor version, so 1.0.2 counts as 1.0.
     const version = requested.replace(/^(\d+\.\d+)\.\d+$/, '$1')
     const writer = new ResponseWriter(clock)
     const session: Session = {

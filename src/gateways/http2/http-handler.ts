@@ -241,7 +241,7 @@ export class HttpHandler {
     })
   }
 
-  /** Serves the request as its authenticated caller, or refuses it. A JWT is verified anew for every request. */
+  /** Serves the request as its authenticated caller, or refuses it. Each request's JWT is verified separately. */
   #admit(exchange: HttpExchange, serve: Serve): Promise<void> | undefined {
     const { caller } = exchange
     if (caller !== undefined) return this.#serveAs(caller, exchange, serve)

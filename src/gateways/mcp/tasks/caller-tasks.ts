@@ -9,11 +9,11 @@ import {
   type ServerContext
 } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
-import { receivedTrace } from '../../../../protocols/envelope/trace.ts'
 import { describeThrown, propertyOf } from '../../../../protocols/errors.ts'
 import { type Agent, targetForContinuing } from '../../../agent/agent.ts'
 import { fromJsonValue } from '../../json-values.ts'
 import { withDigits } from '../large-integers.ts'
+import { traceOf } from '../mesh-requests.ts'
 import type { MeshTool } from '../tool-definitions.ts'
 import { dataOf, forRevision } from '../tool-schemas.ts'
 import {
@@ -226,13 +226,11 @@ export class CallerTasks {
   }
 }
 
-function callOf(tool: MeshTool, params: Json, { mcpReq, http }: ServerContext): TaskCall {
+function callOf(tool: MeshTool, params: Json, context: ServerContext): TaskCall {
+  const { mcpReq } = context
   const { agent, type, kind, definition } = tool
   const { envelope, inputResponses } = mcpReq
-  const headers = http?.req?.headers
-  const trace =
-    receivedTrace(mcpReq._meta?.traceparent, mcpReq._meta?.tracestate) ??
-    receivedTrace(headers?.get('traceparent'), headers?.get('tracestate') ?? undefined)
+  const trace = traceOf(context)
   const wanted = envelope === undefined ? propertyOf(params.task, 'ttl') : undefined
   const ttl = typeof wanted === 'number' ? Math.min(TASK_TTL_MS, Math.max(MIN_TTL_MS, Math.ceil(wanted))) : TASK_TTL_MS
   const { outputSchema } = forRevision(definition, false)
