@@ -135,7 +135,7 @@ module.exports = {
     tsConfig: { fileName: 'tsconfig.json' },
     enhancedResolveOptions: {
       exportsFields: ['exports'],
-      conditionNames: ['import', 'types', 'node', 'default'],
+      conditionNames: ['phoenix-source', 'import', 'types', 'node', 'default'],
       extensions: ['.ts', '.js', '.json']
     }
   }

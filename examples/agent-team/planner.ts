@@ -1,5 +1,5 @@
 /** The submitter: `node planner.ts NAME BOOTSTRAP_ADDRESS`. It has no disk, and is killed once its jobs are stored. */
-import { createNode } from '../../src/index.ts'
+import { createNode } from 'phoenix-mesh'
 import { loadJobs } from './flights.ts'
 
 const [name, bootstrap] = process.argv.slice(2) as [string, string]

@@ -1,5 +1,5 @@
 /** One of the three processes that keep the jobs: `node voter.ts NAME BOOTSTRAP_ADDRESS DATA_DIR`. */
-import { createNode } from '../../src/index.ts'
+import { createNode } from 'phoenix-mesh'
 
 const [name, bootstrap, dataDir] = process.argv.slice(2) as [string, string, string]
 // The first three nodes with this setting form the control plane. They need no list of each other's peer IDs.

@@ -1,6 +1,6 @@
 /** One worker process: `node worker.ts NAME BOOTSTRAP_ADDRESS`. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Context, createNode, type Message } from '../../src/index.ts'
+import { type Context, createNode, type Message } from 'phoenix-mesh'
 import { countLate, type Job, type Progress, type Summary } from './flights.ts'
 
 const BATCH_SIZE = 200

@@ -5,9 +5,8 @@ import { promisify } from 'node:util'
 describe('examples/agent-team', () => {
   it('finishes every job after the planner and the leader are killed, while workers come and go', async function () {
     this.timeout(360_000)
-    const { stdout } = await promisify(execFile)(process.execPath, ['examples/agent-team/main.ts'], {
-      timeout: 320_000
-    })
+    const args = ['--conditions=phoenix-source', 'examples/agent-team/main.ts']
+    const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 320_000 })
 
     assert.match(stdout, /SIGKILL to the planner, which has submitted (\d+) jobs.*All \1 results match the data/s)
     assert.match(stdout, /SIGKILL to voter-\d, the leader, with [1-9]\d* jobs unfinished/)

@@ -16,7 +16,7 @@ export async function sourceProject(): Promise<AsyncDisposable & { path: string 
   await symlink(ROOT, join(mesh, 'repository'), 'dir')
   const manifest = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'))
   const exports = JSON.parse(JSON.stringify(manifest.exports), (_, target) =>
-    typeof target === 'string' ? target.replace(/^\.\/dist\/(.+)\.(d\.ts|js)$/, './repository/$1.ts') : target
+    typeof target === 'string' ? target.replace(/^\.\/(?:dist\/)?(.+?)\.(d\.ts|ts|js)$/, './repository/$1.ts') : target
   )
   await writeFile(join(mesh, 'package.json'), JSON.stringify({ name: 'phoenix-mesh', type: 'module', exports }))
   for (const name of await readdir(join(ROOT, 'node_modules'))) {
