@@ -202,10 +202,15 @@ describe('ordinary HTTP clients', function () {
     await using second = await plainNode({}, { dataDir: folder.path })
     assert.equal((await second.post('/topics/sales', 'once', EVENT)).body.status, 'duplicate')
     assert.equal((await second.post('/topics/sales', 'changed', EVENT)).status, 409)
-    for (const _ of [1, 2]) await second.post('/topics/sales', 'keyed', { 'idempotency-key': '1' })
+    const keyed = [
+      { b: { d: 1, c: 2 }, a: 3 },
+      { a: 3, b: { c: 2, d: 1 } }
+    ]
+    for (const data of keyed)
+      assert.equal((await second.post('/topics/sales', data, { 'idempotency-key': '1' })).status, 202)
     for (const data of ['no id', 'no id', 'last']) await second.post('/topics/sales', data)
     const { data } = await read(`${second.url}/topics/sales`, /"last".*\n/, id)
-    assert.deepEqual(data, ['once', 'keyed', 'no id', 'no id', 'last'])
+    assert.deepEqual(data, ['once', keyed[0], 'no id', 'no id', 'last'])
   })
 
   for (const joined of ['before', 'after']) {

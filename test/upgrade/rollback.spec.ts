@@ -9,13 +9,18 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
-/** Counts one more run in a consensus group, and leaves a durable message and a publication. */
+/** Counts a run in a consensus group, repeats the ids of earlier runs, and leaves a message and a publication. */
 async function run(create: typeof createNode, dataDir: string, count: number): Promise<void> {
   await using node = await create({ dataDir })
   const group = await node.consensus('config', { voters: [node.peerId] })
   assert.equal((await group.read('runs')) ?? 0, count - 1)
   await group.propose('runs', count)
   const shop = await node.agent('shop')
+  await node.agent('audit', { receive: () => {} })
+  for (let earlier = 1; earlier <= count; earlier++) {
+    const { status } = await shop.send('audit', { run: earlier, by: 'shop' }, { id: `run-${earlier}` })
+    assert.equal(status, earlier < count ? 'duplicate' : 'delivered')
+  }
   await shop.send('billing', count, { durable: true })
   await shop.publish('news', count, { durable: true })
   await node.stop({ drain: false })

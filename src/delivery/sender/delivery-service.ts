@@ -19,7 +19,7 @@ import { DeadLetterStore } from './dead-letter-store.ts'
 import { DeadLetterQueue } from './dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { IdempotentActions } from './idempotent-actions.ts'
-import { dataDigestOf, IdempotentSends } from './idempotent-sends.ts'
+import { IdempotentSends } from './idempotent-sends.ts'
 import { LocalOutbox, restoreSends } from './local-outbox.ts'
 import type { LostItem } from './lost-item.ts'
 import { OutboxStore } from './outbox-store.ts'
@@ -95,10 +95,6 @@ export class DeliveryService {
       sendReliably: (send) => this.#dispatcher.sendReliably(send),
       letter: (name) => this.letters.named(name),
       taken: (name) => this.letters.taken(name),
-      dataDigest: (draft) => {
-        components.messageBuilder.translate(draft)
-        return dataDigestOf(draft)
-      },
       replay: (id) => this.letters.replay(id)
     })
     this.#sequencer = new SequencerClient(components.groups, components.nonce)

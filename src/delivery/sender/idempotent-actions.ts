@@ -1,5 +1,7 @@
+import { encodeData } from '../../../protocols/envelope/data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { digestOf } from './digest.ts'
+import { sortedCopy } from './canonical-data.ts'
+import { type ContentDigests, digestOf, isSameContent } from './digest.ts'
 import type { SentIds, SentIdsComponents } from './sent-ids.ts'
 
 /**
@@ -19,26 +21,25 @@ export class IdempotentActions {
 
   /**
    * Runs the action unless one with this scope and id has succeeded, and then resolves with undefined. Rejects with
-   * `ERR_ID_REUSED` if that one had different content.
+   * `ERR_ID_REUSED` if that one had different content. `content` is decoded data.
    */
-  once<T>(scope: readonly string[], id: string, content: Uint8Array, action: () => Promise<T>): Promise<T | undefined> {
+  once<T>(scope: readonly string[], id: string, content: unknown, action: () => Promise<T>): Promise<T | undefined> {
     const name = digestOf(JSON.stringify([scope, id])).toString('latin1')
     const again = (): Promise<T | undefined> => this.once(scope, id, content, action)
     const first = this.#inFlight.get(name)
     if (first !== undefined) return first.then(again, again)
-    const run = this.#run(name, id, digestOf(content).toString('latin1'), action).finally(() =>
-      this.#inFlight.delete(name)
-    )
+    const digests = { encoded: valueDigestOf(content), canonical: valueDigestOf(sortedCopy(content)) }
+    const run = this.#run(name, id, digests, action).finally(() => this.#inFlight.delete(name))
     this.#inFlight.set(name, run)
     return run
   }
 
-  async #run<T>(name: string, id: string, content: string, action: () => Promise<T>): Promise<T | undefined> {
+  async #run<T>(name: string, id: string, content: ContentDigests, action: () => Promise<T>): Promise<T | undefined> {
     const found = this.#ids.find(name)
     // A new id is not awaited, so that the actions of a batch start in order.
     const known = found && (await found)
-    if (known?.content === content) return undefined
     if (known !== undefined) {
+      if (isSameContent(known.content, content)) return undefined
       throw new MeshError('ERR_ID_REUSED', `The id "${id}" was already used for a different message.`, {
         details: { id }
       })
@@ -52,4 +53,8 @@ export class IdempotentActions {
       .catch(() => {})
     return result
   }
+}
+
+function valueDigestOf(value: unknown): string {
+  return digestOf(encodeData(value, 'messagepack')).toString('latin1')
 }

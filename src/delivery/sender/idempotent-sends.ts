@@ -6,7 +6,8 @@ import type { Clock } from '../../base/ports.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import { type ReceiptLog, SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
-import { digestOf } from './digest.ts'
+import { canonicalData, type EncodedData } from './canonical-data.ts'
+import { type ContentDigests, digestOf, isSameContent } from './digest.ts'
 import type { SentIds } from './sent-ids.ts'
 import type { SentRecord } from './sent-record.ts'
 import type { TrackedSend } from './tracked-send.ts'
@@ -21,8 +22,6 @@ export interface IdempotentSendsComponents {
   letter: (idDigest: string) => Promise<{ id: string; draft: Draft } | undefined> | undefined
   /** If that dead letter is being replayed or dropped, resolves when that is decided. */
   taken: (idDigest: string) => Promise<void> | undefined
-  /** The data digest of a draft, even if it has been re-encoded. */
-  dataDigest: (draft: Draft) => string
   replay: (letter: string) => Promise<Receipt | undefined>
 }
 
@@ -77,7 +76,7 @@ export class IdempotentSends {
     }
     const dead = await found
     this.unregister(send)
-    if (dead !== undefined) assertSame(send, this.#components.dataDigest(dead.draft))
+    if (dead !== undefined) assertSame(send, contentDigestsOf(dead.draft))
     send.result.follow((dead && (await this.#replay(dead.id))) ?? (await this.send(send)))
   }
 
@@ -93,7 +92,7 @@ export class IdempotentSends {
 
   #join(first: TrackedSend, second: TrackedSend): Promise<Receipt> {
     const { identity, result, copy, attempts, numbering } = first
-    assertSame(second, identity!.data)
+    assertSame(second, identity!.content)
     // A non-durable send expects the final outcome, not a 'stored' receipt.
     if (!second.template.durable) return result.settled
     if (!copy.stored) return result.receipt
@@ -115,7 +114,7 @@ export class IdempotentSends {
   /** Returns the writes that remember a delivered message with an identity. */
   remember({ identity, attempts, attempt }: TrackedSend): Change[] {
     const at = Math.floor(this.#components.clock.now())
-    const record: SentRecord = { name: identity!.id, content: identity!.data, at, attempts, peer: attempt!.peer }
+    const record: SentRecord = { name: identity!.id, content: identity!.content, at, attempts, peer: attempt!.peer }
     return this.#components.ids.add(record)
   }
 }
@@ -127,13 +126,20 @@ export function idDigestOf({ id, attributes }: Draft): string | undefined {
   return digestOf(JSON.stringify([source, routing?.target, routing?.peer, routing?.instance, id])).toString('latin1')
 }
 
-/** The digest of a message's type and originally encoded data. */
-export function dataDigestOf({ attributes, code, data }: Draft): string {
-  return digestOf(Buffer.concat([digestOf(`${attributes.type}\n${code}`), data])).toString('latin1')
+export function contentDigestsOf(draft: Draft): ContentDigests {
+  const { type } = draft.attributes
+  const encoded = dataDigestOf(type, draft)
+  const canonical = canonicalData(draft)
+  const isCanonical = canonical.code === draft.code && Buffer.compare(canonical.data, draft.data) === 0
+  return { encoded, canonical: isCanonical ? encoded : dataDigestOf(type, canonical) }
 }
 
-function assertSame(send: TrackedSend, dataDigest: string): void {
-  if (send.identity!.data === dataDigest) return
+function dataDigestOf(type: string, { code, data }: EncodedData): string {
+  return digestOf(Buffer.concat([digestOf(`${type}\n${code}`), data])).toString('latin1')
+}
+
+function assertSame(send: TrackedSend, content: ContentDigests): void {
+  if (isSameContent(send.identity!.content, content)) return
   const agent = send.template.name
   const { id } = send.draft!
   throw new MeshError('ERR_ID_REUSED', `The id "${id}" was already used for a different message to agent "${agent}".`, {

@@ -190,7 +190,8 @@ export function restoreSends(
     send.copy.key = stored.record
     send.copy.body = stored.body
     send.copy.stored = send.copy.submitted = true
-    send.identity &&= { id: send.identity.id, data: stored.content }
+    // The stored data may have been re-encoded for its receiver.
+    send.identity &&= { id: send.identity.id, content: { ...send.identity.content, encoded: stored.content } }
     send.attempts = attempts
     // The attempt that the restart interrupted does not count as a failure.
     const retries = Math.max(0, attempts - uncounted - 1)

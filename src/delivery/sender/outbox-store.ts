@@ -65,7 +65,7 @@ export class OutboxStore {
       // A reader takes one more attempt to be uncounted, which is the one that a restart interrupts.
       uncounted: Math.max(0, attempts - 1 - (setbacks?.charges.retries ?? 0)),
       crashes: (setbacks?.charges.crashes ?? 0) + Number(precharged),
-      content: send.identity?.data ?? '',
+      content: send.identity?.content.encoded ?? '',
       coordinated: numbering.coordinated,
       peer: numbering.peer === '' ? undefined : numbering.peer,
       number: numbering.claim?.at ?? 0,

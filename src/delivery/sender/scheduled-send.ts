@@ -4,7 +4,8 @@ import type { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { TimetableEntry } from '../core/timetable.ts'
-import { dataDigestOf, idDigestOf } from './idempotent-sends.ts'
+import type { ContentDigests } from './digest.ts'
+import { contentDigestsOf, idDigestOf } from './idempotent-sends.ts'
 
 /** When a message is sent, and whether to every instance. */
 export type Schedule = ({ delay: number } | { at: number }) & { toAll: boolean }
@@ -25,7 +26,7 @@ export class ScheduledSend implements TimetableEntry {
   readonly due: number
   /** The digests by which a repeated send is recognised, if the caller chose the id. */
   readonly name: string | undefined
-  readonly content: string
+  readonly content: ContentDigests | undefined
   clock: TimetableEntry['clock'] = 'wall'
   at: number
   slot = -1
@@ -45,7 +46,7 @@ export class ScheduledSend implements TimetableEntry {
     this.id = draft.idText
     this.bytes = draft.data.length
     this.name = idDigestOf(draft)
-    this.content = this.name === undefined ? '' : dataDigestOf(draft)
+    this.content = this.name === undefined ? undefined : contentDigestsOf(draft)
     this.due = this.at = due
     this.sequence = sequence
     this.toAll = toAll

@@ -13,6 +13,7 @@ import type { Receipt } from '../../messaging/types.ts'
 import { codeOf } from '../core/failure-policy.ts'
 import { type ClockReading, Timetable } from '../core/timetable.ts'
 import { noDataDirError } from '../failures.ts'
+import { isSameContent } from './digest.ts'
 import { decodeRecord, encodeRecord } from './outbox-record.ts'
 import { type HandoffComponents, type HandoffOwner, ScheduledHandoff } from './scheduled-handoff.ts'
 import { parseRecordKey, SCHEDULED_PREFIX, type Schedule, ScheduledSend } from './scheduled-send.ts'
@@ -202,7 +203,7 @@ export class Scheduler implements HandoffOwner {
   #findOriginal({ id, name, content, template, toAll }: ScheduledSend): ScheduledSend | undefined {
     if (name === undefined || template.delivery === 'at-most-once') return undefined
     const same = this.#pending.get(id)?.filter((other) => other.name === name && other.toAll === toAll) ?? []
-    if (same.some((other) => other.content !== content)) {
+    if (same.some((other) => !isSameContent(other.content!, content!))) {
       const message = `Another message to "${template.name}" is scheduled with the id "${id}". Cancel it first.`
       throw new MeshError('ERR_ID_REUSED', message, { details: { id, agent: template.name } })
     }
@@ -224,7 +225,7 @@ export class Scheduler implements HandoffOwner {
         uncounted: 0,
         peer: undefined,
         number: 0,
-        content: send.content,
+        content: send.content?.encoded ?? '',
         coordinated: ''
       }
       send.written = store().write([{ key: send.record, value: encodeRecord(progress, draft) }], 'intake')

@@ -1,7 +1,7 @@
 import { copyFrom } from '../../../protocols/envelope/copy.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
-import { dataDigestOf, idDigestOf } from './idempotent-sends.ts'
+import { contentDigestsOf, idDigestOf } from './idempotent-sends.ts'
 import type { SendingComponents, SendOverrides } from './send-policy.ts'
 import { TrackedSend } from './tracked-send.ts'
 
@@ -53,7 +53,7 @@ export class TrackedSendFactory {
     const send = new TrackedSend(template, draft, submittedAt, expires, constraints)
     send.overdue = left < minLifetime
     const id = idDigestOf(draft)
-    if (id !== undefined) send.identity = { id, data: dataDigestOf(draft) }
+    if (id !== undefined) send.identity = { id, content: contentDigestsOf(draft) }
     return send
   }
 }

@@ -5,6 +5,7 @@ import type { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { ScheduledSend } from '../core/send-scheduler.ts'
+import type { ContentDigests } from './digest.ts'
 import { Numbering } from './numbering.ts'
 import { PendingSend } from './pending-send.ts'
 import { SendResult } from './send-result.ts'
@@ -16,8 +17,7 @@ const UNCONSTRAINED: RouteConstraints = {}
 export interface SendIdentity {
   /** Covers its source, target and id. */
   readonly id: string
-  /** Covers its type and originally encoded data. */
-  readonly data: string
+  readonly content: ContentDigests
 }
 
 /**

@@ -1,6 +1,5 @@
 /** Routes the HTTP gateway's requests and turns them into sends, requests, publications, subscriptions and jobs. */
 
-import { encodeData } from '../../../protocols/envelope/data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse, isGridValidation } from '../../../protocols/http2/event-grid.ts'
@@ -302,10 +301,9 @@ export class HttpHandler {
     const publish = () => this.#proxies.as(caller, source).publish(topic, data, options as PublishOptions)
     const { id, type, durable } = options
     if (id === undefined) return publish()
-    const content = encodeData([type, data], 'messagepack')
     // An earlier publication that was not replicated must not count as stored.
     const scope = [durable === 'replicated' ? 'replicate' : 'publish', caller, source, topic]
-    const result = await this.#components.actions.once(scope, id, content, publish)
+    const result = await this.#components.actions.once(scope, id, [type, data], publish)
     return result === undefined || result.duplicate ? { id, topic, status: 'duplicate' } : result
   }
 

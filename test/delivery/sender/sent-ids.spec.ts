@@ -32,7 +32,7 @@ function fixture(limits = {}) {
 const nameOf = (n: number): string => digestOf(`name ${n}`).toString('latin1')
 const record = (n: number) => ({
   name: nameOf(n),
-  content: digestOf(`${n}`).toString('latin1'),
+  content: { encoded: nameOf(-n), canonical: nameOf(n % 2 === 0 ? -n : n + 0.5) },
   attempts: n,
   peer: 'p'
 })

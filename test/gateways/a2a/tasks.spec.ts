@@ -106,13 +106,14 @@ for (const mode of ['local', 'replicated'] as const) {
 
     it('run a repeated message once, and belong to their caller', async () => {
       runs.length = 0
-      const fields = { ...work, messageId: 'order-1' }
+      const fields = { metadata: { skill: 'work', by: { b: 1, a: 2 } }, messageId: 'order-1' }
+      const reordered = { ...fields, metadata: { by: { a: 2, b: 1 }, skill: 'work' } }
       const [a, b] = await Promise.all([first.send('once', fields), second.send('once', fields)])
       assert.deepEqual(a.artifacts[0].parts, [
         { text: 'chart' },
         { raw: 'AQ==', filename: 'a.png', mediaType: 'image/png' }
       ])
-      assert.deepEqual([b, await second.send('once', fields)], [a, a])
+      assert.deepEqual([b, await second.send('once', reordered)], [a, a])
       assert.deepEqual(runs, ['once'])
       const bob = clientOf(nodes.at(-1)!, TOKENS.bob)
       for (const method of ['GetTask', 'CancelTask', 'SubscribeToTask']) {

@@ -86,8 +86,9 @@ describe('replicated publications', () => {
     const reader = await kit.subscribe(4, { from: 'now' })
     const twin = await kit.mesh.nodes[4]!.agent('shop')
     const once = { ...REPLICATED, id: 'order-7' }
-    const [first, second] = await Promise.all([0, 0].map((data) => kit.shop.publish('orders.eu', data, once)))
-    const third = await twin.publish('orders.eu', 0, once)
+    const order = { total: 1, buyer: { name: 'n', id: 2 } }
+    const [first, second] = await Promise.all([order, order].map((data) => kit.shop.publish('orders.eu', data, once)))
+    const third = await twin.publish('orders.eu', { buyer: { id: 2, name: 'n' }, total: 1 }, once)
     const other = await twin.publish('orders.eu', 1, once)
     assert.deepEqual(
       [first!, second!, third, other].map(({ sequence, duplicate }) => [sequence, duplicate]),
@@ -99,7 +100,7 @@ describe('replicated publications', () => {
       ]
     )
     await kit.mesh.advance(200)
-    assert.deepEqual(reader.got, [0, 1])
+    assert.deepEqual(reader.got, [order, 1])
   })
 
   it('are evicted by size and age, with a gap only for readers of their topics', async () => {

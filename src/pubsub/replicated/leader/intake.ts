@@ -8,6 +8,7 @@ import { MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { BatchSection, PublishReply, TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
+import { canonicalData } from '../../../delivery/sender/canonical-data.ts'
 import { digestOf } from '../../../delivery/sender/digest.ts'
 import { agentOf, isForeign, originOf } from '../../../messaging/source.ts'
 import { producerKey } from '../core/topic-log.ts'
@@ -156,5 +157,5 @@ function fingerprintOf(topic: string, message: WireMessage): string {
   // The ids of an external client's CloudEvents are unique only within their own source.
   const author = isForeign(source) ? [agentOf(source), originOf(source)] : agentOf(source)
   const names = Buffer.from(JSON.stringify([author, topic, message.type, message.id]))
-  return digestOf(Buffer.concat([names, message.outgoing().data])).toString('latin1')
+  return digestOf(Buffer.concat([names, canonicalData(message.outgoing()).data])).toString('latin1')
 }
