@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { existsSync, globSync } from 'node:fs'
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
+import { followTutorial } from './tutorial.ts'
 
 const run = promisify(execFile)
 const root = join(import.meta.dirname, '..', '..')
@@ -121,6 +123,10 @@ async function commitCopy(repository: string): Promise<void> {
   for (const name of [
     'src',
     'protocols',
+    'docs',
+    'examples',
+    'LICENSE',
+    ...globSync('*.md', { cwd: root }),
     'scripts/prepare.js',
     'scripts/bundle-package.js',
     'scripts/bundle-dashboard.js',
@@ -150,6 +156,8 @@ needs('git').describe('the packed package in an empty project', function () {
     return stdout.trim()
   }
   const oldestNode = () => join(project, 'oldest', 'node_modules', '.bin', 'node')
+  const installed = (path = '') => join(project, 'node_modules', 'phoenix-mesh', path)
+  const shipped = (pattern: string) => globSync(pattern, { cwd: installed(), exclude: ['node_modules'] })
   const node = (script: string) => inProject(process.execPath, script)
 
   async function checkDashboard(phoenix: string): Promise<void> {
@@ -200,6 +208,47 @@ needs('git').describe('the packed package in an empty project', function () {
 
   it('runs a program of five lines', async () => {
     assert.equal(await node('five-lines.js'), 'hello world')
+  })
+
+  needs('bash').it('runs the tutorial in a CommonJS project, on the oldest Node.js', async () => {
+    // Node.js and npx find the package in the parent folder.
+    const folder = join(project, 'tutorial')
+    await mkdir(folder)
+    await writeFile(join(folder, 'package.json'), '{ "type": "commonjs" }')
+    const own = Object.entries(env).filter(([name]) => !/^(npm_|PHOENIX_)/i.test(name))
+    const PATH = `${dirname(oldestNode())}${delimiter}${process.env.PATH}`
+    // Without a terminal to ask on, npx would otherwise download a command that it does not find.
+    await followTutorial(folder, { ...Object.fromEntries(own), PATH, npm_config_yes: 'false' })
+  })
+
+  it('contains the target of every relative link in its Markdown files', async () => {
+    const pages = shipped('**/*.md')
+    assert.ok(pages.includes('docs/getting-started.md') && pages.includes('examples/agent-team/README.md'))
+    const broken: string[] = []
+    for (const page of pages) {
+      const text = await readFile(installed(page), 'utf8')
+      for (const [, target] of text.matchAll(/\]\((?!\w+:)([^)#\s]+)/g)) {
+        const path = join(dirname(page), target!)
+        if (path.startsWith('..') || !existsSync(installed(path))) broken.push(`${page}: ${target}`)
+      }
+    }
+    assert.deepEqual(broken, [])
+  })
+
+  it('has examples that import only their own files, installed packages and those that their README names', async () => {
+    const { dependencies } = JSON.parse(await readFile(installed('package.json'), 'utf8'))
+    const files = shipped('examples/*/*.{ts,js,mjs}')
+    assert.ok(files.includes('examples/agent-team/main.ts'))
+    for (const file of files) {
+      const folder = installed(dirname(file))
+      const readme = await readFile(join(folder, 'README.md'), 'utf8')
+      const source = await readFile(installed(file), 'utf8')
+      for (const [, name = ''] of source.matchAll(/(?:\bfrom |\bimport[ (]|import\.meta\.resolve\()'([^']+)'/g)) {
+        const isOwn = name.startsWith('./') && existsSync(join(folder, name))
+        const isInstalled = name.startsWith('node:') || name === 'phoenix-mesh' || name in dependencies
+        assert.ok(isOwn || isInstalled || readme.includes(`npm install ${name}`), `${file} imports ${name}`)
+      }
+    }
   })
 
   it('provides the CLI: one command starts a node, one calls its agent and one serves the dashboard', async () => {

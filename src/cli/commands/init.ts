@@ -23,7 +23,11 @@ const AGENTS = `// Each export is an agent of that name.
 export const greeter = {
   // Answers requests, by type.
   handle: {
-    greet: ({ data }) => \`hello \${data?.name ?? 'world'}\`
+    greet: ({ data }) => \`hello \${data?.name ?? 'world'}\`,
+    // A generator answers with a stream.
+    async *count({ data }) {
+      for (let i = 1; i <= data; i++) yield i
+    }
   },
   // Receives one-way messages.
   receive: ({ data }) => console.log('received', data)
