@@ -61,6 +61,17 @@ describe('replicated topics over HTTP', function () {
     }
   })
 
+  it('are the advice of a gateway that has no disk for respond-async, as are replicated jobs', async () => {
+    for (const [path, advice] of [
+      ['/topics/a', '?durable=replicated'],
+      ['/agents/a/messages', '/replicated/jobs/']
+    ] as const) {
+      const { status, body } = await other.post(path, 1, { prefer: 'respond-async' })
+      assert.deepEqual([status, body.code], [501, 'ERR_NO_DATA_DIR'])
+      assert(body.detail.includes(advice), body.detail)
+    }
+  })
+
   it('are resumed from an event id on another gateway, with no gap and no repeat', async () => {
     const publish = (data: number) => other.post('/topics/orders?durable=replicated', data, PATIENT)
     await publish(0)

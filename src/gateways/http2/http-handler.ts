@@ -1,6 +1,6 @@
 /** Routes the HTTP gateway's requests and turns them into sends, requests, publications, subscriptions and jobs. */
 
-import { MeshError } from '../../../protocols/errors.ts'
+import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse, isGridValidation } from '../../../protocols/http2/event-grid.ts'
 import { type EventContent, modeOf, replyToHttp, toHttp } from '../../../protocols/http2/events.ts'
@@ -83,6 +83,14 @@ interface Submission {
 
 function locationOf({ location }: Submission): ResponseHeaders {
   return { ...JSON_BODY, location }
+}
+
+/** Rethrows an error. The advice of `ERR_NO_DATA_DIR` names an option of the API, so it is replaced with a route. */
+function adviseReplication(cause: unknown, { kind }: CallRoute): never {
+  if (propertyOf(cause, 'code') !== 'ERR_NO_DATA_DIR') throw cause
+  const advice = kind === 'topic' ? 'add ?durable=replicated' : 'post it to /replicated/jobs/{agent}'
+  const problem = '"prefer: respond-async" needs a node with a dataDir'
+  throw new MeshError('ERR_NO_DATA_DIR', `${problem}. To store the message on the control plane, ${advice}.`, { cause })
 }
 
 /** Each request runs through a proxy agent named after the authenticated caller. */
@@ -328,7 +336,12 @@ export class HttpHandler {
       return
     }
     const calls = this.#reader.all(route, exchange, content)
-    const taken = calls.map((call) => inTrace(call, () => take(call)))
+    const taken = calls.map((call) => {
+      const receipt = inTrace(call, () => take(call))
+      return call.options.durable === true
+        ? receipt.catch((error: unknown) => adviseReplication(error, route))
+        : receipt
+    })
     if (modeOf(headers) !== 'batch') {
       const receipt = await taken[0]!
       exchange.answer(202, headersOf?.(receipt) ?? JSON_BODY, JSON.stringify(receipt))
