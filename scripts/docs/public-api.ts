@@ -1,4 +1,4 @@
-/** The package's exports, the types that they mention, and the kinds of node events. */
+/** The package's exports, the types that they mention, and the fields of node events. */
 
 import { type Declaration, membersOf, Source, type Syntax, typeNamesIn } from './declarations.ts'
 
@@ -42,19 +42,32 @@ export function unexportedTypes(): Declaration[] {
   return [...mentioned]
 }
 
-/** Every value of `NodeEvent['kind']`. */
-export function eventKinds(): string[] {
+/** Every value of `NodeEvent['kind']`, with the fields that events of that kind can have. */
+export function eventFields(): Map<string, Set<string>> {
   const { node, source } = Source.of('src/index.ts').resolve('NodeEvent')!
-  return [...new Set(kindsIn(node, source))]
+  const byKind = new Map<string, Set<string>>()
+  for (const members of variantsOf(node, source)) {
+    const fields = members.map(({ key }): string => key.value)
+    const kind = members[fields.indexOf('kind')]?.typeAnnotation.typeAnnotation
+    for (const { literal } of kind?.types ?? (kind === undefined ? [] : [kind])) {
+      byKind.set(literal.value, new Set([...(byKind.get(literal.value) ?? []), ...fields]))
+    }
+  }
+  return byKind
 }
 
-function kindsIn(node: Syntax, source: Source): string[] {
-  if (node.type === 'TsLiteralType') return [node.literal.value]
-  if (node.type === 'TsTypeReference') {
-    const target = source.resolve(node.typeName.value)
-    return target === undefined ? [] : kindsIn(target.node, target.source)
+/** The members of each object type in a union. A type from outside the package, such as `Extract`, has none. */
+function variantsOf(node: Syntax, source: Source): Syntax[][] {
+  const expand = (part: Syntax): Syntax[][] => variantsOf(part, source)
+  const intersect = (left: Syntax[][], part: Syntax): Syntax[][] =>
+    left.flatMap((members) => expand(part).map((more) => [...members, ...more]))
+  const name: string | undefined = (node.typeName ?? node.expression)?.value
+  if (name !== undefined) {
+    const target = source.resolve(name)
+    return target === undefined ? [[]] : variantsOf(target.node, target.source)
   }
-  const kind = membersOf(node)?.filter((member) => member.key?.value === 'kind')
-  const parts: Syntax[] = kind ?? node.types ?? (node.typeAnnotation ? [node.typeAnnotation] : [])
-  return parts.flatMap((part) => kindsIn(part, source))
+  if (node.type === 'TsUnionType') return node.types.flatMap(expand)
+  if (node.type === 'TsIntersectionType') return node.types.reduce(intersect, [[]])
+  const members = membersOf(node)
+  return members === undefined ? expand(node.typeAnnotation) : (node.extends ?? []).reduce(intersect, [members])
 }

@@ -1,11 +1,17 @@
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, globSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type ErrorCode, MeshError } from '../../protocols/errors.ts'
 import { STATUS } from '../../protocols/http2/index.ts'
+import { PARAMETERS } from '../../protocols/http2/query.ts'
 import { apiPage } from '../../scripts/docs/api-page.ts'
 import { cliPage } from '../../scripts/docs/cli-page.ts'
-import { eventKinds, unexportedTypes } from '../../scripts/docs/public-api.ts'
+import { eventFields, unexportedTypes } from '../../scripts/docs/public-api.ts'
+import type { Cli } from '../../src/cli/cli.ts'
+import { createProgram } from '../../src/cli/program.ts'
+import { openApiDocument } from '../../src/gateways/http2/openapi.ts'
+import type { NodeEvent } from '../../src/index.ts'
+import { levelOf } from '../../src/node/log-entries.ts'
 import { readRepositoryFile, rows } from '../kit/markdown.ts'
 import { ROOT } from '../kit/project.ts'
 
@@ -39,9 +45,78 @@ describe('the references', () => {
     assert.deepEqual(documented.sort(), actual.sort())
   })
 
-  it('list every event kind', () => {
-    const documented = rows(readRepositoryFile('docs/events.md'), /^`/).map(([kind]) => kind!.slice(1, -1))
-    assert.deepEqual(documented.sort(), eventKinds().sort())
+  it('list every event kind, with fields that it has', () => {
+    const actual = eventFields()
+    const documented = rows(readRepositoryFile('docs/events.md'), /^`/)
+    assert.deepEqual(documented.flatMap(([kind]) => codeIn(kind!)).sort(), [...actual.keys()].sort())
+    for (const [cell, fields] of documented) {
+      const [kind] = codeIn(cell!)
+      for (const field of codeIn(fields!)) assert(actual.get(kind!)!.has(field), `${kind} has no field ${field}`)
+    }
+  })
+
+  it('give the log levels of events', () => {
+    const kinds = eventFields()
+    const table = rows(readRepositoryFile('docs/logging.md'), /^`(error|warn|info|debug)`$/)
+    assert.equal(table.length, 4)
+    for (const [level, examples] of table) {
+      for (const kind of codeIn(examples!) as NodeEvent['kind'][]) {
+        assert(kinds.has(kind), `${kind} is not an event`)
+        assert.equal(`\`${levelOf({ kind })}\``, level, kind)
+      }
+    }
+  })
+
+  it('list every HTTP route and query parameter', () => {
+    const page = readRepositoryFile('docs/http.md')
+    const routeOf = (method: string, path: string): string =>
+      `${method.toUpperCase()} ${path.replace(/\{\w+\}/g, '{}')}`
+    const documented = rows(page, /^`[A-Z]+ \//).map(([cell]) =>
+      routeOf(...(cell!.slice(1, -1).split(' ') as [string, string]))
+    )
+    const { paths } = openApiDocument(false, []) as { paths: Record<string, object> }
+    const actual = Object.entries(paths).flatMap(([path, item]) =>
+      Object.keys(item).flatMap((method) => (method === 'parameters' ? [] : routeOf(method, path)))
+    )
+    assert.deepEqual(documented.sort(), actual.sort())
+    for (const name of Object.values(PARAMETERS).flatMap(Object.keys))
+      assert.match(page, new RegExp(`\`\\??${name}[\`=]`))
+  })
+})
+
+describe('the advice in error messages', () => {
+  const source = globSync('{src,protocols}/**/*.ts', { cwd: ROOT }).map(readRepositoryFile).join('\n')
+  const advised = (subject: RegExp): string[] => {
+    const advice = new RegExp(`\\b(?:raise|lower|set|check|use|run|see|with|in) [\\\\"\`]*(${subject.source})`, 'gi')
+    return Array.from(source.matchAll(advice), ([, text]) => text!)
+  }
+
+  it('names configuration keys that exist', () => {
+    const keys = rows(readRepositoryFile('docs/configuration.md'), /^`/).flatMap(([cell]) => codeIn(cell!))
+    const named = advised(/(?:limits|security|transports|observability|controlPlane|mcp|a2a)\.[\w.]*\w/)
+    assert(named.includes('limits.agents'))
+    assert.deepEqual(
+      named.filter((name) => !keys.some((key) => `${key}.`.startsWith(`${name}.`))),
+      []
+    )
+  })
+
+  it('names commands and flags that exist', () => {
+    const program = createProgram({} as Cli)
+    const named = advised(/phoenix(?: [a-z-]+)+/)
+    assert(named.some((text) => text.startsWith('phoenix data verify --data')))
+    for (const text of named) {
+      const [, name, ...words] = text.split(' ')
+      const group = program.commands.find((each) => each.name() === name)
+      assert(group, `There is no command for "${text}"`)
+      const { options } = group.commands.find((each) => each.name() === words[0]) ?? group
+      for (const flag of words.filter((word) => word.startsWith('--'))) {
+        assert(
+          options.some(({ long }) => long === flag),
+          `"${text}" has an unknown flag`
+        )
+      }
+    }
   })
 })
 
@@ -62,3 +137,8 @@ describe('ARCHITECTURE.md', () => {
     )
   })
 })
+
+/** The texts between backticks. */
+function codeIn(markdown: string): string[] {
+  return Array.from(markdown.matchAll(/`([^`]+)`/g), ([, text]) => text!)
+}

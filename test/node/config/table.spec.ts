@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict'
+import { globSync } from 'node:fs'
+import { parse } from 'yaml'
 import { defaultDecodedBytes } from '../../../src/base/decode-budget.ts'
+import { leaves, resolveLayers } from '../../../src/cli/settings/layers.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
 import { node as schema } from '../../../src/node/config/schema.ts'
-import { readRepositoryFile, rows } from '../../kit/markdown.ts'
+import { fences, readRepositoryFile, rows } from '../../kit/markdown.ts'
+import { ROOT } from '../../kit/project.ts'
+
+const PEER = '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN'
 
 describe('the configuration reference', () => {
   const table = rows(readRepositoryFile('docs/configuration.md'), /^`[\w.]+`/)
@@ -14,6 +20,18 @@ describe('the configuration reference', () => {
 
   for (const [key, cell] of documented) {
     it(`has the default and the unit of ${key}`, () => assert.equal(cell, described(key)))
+  }
+})
+
+describe('the phoenix.yaml examples of the manual', () => {
+  for (const page of globSync('docs/*.md', { cwd: ROOT }).sort()) {
+    for (const { line, text } of fences(readRepositoryFile(page))) {
+      if (!text.startsWith('# phoenix.yaml')) continue
+      it(`are valid: ${page}:${line}`, () => {
+        const filled = text.replace(/\$\{\w+\}/g, 'a-token-of-sufficient-length').replaceAll('12D3KooW…', PEER)
+        assert.doesNotThrow(() => resolveLayers([{ settings: leaves(parse(filled)), source: () => page }]))
+      })
+    }
   }
 })
 
