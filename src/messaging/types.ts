@@ -46,9 +46,13 @@ export interface MessageOptions extends WaitOptions {
   /**
    * The CloudEvents id. Default: a generated id that sorts by time.
    *
-   * Passing an id makes an acknowledged `send()` idempotent: the same id from the same agent to the same name is the
-   * same message. The id is remembered for `limits.idRetention`, on disk if there is a `dataDir`. Reusing it with
-   * different data or a different type fails with `ERR_ID_REUSED`.
+   * Passing an id makes an acknowledged `send()` idempotent: the same id from the same agent on the same node to the
+   * same target is the same message. The id is remembered for `limits.idRetention`, on disk if there is a `dataDir`.
+   * Reusing it with different data or a different type fails with `ERR_ID_REUSED`. The order of properties does not
+   * matter.
+   *
+   * A process without a `dataDir` is a new node at each start. Only `durable: 'replicated'` recognises an id across
+   * nodes. Requests are never deduplicated.
    */
   id?: string | undefined
   /** The CloudEvents subject: what the message is about, such as an order number. */
@@ -80,8 +84,9 @@ export interface MessageOptions extends WaitOptions {
    */
   priority?: Priority | undefined
   /**
-   * A hint passed to the receiver. `'strong'` messages are never sent as datagrams. To control order, use `ordering`.
-   * Default: set by the message type.
+   * A hint passed to the receiver in `message.qos`. Its only effect is that `'strong'` rules out datagrams: it involves
+   * no leader, quorum or order. To order messages, use `key` or `ordering` with `send()`. For a strongly consistent
+   * value, use `read()` of a consensus group. Default: set by the message type.
    */
   consistency?: Consistency | undefined
   /**
@@ -94,9 +99,10 @@ export interface MessageOptions extends WaitOptions {
    */
   ordering?: Ordering | undefined
   /**
-   * `'realtime'` sends small requests and at-most-once messages as datagrams if both nodes have `transports.datagram`,
-   * so retransmissions on streams cannot delay them. They are unordered unless `ordering` is set, in which case late
-   * messages are dropped. A stream is used if the message is too large or datagrams do not get through.
+   * `'realtime'` sends small requests and messages as datagrams if both nodes have `transports.datagram`, so
+   * retransmissions on streams cannot delay them. At-most-once datagrams are unordered unless `ordering` is set, in
+   * which case late ones are dropped. A stream is used if the message is too large, durable or deduplicated, or if
+   * datagrams do not get through.
    *
    * The other values are only hints to the receiver. Default: unset.
    */
@@ -115,7 +121,10 @@ export interface MessageOptions extends WaitOptions {
 export interface SendOptions extends MessageOptions {
   /** The delivery guarantee. Default: set by the message type. */
   delivery?: Delivery | undefined
-  /** Messages with the same key go to the same instance, in order. */
+  /**
+   * Messages with the same key go to the same instance, whose handler runs them one at a time. A node's acknowledged
+   * messages keep their order. With `durable: 'replicated'`, the order holds across senders.
+   */
   key?: string | undefined
   /**
    * Keeps the message on disk until it is settled, so it survives restarts. Needs a `dataDir` (`ERR_NO_DATA_DIR`).
@@ -182,7 +191,10 @@ export interface GuaranteeOptions {
 
 /** Options of `agent.request()` and `agent.stream()`. */
 export interface RequestOptions extends MessageOptions {
-  /** Requests with the same key go to the same instance. */
+  /**
+   * Requests with the same key go to the same instance while the set of instances is unchanged. They still run
+   * concurrently and in any order. To run one at a time for each key, use `send()` with a `key`.
+   */
   key?: string | undefined
   /** Allows a retry on another instance even if the request may have reached the first. Default false. */
   idempotent?: boolean | undefined
