@@ -84,7 +84,7 @@ export interface RoutingMetadata {
   /** Hosts crossed so far. */
   hops?: number | undefined
   priority?: Priority | undefined
-  /** Messages with the same key go to the same instance, in order. */
+  /** Messages with the same key go to the same instance. Requests are not kept in order. */
   key?: string | undefined
 }
 

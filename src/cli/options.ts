@@ -41,7 +41,7 @@ export function withTarget(command: Command): Command {
     .option('--type <type>', 'the type of the message')
     .option('--peer <peerId>', 'only the agent on this host')
     .option('--instance <id>', 'only this instance')
-    .option('--key <key>', 'messages with the same key go to the same instance, in order')
+    .option('--key <key>', 'equal keys go to the same instance; sends stay in order, requests do not')
 }
 
 export function guarantee(): Option {

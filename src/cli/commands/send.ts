@@ -40,7 +40,7 @@ export const send: Register = (program, cli) => {
         'instance'
       ])
     )
-    .option('--id <id>', 'an idempotency key: sends with the same id count as one message')
+    .option('--id <id>', 'an idempotency key, unique per sending node unless --replicated')
     .addOption(priorities())
     .option('--all', 'send to every instance and print a receipt for each')
     .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h; add --durable to survive restarts', duration)
