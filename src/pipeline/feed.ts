@@ -44,9 +44,11 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
     if (outcome.status === 'done') return outcome.result
     const { sequence, reason, stage, attempts } = outcome
     const cause = new RemoteError(outcome.error)
+    // A stop ends every item in flight, and the reply does not say which one failed.
+    const failed = reason === 'stopped' ? `item ${sequence} or another item in flight` : `item ${sequence}`
     throw new MeshError(
       'ERR_PIPELINE',
-      `stage '${stage}' of pipeline '${id}' failed on item ${sequence} after ${attempts} attempts: ${cause.message}`,
+      `stage '${stage}' of pipeline '${id}' failed on ${failed} after ${attempts} attempts: ${cause.message}`,
       { cause, details: { pipeline: id, reason, stage, sequence, attempts, unfinished: [sequence] } }
     )
   }

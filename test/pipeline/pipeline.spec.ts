@@ -68,6 +68,17 @@ describe('node/pipeline: send', () => {
     })
   }
 
+  it("does not blame a remote submitter's item for a stop that another item caused", async () => {
+    const { mesh, pipelines, elsewhere } = setUp()
+    const { stage } = gate()
+    mesh.stage('a', 'one', (item, call) => (item === 'bad' ? Promise.reject(new Error('no')) : stage(item, call)))
+    const pipeline = await pipelines.create('p', one({ onError: 'stop', concurrency: 2 }))
+    const good = assert.rejects(elsewhere.get('p').send('good'), /failed on item 0 or another item in flight/)
+    await settle()
+    await assert.rejects(pipeline.send('bad'), /failed on item 1 after/)
+    await good
+  })
+
   it('throws ERR_BACKPRESSURE at the high watermark with overflow reject', async () => {
     const { mesh, pipelines, elsewhere } = setUp()
     const { stage, open } = gate()
