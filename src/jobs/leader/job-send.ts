@@ -45,6 +45,7 @@ export class JobSend extends PendingSend {
   worker: string
   closed: number
   bound: StoredSetbacks['bound']
+  /** The group of the last worker that claimed the job, if its agent is coordinated. It outlasts the claim. */
   coordinated: string | undefined
   error: RemoteErrorShape | undefined
   /** Set while `worker` holds the job without an attempt of this leader: when it last said so, in monotonic ms. */
@@ -104,12 +105,13 @@ export class JobSend extends PendingSend {
 
   /**
    * The table keeps a key's order, so a retry may leave the key's worker, which may be broken. An exactly-once job
-   * needs that worker's state. Once claimed, it stays with its node, or with its coordinated group.
+   * needs that worker's state, unless a coordinated group has it. Once claimed, it stays with its node or that group.
    */
   override get wanted(): RouteConstraints | undefined {
-    const { constraints, bound, coordinated } = this
-    if (constraints?.key !== undefined && this.recorded.attempt > 0 && this.template.delivery !== 'exactly-once')
-      return { urgent: constraints.urgent }
+    const { bound, coordinated } = this
+    const needsOwner = this.template.delivery === 'exactly-once' && !coordinated
+    const leavesOwner = this.constraints?.key !== undefined && this.recorded.attempt > 0 && !needsOwner
+    const constraints = leavesOwner ? { urgent: this.constraints.urgent } : this.constraints
     if (bound === undefined) return constraints
     return coordinated ? { ...constraints, coordinated } : { ...constraints, peer: this.recorded.worker }
   }

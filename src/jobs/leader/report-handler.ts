@@ -121,7 +121,7 @@ export class ReportHandler {
       return
     }
     const error = fromAnswerShape(outcome.error)
-    if (isConfirmedUnhandled(error)) send.bound = send.coordinated = undefined
+    if (isConfirmedUnhandled(error)) send.bound = undefined
     dispatcher.refused(send, error, outcome.delay)
   }
 }
