@@ -1,5 +1,6 @@
 /** Runs exactly-once handlers: retries on commit conflicts and, for coordinated agents, locks each delivery. */
 
+import { parseId } from '../../protocols/envelope/id.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../base/core/machine.ts'
@@ -14,6 +15,10 @@ export interface ExactlyOnceHost extends ContextHost {
   readonly random: Random
   /** Set if the agent's state and delivery log are replicated. */
   readonly coordinator: Coordinator | undefined
+  /** The agent's name. */
+  readonly name: string
+  /** Whether a node of version 0.1.0 may host the agent too. */
+  hasLegacyHost(): boolean
 }
 
 /** Maximum runs of a handler for one message. Each conflict means that another commit succeeded. */
@@ -78,17 +83,35 @@ async function coordinated(
   coordinator: Coordinator,
   context: ReceiveContext
 ): Promise<void> {
-  const { source, id, guarantee } = context.message
-  if (guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
-  const delivery = `${source} ${id}`
+  if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
+  const names = deliveryNames(host, context)
+  const [delivery] = names
   const timeout = (context.inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION
   const lock = await coordinator.acquire(delivery, { timeout, signal: context.signal })
   try {
-    if (await coordinator.delivered(delivery)) context.again()
+    const recorded = await Promise.all(names.map((name) => coordinator.delivered(name)))
+    if (recorded.includes(true)) context.again()
     else if (!context.settled) await repeat(handler, host, context, sharedBackendOf(coordinator, delivery, lock))
   } finally {
     await lock.release()
   }
+}
+
+/**
+ * The names that the delivery log may have for a message. The first is the one to record.
+ *
+ * All agents of a group share the log, and a caller's id is unique only per agent, so the name includes the agent.
+ * Hosts of version 0.1.0 know only the name without it. They never get an exactly-once replicated job, whose time tells
+ * it from a later job that reuses its id.
+ */
+function deliveryNames(host: ExactlyOnceHost, { message, inbound }: ReceiveContext): [string, ...string[]] {
+  const { source, id } = message
+  const isGenerated = parseId(id) !== undefined
+  const plain = `${source} ${id}`
+  if (isGenerated && inbound.job === undefined) return [plain]
+  const scope = `${source}#${encodeURIComponent(host.name)}`
+  if (inbound.job !== undefined) return [isGenerated ? `${scope} ${id}` : `${scope} ${message.time}/${id}`]
+  return host.hasLegacyHost() ? [plain, `${scope} ${id}`] : [`${scope} ${id}`, plain]
 }
 
 /** The attempt timeout for messages that carry none. */

@@ -16,6 +16,34 @@ describe('replicated jobs in a pool', () => {
     assert.ok(failures > 0)
   })
 
+  it('retries exactly-once jobs with a key on another instance of a coordinated agent', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const { mesh, front, jobs } = kit
+    let failures = 0
+    await mesh.nodes[4]!.agent('worker', { coordinated: true, receive: () => assert.fail(`failure ${++failures}`) })
+    await mesh.nodes[5]!.agent('worker', { coordinated: true, receive: ({ data }) => data })
+    const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`)
+    const options = { ...REPLICATED, delivery: 'exactly-once', maxRetries: 1 } as const
+    for (const key of keys) await front.send('worker', key, { ...options, key, id: key })
+    for (const key of keys) assert.equal(await jobs.result('worker', key, { timeout: 30_000 }), key)
+    assert.ok(failures > 0)
+  })
+
+  it('runs exactly-once jobs and messages with one id at each coordinated agent, and a job whose id is free again', async () => {
+    await using kit = await jobsMesh({ limits: { jobRetention: 1_000 } })
+    const { mesh, front, jobs, until } = kit
+    const ran: string[] = []
+    const agents = ['billing', 'shipping']
+    for (const name of agents)
+      await mesh.nodes[4]!.agent(name, { coordinated: true, receive: () => void ran.push(name) })
+    for (const durable of [false, 'replicated', 'replicated'] as const) {
+      await until(async () => (await jobs.counts()).length === 0)
+      const options = { durable, type: 'work', id: 'order-7', delivery: 'exactly-once' } as const
+      for (const name of agents) await (await front.send(name, 1, options)).settled
+      assert.deepEqual(ran.splice(0), agents)
+    }
+  })
+
   it('sends the jobs of one key to one worker', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs } = kit

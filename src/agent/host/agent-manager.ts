@@ -319,6 +319,14 @@ export class AgentManager {
     return agent
   }
 
+  /** A host of version 0.1.0 announces no types. */
+  #hasLegacyHost(name: string): boolean {
+    const members = this.#components.router.group(name)?.members()
+    return (
+      members?.some(({ coordinated, operations }) => coordinated !== undefined && operations === undefined) === true
+    )
+  }
+
   #inboxHost(
     name: string,
     instance: string,
@@ -363,6 +371,7 @@ export class AgentManager {
       handling,
       state,
       coordinator,
+      hasLegacyHost: () => this.#hasLegacyHost(name),
       placed,
       recorder: ownRecorder,
       random: () => rng.random(),
