@@ -200,7 +200,8 @@ export interface ConsensusGroup {
 export interface KeyValueGroup extends ConsensusGroup {
   /**
    * Sets a key, or deletes it if `value` is undefined. Resolves once the write is committed and applied, which happens
-   * once despite retransmissions. Rejects with `ERR_MESSAGE_TOO_LARGE` if the encoded command exceeds 1 MiB.
+   * once despite retransmissions. Rejects with `ERR_MESSAGE_TOO_LARGE` if the encoded command exceeds 1 MiB. While
+   * the group's state exceeds 256 MiB, it rejects with `ERR_LIMIT` unless it deletes.
    */
   propose(key: string, value: unknown, options?: WaitOptions): Promise<ProposeResult<undefined>>
   /** The value, or undefined. */

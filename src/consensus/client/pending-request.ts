@@ -80,8 +80,11 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
     this.#parts.push(done.value)
     this.#bytes += done.value.length
     this.sentAt = now
-    if (this.#bytes + done.rest > MAX_SNAPSHOT_BYTES)
-      throw new MeshError('ERR_LIMIT', `The response exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes.`)
+    if (this.#bytes + done.rest > MAX_SNAPSHOT_BYTES) {
+      this.route.drop(this)
+      this.reject(new MeshError('ERR_LIMIT', `The response exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes.`))
+      return undefined
+    }
     return done.rest > 0 ? undefined : { ...done, value: Buffer.concat(this.#parts) }
   }
 

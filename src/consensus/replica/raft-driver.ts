@@ -114,7 +114,9 @@ export class RaftDriver {
   tick(): void {
     this.input({ kind: 'tick' })
     this.changes.tick(() => this.status)
-    if (this.ended === undefined && ++this.#ticks % WITNESS_TICKS === 0) this.#components.loaded.store.markLastRecord()
+    if (this.ended !== undefined) return
+    if (++this.#ticks % WITNESS_TICKS === 0) this.#components.loaded.store.markLastRecord()
+    if (this.snapshots.isOversized) this.snapshots.consider()
   }
 
   /** Whether the peer is a member according to the local log. */

@@ -12,6 +12,7 @@ import { checkMembers } from './members.ts'
 import { PeerFilter } from './peer-filter.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { Recovery, type RecoveryComponents } from './recovery.ts'
+import { oversizeError } from './snapshotter.ts'
 import type { Committed, Followed, RecoveryStatus, ReplicaStatus } from './types.ts'
 
 export interface ReplicaComponents extends RecoveryComponents {
@@ -53,17 +54,20 @@ export class Replica {
    * Proposes a command on the leader, batched per turn. The bytes must not change afterwards.
    *
    * Rejects with `ERR_NOT_LEADER` (see `details.leader`), `ERR_PROPOSAL_LOST` (the outcome is unknown),
-   * `ERR_QUEUE_FULL` or `ERR_MESSAGE_TOO_LARGE`. A stopped replica rejects with `ERR_STORAGE`, `ERR_CORRUPT` or
-   * `ERR_STOPPED`.
+   * `ERR_QUEUE_FULL`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT` (the state is too large). A stopped replica rejects with
+   * `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_STOPPED`.
    */
   propose(command: Uint8Array): Promise<Committed> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)
     if (this.#engine.role !== 'leader') return Promise.reject(this.#engine.notLeader())
-    const { maxCommand } = this.#components
+    const { maxCommand, state, options } = this.#components
     if (command.byteLength > maxCommand) {
       const text = `The command has ${command.byteLength} bytes; the limit is ${maxCommand}.`
       return Promise.reject(new MeshError('ERR_MESSAGE_TOO_LARGE', text))
     }
+    // Only the leader decides this. Members measure their states at different times, so `apply` could not.
+    if (this.#engine.snapshots.isOversized && state.addsData?.(command))
+      return Promise.reject(oversizeError(options.maxSnapshotBytes))
     const committed = this.#engine.proposals.add(command)
     this.#engine.gather()
     return committed

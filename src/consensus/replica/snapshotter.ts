@@ -1,7 +1,6 @@
 /** Takes snapshots of the state machine and compacts the log. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { Clock } from '../../base/ports.ts'
 import { isRetryableWrite } from '../../storage/write-retry.ts'
 import type { Snapshot, SnapshotMeta } from '../core/raft/types.ts'
@@ -12,6 +11,8 @@ import type { ReplicaOptions, Replicated } from './types.ts'
 
 /** Encoding yields to the event loop after this long. */
 const SLICE_MS = 2
+/** Time between attempts while the state is too large. Deletions are too small to trigger one. */
+const OVERSIZE_RETRY_MS = 10_000
 
 export interface SnapshotterComponents {
   readonly clock: Clock
@@ -40,6 +41,8 @@ export class Snapshotter {
   /** The index of the last snapshot attempt, from which log growth is measured. */
   #counted: number
   #bytesBefore = 0
+  /** When the state was last found too large, in monotonic ms. Undefined if it fitted at the last attempt. */
+  #oversizedAt: number | undefined
 
   constructor(components: SnapshotterComponents) {
     this.#components = components
@@ -49,6 +52,11 @@ export class Snapshotter {
 
   get latest(): Snapshot {
     return this.#latest
+  }
+
+  /** Whether the state exceeded the size limit at the last attempt. */
+  get isOversized(): boolean {
+    return this.#oversizedAt !== undefined
   }
 
   take(): Promise<SnapshotMeta> {
@@ -80,17 +88,22 @@ export class Snapshotter {
   /** Records that a leader's snapshot was stored and restored. */
   installed(snapshot: Snapshot): void {
     this.#latest = snapshot
+    this.#oversizedAt = undefined
     this.#countFromHere()
   }
 
   get #due(): boolean {
-    const { history, options } = this.#components
-    const { snapshotEntries, snapshotFactor, snapshotBytes } = options
+    const { clock, history, options } = this.#components
+    if (this.#oversizedAt !== undefined)
+      return history.last > this.#counted && clock.monotonic() - this.#oversizedAt >= OVERSIZE_RETRY_MS
+    const { snapshotEntries, snapshotFactor, snapshotBytes, maxSnapshotBytes } = options
     const bytes = history.bytes - this.#bytesBefore
     const { byteLength } = this.#latest.data
     if (bytes >= Math.max(snapshotBytes, snapshotFactor * byteLength)) return true
     // Rewriting a large state for a few small changes would dominate a busy group's work.
-    return history.last - this.#counted >= snapshotEntries && bytes >= byteLength / snapshotFactor
+    if (bytes < byteLength / snapshotFactor) return false
+    // Only a snapshot measures the state, so take one as soon as the state may have outgrown the limit.
+    return history.last - this.#counted >= snapshotEntries || byteLength + bytes > maxSnapshotBytes
   }
 
   #countFromHere(): void {
@@ -123,22 +136,32 @@ export class Snapshotter {
   }
 
   async #joined(pieces: Iterable<Uint8Array>): Promise<Uint8Array> {
-    const { clock } = this.#components
+    const { clock, options } = this.#components
     const made: Uint8Array[] = []
     let bytes = 0
     let since = clock.monotonic()
     for (const piece of pieces) {
       made.push(piece)
       bytes += piece.byteLength
-      if (bytes > MAX_SNAPSHOT_BYTES)
-        throw new MeshError('ERR_LIMIT', `The snapshot exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes.`)
+      if (bytes > options.maxSnapshotBytes) {
+        this.#oversizedAt = clock.monotonic()
+        throw oversizeError(options.maxSnapshotBytes)
+      }
       if (clock.monotonic() - since < SLICE_MS) continue
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       since = clock.monotonic()
     }
+    this.#oversizedAt = undefined
     await this.#components.state.flush?.()
     return made.length === 1 ? made[0]! : join(made)
   }
+}
+
+export function oversizeError(limit: number): MeshError {
+  return new MeshError(
+    'ERR_LIMIT',
+    `The group's state exceeds the limit of ${limit} bytes, so its log cannot be compacted. Delete data from it.`
+  )
 }
 
 function metaOf({ index, term, configuration }: SnapshotMeta): SnapshotMeta {

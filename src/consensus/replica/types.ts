@@ -1,5 +1,6 @@
 /** Options, events and state interface of a Raft replica. */
 
+import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { RaftOptions } from '../core/raft/options.ts'
 import type { Status } from '../core/raft/raft.ts'
 import type { Role } from '../core/raft/types.ts'
@@ -25,6 +26,8 @@ export interface Replicated {
   capture(): Iterable<Uint8Array>
   /** Stores the data outside the snapshot that the captured state refers to. The log is cut only afterwards. */
   flush?(): Promise<void>
+  /** Whether the command stores data, and must be refused while the state is too large for a snapshot. Never throws. */
+  addsData?(command: Uint8Array): boolean
   /** Throws `ERR_CORRUPT`. */
   restore(bytes: Uint8Array): void
   /** Raises counters that are not log indexes to `epoch`, after committed entries may have been lost. */
@@ -60,6 +63,8 @@ export interface ReplicaOptions {
   snapshotFactor: number
   /** The minimum log growth for the size trigger. Default 4 MiB. */
   snapshotBytes: number
+  /** The largest snapshot. Default 256 MiB, which is the protocol's limit. */
+  maxSnapshotBytes: number
   /** Entries kept in memory after a snapshot, for lagging followers. Default 5,000, as in etcd. */
   trailingEntries: number
   /** Maximum size of the trailing entries. Default 32 MiB. */
@@ -75,6 +80,7 @@ export const DEFAULT_OPTIONS: ReplicaOptions = {
   snapshotEntries: 10_000,
   snapshotFactor: 4,
   snapshotBytes: 4 * 2 ** 20,
+  maxSnapshotBytes: MAX_SNAPSHOT_BYTES,
   trailingEntries: 5_000,
   trailingBytes: 32 * 2 ** 20,
   proposals: 10_000,

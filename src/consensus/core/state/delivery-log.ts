@@ -59,6 +59,11 @@ export class DeliveryLog implements StateMachine {
     }
   }
 
+  addsData(command: unknown): boolean {
+    const { changes } = fieldsOf(fieldsOf(command)['step'])
+    return listOf(changes, 'the changes').some((change) => changeOf(change)[1] !== undefined)
+  }
+
   /** Runs all checks before changing anything. */
   #record(delivery: string, token: number, reads: readonly Read[], index: number): void {
     const lock = lockOf(delivery)

@@ -43,6 +43,10 @@ class KeyValue implements KeyValueMachine {
     return undefined
   }
 
+  addsData(command: unknown): boolean {
+    return fieldsOf(command)['value'] !== undefined
+  }
+
   #put(key: string, value: unknown): void {
     if (value === undefined) this.#values.delete(key)
     else this.#values.set(key, value)

@@ -7,7 +7,7 @@ import { Sequences } from './sequences.ts'
 import { type ClientSession, SESSION_WINDOW } from './session.ts'
 import { ClientSessions } from './sessions.ts'
 import { framesOf, join, type PartState, statesOf } from './snapshot.ts'
-import type { ApplyContext, Outcome, StateMachine } from './types.ts'
+import type { ApplyContext, Outcome, Part, StateMachine } from './types.ts'
 import { malformed } from './validation.ts'
 
 /** The built-in part. */
@@ -25,12 +25,12 @@ export type Applied = Pick<Command, 'part' | 'body'>
  * All replicas must have the same parts. Applying never throws: every command has an outcome.
  */
 export class ReplicatedState {
-  readonly #parts: ReadonlyMap<string, StateMachine>
+  readonly #parts: ReadonlyMap<string, Part>
   readonly #sessions = new ClientSessions()
   #applied: Applied | undefined
 
   /** Throws `ERR_CONFIG` if a part is named 'sessions'. */
-  constructor(parts: Readonly<Record<string, StateMachine>>) {
+  constructor(parts: Readonly<Record<string, Part>>) {
     if (Object.hasOwn(parts, SESSIONS)) throw new MeshError('ERR_CONFIG', `The part name '${SESSIONS}' is reserved.`)
     this.#parts = new Map(Object.entries(parts).sort(([a], [b]) => (a < b ? -1 : 1)))
   }
@@ -50,6 +50,16 @@ export class ReplicatedState {
       return failure(error)
     }
     return command.session === 0 ? this.#perform(command, at) : this.#once(command, at)
+  }
+
+  /** A malformed command stores nothing. */
+  addsData(data: Uint8Array): boolean {
+    try {
+      const { part, body } = decodeCommand(data)
+      return this.#parts.get(part)?.addsData?.(body) === true
+    } catch {
+      return false
+    }
   }
 
   /** Throws what the part throws, or `ERR_MALFORMED` for an unknown part. */

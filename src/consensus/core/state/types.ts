@@ -30,6 +30,12 @@ export interface StateMachine {
   restore(state: unknown): void
 }
 
+/** A section of a group's state. */
+export interface Part extends StateMachine {
+  /** Whether the command stores application data. May throw if it is malformed. */
+  addsData?(command: unknown): boolean
+}
+
 export type Outcome =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly code: string; readonly message: string }
