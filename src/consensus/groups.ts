@@ -1,6 +1,5 @@
 /** Entry point of consensus: opens, tracks and stops the node's groups. */
 
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { CONFIGURED_ID } from '../../protocols/consensus/announcement.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
@@ -32,6 +31,7 @@ import type { StateMachine } from './core/state/types.ts'
 import type { GroupEvent } from './events.ts'
 import { type GroupComponents, KeyValues, OwnMachine } from './group.ts'
 import { reportChanges } from './group-events.ts'
+import { isolateMachine } from './isolate-machine.ts'
 import { KnownMembers } from './known-members.ts'
 import { MemberRecords } from './member-records.ts'
 import { DEFAULT_TIMEOUT_MS, type GroupSettings, settingsOf } from './options.ts'
@@ -399,18 +399,7 @@ function readersTimeout(): MeshError {
 function stateOf(machine: StateMachine): ReplicatedState {
   const locks = new Locks()
   const parts = { locks, deliveries: new DeliveryLog(locks), sequences: new Sequences(), members: new MemberRegistry() }
-  return new ReplicatedState({ [MACHINE]: isKeyValue(machine) ? machine : bindToContext(machine), ...parts })
-}
-
-/** Commands are applied in batches, so an unbound machine would see the `AsyncLocalStorage` stores of other callers. */
-function bindToContext(machine: StateMachine): StateMachine {
-  const run = AsyncLocalStorage.snapshot()
-  return {
-    apply: (command, at) => run(() => machine.apply(command, at)),
-    query: (question) => run(() => machine.query(question)),
-    snapshot: () => run(() => machine.snapshot()),
-    restore: (state) => run(() => machine.restore(state))
-  }
+  return new ReplicatedState({ [MACHINE]: isKeyValue(machine) ? machine : isolateMachine(machine), ...parts })
 }
 
 /** Checks the options of a repeated open. `voters` are the current voters, which may differ from the initial ones. */

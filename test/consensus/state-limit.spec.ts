@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { MAX_SNAPSHOT_BYTES } from '../../protocols/raft/constants.ts'
 import { PendingRequest } from '../../src/consensus/client/pending-request.ts'
-import type { Node } from '../../src/index.ts'
+import type { Node, Receiver, StateChange } from '../../src/index.ts'
 import { assemble } from '../../src/node/assemble.ts'
 import { resolveSimulatedConfig } from '../../src/testing/node-config.ts'
 import { World } from '../../src/testing/world.ts'
@@ -55,11 +55,16 @@ describe('consensus: the size limit of the state', () => {
 
   it('applies to the state of a coordinated agent', async () => {
     const group = await run(node.consensus('agents', { voters: [node.peerId] }))
-    const { state } = await run(node.agent('ledger', { coordinated: { group } }))
-    const keys = await fill((key) => state.put(key, VALUE))
-    for (const key of keys) await run(state.delete(key))
+    const receive: Receiver = ({ data }, ctx) => ctx.commit([data])
+    const ledger = await run(node.agent('ledger', { coordinated: { group }, receive }))
+    const commit = (change: StateChange): Promise<unknown> =>
+      ledger.send('ledger', change, { delivery: 'exactly-once', maxRetries: 0 }).catch((error) => {
+        throw error.cause
+      })
+    const keys = await fill((key) => commit({ type: 'put', key, value: VALUE }))
+    for (const key of keys) await run(commit({ type: 'delete', key }))
     await world.time.advance(11_000)
-    await run(state.put('other', 1))
+    await run(commit({ type: 'put', key: 'other', value: 1 }))
   })
 })
 

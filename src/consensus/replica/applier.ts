@@ -40,7 +40,9 @@ export class Applier {
   apply(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.index <= this.index) continue
-      this.history.add(sizeOf(entry), entry.kind === 'command' ? this.#command(entry, entry.data) : undefined)
+      const applied = entry.kind === 'command' ? this.#command(entry, entry.data) : undefined
+      const resultBytes = applied === undefined ? 0 : (this.#components.state.resultBytes ?? 0)
+      this.history.add(sizeOf(entry) + resultBytes, applied)
       this.index = entry.index
     }
     this.#components.proposals.settle()

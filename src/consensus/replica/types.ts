@@ -19,6 +19,8 @@ export type Outcome =
 export interface Replicated {
   /** The command executed by the last `apply`. Undefined if it was a duplicate or was not executed. */
   readonly applied: { readonly part: string; readonly body: unknown } | undefined
+  /** The size of the last `apply`'s result. Watchers retain results, so they count towards the size of the log. */
+  readonly resultBytes?: number
   /** Never throws. A malformed command has a failed outcome. */
   apply(data: Uint8Array, at: ApplyContext): Outcome
   query(part: string, question: unknown): unknown

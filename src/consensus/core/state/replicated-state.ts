@@ -1,6 +1,6 @@
 /** The complete state of a consensus group: named state machines ("parts") and client sessions. */
 
-import { MeshError } from '../../../../protocols/errors.ts'
+import { describeThrown, MeshError } from '../../../../protocols/errors.ts'
 import { type Command, decodeCommand } from './command.ts'
 import { failure, restoreOutcome, type StoredOutcome, storeOutcome, success } from './outcome.ts'
 import { Sequences } from './sequences.ts'
@@ -28,6 +28,7 @@ export class ReplicatedState {
   readonly #parts: ReadonlyMap<string, Part>
   readonly #sessions = new ClientSessions()
   #applied: Applied | undefined
+  #resultBytes = 0
 
   /** Throws `ERR_CONFIG` if a part is named 'sessions'. */
   constructor(parts: Readonly<Record<string, Part>>) {
@@ -40,9 +41,15 @@ export class ReplicatedState {
     return this.#applied
   }
 
+  /** The encoded size of the application's result in the last `apply`, if it was structured. */
+  get resultBytes(): number {
+    return this.#resultBytes
+  }
+
   /** Does not retain `data`. */
   apply(data: Uint8Array, at: ApplyContext): Outcome {
     this.#applied = undefined
+    this.#resultBytes = 0
     let command: Command
     try {
       command = decodeCommand(data)
@@ -68,7 +75,7 @@ export class ReplicatedState {
   }
 
   /**
-   * Takes a shallow copy now and encodes it lazily, unaffected by later commands. Iterating throws
+   * Takes a shallow copy now and encodes it lazily, unaffected by later commands. The call or the iteration throws
    * `ERR_UNREPRESENTABLE` if a part's state cannot be encoded.
    */
   capture(): Iterable<Uint8Array> {
@@ -95,7 +102,7 @@ export class ReplicatedState {
       this.#sessions.restore(sessions[1])
       this.#restoreParts(parts)
     } catch (cause) {
-      throw new MeshError('ERR_CORRUPT', 'the snapshot cannot be restored', { cause })
+      throw new MeshError('ERR_CORRUPT', `The snapshot cannot be restored: ${describeThrown(cause)}`, { cause })
     }
   }
 
@@ -127,7 +134,10 @@ export class ReplicatedState {
       kept = outcome = failure(error)
     }
     session.keep(command.number, kept)
-    return outcome
+    if (command.part !== MACHINE || !(kept instanceof Uint8Array)) return outcome
+    this.#resultBytes = kept.byteLength
+    // The application's result may be part of its state, which later commands change before the result is sent.
+    return restoreOutcome(kept)
   }
 
   #perform(command: Command, at: ApplyContext): Outcome {

@@ -15,15 +15,25 @@ const MAX_FRAME_ITEMS = 256
 
 export type PartState = readonly [name: string, state: unknown]
 
-/** Encodes one frame per iteration. Throws `ERR_UNREPRESENTABLE` with a path that starts with the part's name. */
-export function* framesOf(states: readonly PartState[]): Generator<Uint8Array, void> {
-  yield frame([FORMAT, states.flatMap(([name, state]) => [name, Array.isArray(state) ? state.length : NO_LIST])])
-  for (const [name, state] of states) {
-    if (!Array.isArray(state)) yield frame([name, state], name)
-    else
-      for (let from = 0; from < state.length; from += MAX_FRAME_ITEMS) {
-        yield frame([name, state.slice(from, from + MAX_FRAME_ITEMS)], name)
-      }
+/**
+ * Encodes a state that is not an array at once, since later commands may change it. The items of an array are encoded
+ * one frame per iteration. Throws `ERR_UNREPRESENTABLE` with a path that starts with the part's name.
+ */
+export function framesOf(states: readonly PartState[]): Iterable<Uint8Array> {
+  const counts = states.flatMap(([name, state]) => [name, Array.isArray(state) ? state.length : NO_LIST])
+  const parts = states.map(([name, state]) =>
+    Array.isArray(state) ? itemFrames(name, state.slice()) : [frame([name, state], name)]
+  )
+  return concatenate([[frame([FORMAT, counts])], ...parts])
+}
+
+function* concatenate(parts: readonly Iterable<Uint8Array>[]): Generator<Uint8Array, void> {
+  for (const frames of parts) yield* frames
+}
+
+function* itemFrames(name: string, items: readonly unknown[]): Generator<Uint8Array, void> {
+  for (let from = 0; from < items.length; from += MAX_FRAME_ITEMS) {
+    yield frame([name, items.slice(from, from + MAX_FRAME_ITEMS)], name)
   }
 }
 

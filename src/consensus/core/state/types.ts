@@ -11,8 +11,8 @@ export interface ApplyContext {
  * A state machine replicated by a consensus group. It must be deterministic: no clock, no randomness, and no state that
  * a snapshot does not restore, including iteration order.
  *
- * Commands, results and snapshots are plain message data, including Map, Set, Date, bytes and undefined. Arguments and
- * results are shared and must not be mutated; the group gives its callers copies.
+ * Commands, results and snapshots are plain message data, including Map, Set, Date, bytes and undefined. All four
+ * methods are synchronous. They must not mutate a command, which `watch()` also yields. Callers get copies of results.
  */
 export interface StateMachine {
   /**
@@ -23,7 +23,8 @@ export interface StateMachine {
   /** Must not change the state. May throw. */
   query(question: unknown): unknown
   /**
-   * Later commands must not change the returned value. An array is encoded incrementally, and anything else at once.
+   * Returns the state, which is encoded at once. An array is instead encoded incrementally, so later commands must not
+   * mutate its items.
    */
   snapshot(): unknown
   /** Replaces the whole state and takes ownership of `state`. Throwing rejects the snapshot. */

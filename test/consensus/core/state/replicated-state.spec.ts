@@ -181,6 +181,18 @@ describe('the replicated state', () => {
     assert.deepEqual(Buffer.concat(frames), Buffer.from(whole))
   })
 
+  for (const [kind, create] of Object.entries({ object: () => ({ 0: 0 }), array: () => [0] })) {
+    it(`is unaffected by later commands if the machine returns its live ${kind}`, () => {
+      const live: Record<number, number> = create()
+      const machine: StateMachine = { apply: () => ++live[0]!, query() {}, snapshot: () => live, restore() {} }
+      const replica = new LoneReplica(() => ({ machine }))
+      const whole = replica.state.snapshot()
+      const frames = replica.state.capture()
+      replica.tell('machine', undefined)
+      assert.deepEqual(Buffer.concat([...frames]), Buffer.from(whole))
+    })
+  }
+
   it('supports a part whose state is not an array', () => {
     let count = 0
     const counter: StateMachine = {
