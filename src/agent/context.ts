@@ -312,8 +312,8 @@ function senderOf({ peer, message: { source }, job }: Job): { peer: string; agen
   return job === undefined ? { peer, agent: agentOf(source) } : authorOf(source)
 }
 
-/** Commit errors that a handler can fix: a stale read or an invalid change. */
-const RECOVERABLE_CODES = new Set(['ERR_CONFLICT', 'ERR_CONFIG', 'ERR_UNREPRESENTABLE'])
+/** Commit errors that a handler can fix: a stale read, an invalid change, or a change for which the group has no room. */
+const RECOVERABLE_CODES = new Set(['ERR_CONFLICT', 'ERR_CONFIG', 'ERR_UNREPRESENTABLE', 'ERR_LIMIT'])
 
 function settledAlready(): MeshError {
   return new MeshError(
