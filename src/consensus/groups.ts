@@ -34,7 +34,7 @@ import { reportChanges } from './group-events.ts'
 import { isolateMachine } from './isolate-machine.ts'
 import { KnownMembers } from './known-members.ts'
 import { MemberRecords } from './member-records.ts'
-import { DEFAULT_TIMEOUT_MS, type GroupSettings, settingsOf } from './options.ts'
+import { DEFAULT_TIMEOUT_MS, type GroupSettings, settingsOf, waitOf } from './options.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaManager, type ReplicaManagerComponents } from './replica/replica-manager.ts'
 import { groupEntry } from './total-order/sequences.ts'
@@ -235,10 +235,16 @@ export class ConsensusGroups implements OrderingGroups {
     return { coordinator, parts }
   }
 
+  /** Whether the control plane is founded by count, so that a list of voters cannot open it. */
+  get #isFoundedByCount(): boolean {
+    return this.#components.settings.expect !== undefined || (this.controlPlane.id ?? CONFIGURED_ID) !== CONFIGURED_ID
+  }
+
   async open(name: string, options: ConsensusOptions): Promise<ConsensusGroup> {
+    if (name === CONTROL_PLANE && options?.voters === undefined)
+      return this.withClient(name, waitOf(options ?? {}, 'consensus'), async () => this.#open.get(name)!)
     const settings = settingsOf(name, options)
-    if (name === CONTROL_PLANE && this.#components.settings.expect !== undefined)
-      await this.withClient(name, options, async () => {})
+    if (name === CONTROL_PLANE && this.#isFoundedByCount) await this.withClient(name, options, async () => {})
     const known = this.#opened.get(name)
     if (known !== undefined) {
       const group = await withDeadline(known.group, this.#components.clock, options)

@@ -230,6 +230,7 @@ export interface MachineGroup extends ConsensusGroup {
 
 /** `node.consensus`. */
 export interface OpenConsensus {
+  (group: 'control-plane', options?: WaitOptions): Promise<KeyValueGroup>
   (group: string, options: ConsensusOptions<KeyValueMachine>): Promise<KeyValueGroup>
   (group: string, options: ConsensusOptions<StateMachine>): Promise<MachineGroup>
 }

@@ -257,6 +257,9 @@ export interface Node extends AsyncDisposable {
    * Opens a Raft group. This node is a member if it is in `voters` or `learners`, and otherwise a client. Make the same
    * call on every node. Opening a name again returns the same group. `voters` only sets the initial membership.
    *
+   * `node.consensus('control-plane')` needs no `voters`. It waits for the mesh's control plane, by default for 5,000 ms,
+   * and rejects with `ERR_NO_CONSENSUS` if there is none.
+   *
    * Rejects with `ERR_VOTERS_MISMATCH` if `voters` is neither the initial nor the current list. Once the voters have
    * changed, a restarted node accepts any list with a past or present member. Rejects with `ERR_CORRUPT` if the disk
    * lacks data that other members rely on. Can also reject with `ERR_CONFIG`, `ERR_STORAGE` or `ERR_STOPPED`.

@@ -21,6 +21,23 @@ describe('the control plane', () => {
     await assert.rejects(first!.consensus('control-plane', others), { code: 'ERR_VOTERS_MISMATCH' })
   })
 
+  it('is opened by name on a client that has discovered it', async () => {
+    await using mesh = await createMesh({ nodes: [{ controlPlane: { expect: 1 } }, {}, {}], disks: true })
+    const [voter, first, second] = mesh.nodes
+    const byName = await first!.consensus('control-plane', { timeout: 20_000 })
+    await byName.propose('mode', 'draining')
+    await using lock = await byName.lock('migrate')
+    const byVoters = await second!.consensus('control-plane', { voters: [voter!.peerId] })
+    assert.equal(await byVoters.read('mode'), 'draining')
+    await assert.rejects(byVoters.lock(lock.name), { code: 'ERR_LOCK_TIMEOUT' })
+    assert.equal(await (await voter!.consensus('control-plane')).read('mode'), 'draining')
+  })
+
+  it('cannot be opened by name in a mesh that has none', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    await assert.rejects(mesh.nodes[0]!.consensus('control-plane'), { code: 'ERR_NO_CONSENSUS' })
+  })
+
   it('exists only if configured', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 1 })
     assert.deepEqual(mesh.nodes[0]!.consensusGroups(), [])
