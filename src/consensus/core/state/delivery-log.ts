@@ -59,9 +59,10 @@ export class DeliveryLog implements StateMachine {
     }
   }
 
+  /** Empty values do not count, because a deletion also writes the agent's empty key-set marker. */
   addsData(command: unknown): boolean {
     const { changes } = fieldsOf(fieldsOf(command)['step'])
-    return listOf(changes, 'the changes').some((change) => changeOf(change)[1] !== undefined)
+    return listOf(changes, 'the changes').some((change) => (changeOf(change)[1]?.length ?? 0) > 0)
   }
 
   /** Runs all checks before changing anything. */
