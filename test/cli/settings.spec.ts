@@ -44,6 +44,13 @@ describe('CLI settings', () => {
     assert.deepEqual(origin('dataDir'), { value: './data', source: 'default' })
   })
 
+  it('leaves out the data folder of every source with --no-data', async () => {
+    const settings = await readSettings({ data: false, config: await file('dataDir: ./a') }, { PHOENIX_DATA: './b' })
+    assert.equal(settings.config.dataDir, undefined)
+    assert.equal(settings.origins.get('dataDir')?.source, '--no-data')
+    await assert.rejects(readSettings({ data: false, expectVoters: '3' }, {}), /needs a dataDir/)
+  })
+
   it('preserves dots in keys such as peer addresses', async () => {
     const [far, shop] = ['https://127.0.0.1:8443', 'shop@127.0.0.1']
     const token = 'sixteen-characters'

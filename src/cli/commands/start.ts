@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { enableCollectorPacing } from '../../base/collector-pacing.ts'
 import { shellWord } from '../../base/shell-word.ts'
 import type { Node } from '../../node/node.ts'
-import { registerAgents } from '../agents-module.ts'
+import { type ModuleAgents, registerAgents } from '../agents-module.ts'
 import type { Cli, Register } from '../cli.ts'
 import { collect, duration, withJson } from '../options.ts'
 import { Output, table } from '../output.ts'
@@ -62,6 +62,7 @@ export function withNodeFlags(command: Command): Command {
     .option('--bootstrap <address>', 'a peer to join through, or a file of addresses; repeatable', collect)
     .option('--http <host:port>', 'serve HTTP clients, for example on 127.0.0.1:8080')
     .option('--data <folder>', 'the folder for the identity, stored data and control socket (./data)')
+    .option('--no-data', 'use no disk: a new identity at each start, and no control socket')
     .option('--name <name>', 'a display name for the node')
     .option('--region <region>', "the node's region")
     .option('--zone <zone>', "the node's zone within its region")
@@ -94,7 +95,9 @@ async function run(
     if (cli.signal.aborted) resolve()
     cli.signal.addEventListener('abort', () => resolve(), { once: true })
   })
-  const { names, running } = agents === undefined ? NO_AGENTS : await registerAgents(node, agents)
+  // A coordinated agent may wait for the control plane indefinitely.
+  const registered = agents === undefined ? NO_AGENTS : registerAgents(node, agents)
+  const { names, running } = await Promise.race([registered, interrupted.then(() => NO_AGENTS)])
   const displaced = displacement(node)
   await Promise.race([
     running,
@@ -120,7 +123,7 @@ async function displacement(node: Node): Promise<MeshError | undefined> {
   return error
 }
 
-const NO_AGENTS = { names: [], running: Promise.resolve() }
+const NO_AGENTS: ModuleAgents = { names: [], running: Promise.resolve() }
 
 function announce(output: Output, node: Node, agents: string[]): void {
   const { name, config, endpoints } = node

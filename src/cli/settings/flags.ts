@@ -9,7 +9,8 @@ export interface NodeFlags {
   announce?: string[]
   http?: string
   bootstrap?: string[]
-  data?: string
+  /** False for `--no-data`. */
+  data?: string | false
   name?: string
   region?: string
   zone?: string
@@ -45,9 +46,11 @@ export function flagLayer(flags: NodeFlags): Layer {
     'controlPlane.expect': flags.expectVoters
   }
   const settings = new Map<string, unknown>(Object.entries(given).filter(([, value]) => value !== undefined))
+  // The key stays in the layer, so that it overrides the folder of a variable, the file or the default.
+  if (data === false) settings.set('dataDir', undefined)
   if (bootstrap !== undefined) settings.set('bootstrap', addressesOrFile(bootstrap))
   if (flags.http !== undefined) settings.set('transports.http2.listen', flags.http)
-  return { settings, source: (key) => NAMES[key] ?? `--${key}` }
+  return { settings, source: (key) => (key === 'dataDir' && data === false ? '--no-data' : (NAMES[key] ?? `--${key}`)) }
 }
 
 /** Unlike the library, the CLI has a default data folder, so that other commands can find the node. */
