@@ -169,6 +169,8 @@ export interface AgentHandlers extends MailboxOptions, WaitOptions {
    * `node.consensus()`. Without a quorum, handlers and `agent.state` fail with the retryable
    * `ERR_COORDINATION_TIMEOUT`. A commit is limited to 1 MiB.
    *
+   * Without a `timeout`, registration waits for as long as the control plane is forming.
+   *
    * Default false: an exactly-once message stays with one node.
    *
    * @example

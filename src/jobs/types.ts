@@ -143,7 +143,10 @@ export interface Jobs {
   cancel(agent: string, id: string, options?: WaitOptions): Promise<boolean>
   /** Queues a failed or cancelled job again, with all its retries. Resolves with false for any other job. */
   retry(agent: string, id: string, options?: WaitOptions): Promise<boolean>
-  /** Creates or replaces a recurring job. Repeating an equal definition changes nothing. */
+  /**
+   * Creates or replaces a recurring job. Repeating an equal definition changes nothing. Without a `timeout`, it waits
+   * for as long as the control plane is forming or has no majority.
+   */
   schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord>
   /** Lists the schedules, sorted by name. */
   schedules(options?: WaitOptions): Promise<ScheduleRecord[]>

@@ -12,6 +12,7 @@ export class ReadinessTracker {
   #state: Readiness = 'starting'
   /** Shared by concurrent probes, which are unauthenticated and must not pile up DNS lookups. */
   #seedCheck: Promise<void> | undefined
+  #wasReady = false
 
   constructor(services: Services) {
     this.#services = services
@@ -35,7 +36,11 @@ export class ReadinessTracker {
       this.#seedCheck ??= this.#checkSeed().finally(() => (this.#seedCheck = undefined))
       await this.#seedCheck
     }
-    return this.#state !== 'draining' && this.#services.platform.isLoading?.() ? 'starting' : this.#state
+    const { platform, agents } = this.#services
+    const isLoading = platform.isLoading?.() || (!this.#wasReady && this.#state === 'ready' && agents.awaitsGroup)
+    const state = this.#state !== 'draining' && isLoading ? 'starting' : this.#state
+    this.#wasReady ||= state === 'ready'
+    return state
   }
 
   #joined(): void {

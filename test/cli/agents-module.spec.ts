@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
-import { writeFile } from 'node:fs/promises'
+import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { registerAgents } from '../../src/cli/agents-module.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { Phoenix } from './phoenix.ts'
 
 const CONTRACT = `import { defineAgent } from '${import.meta.resolve('../../src/index.ts')}'
   export const typed = defineAgent({ name: 'one', requests: { ask: {} } })`
@@ -39,6 +40,22 @@ describe('an agents module', () => {
       assert.equal((await caller.request('one', 1, { type: 'ask' })).data, 1)
     })
   }
+
+  it('stops on SIGTERM while an agent waits for the voters, and writes nothing with --no-data', async () => {
+    await using folder = await temporaryFolder()
+    await using data = await temporaryFolder()
+    await using voter = await createNode({ dataDir: data.path, controlPlane: { expect: 3 } })
+    await writeFile(join(folder.path, 'agents.mjs'), 'export const chat = { coordinated: true, receive: () => {} }')
+    const args = ['start', '--no-data', '--agents', 'agents.mjs', '--bootstrap', String(voter.multiaddrs[0])]
+    const worker = new Phoenix(args, { cwd: folder.path })
+    try {
+      await worker.printed(/1 of 3 founders seen/)
+    } finally {
+      await worker.stop('SIGTERM')
+    }
+    assert.equal((await worker.ended).code, 0)
+    assert.deepEqual(await readdir(folder.path), ['agents.mjs'])
+  })
 
   it('rejects and names an export that is not an agent', async () => {
     await using folder = await temporaryFolder()

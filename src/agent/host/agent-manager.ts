@@ -18,6 +18,7 @@ import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock, Coordinator, RandomSource } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
+import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
 import type { ConsensusGroups } from '../../consensus/groups.ts'
 import { candidateKey } from '../../consensus/placement-record.ts'
@@ -101,9 +102,15 @@ interface Hosted extends LocalAgent {
 export class AgentManager {
   readonly #components: AgentManagerComponents
   readonly #local = new Map<Agent, Hosted>()
+  #awaitingGroup = 0
 
   constructor(components: AgentManagerComponents) {
     this.#components = components
+  }
+
+  /** Whether a registration waits for the control plane. */
+  get awaitsGroup(): boolean {
+    return this.#awaitingGroup > 0
   }
 
   async register(
@@ -122,7 +129,7 @@ export class AgentManager {
     const { registry, clock } = this.#components
     const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
     const by = isEnabled(placed) ? placed : coordinated
-    if (isEnabled(by)) options = await this.#components.withGroup(groupOf(by), options, async (_, rest) => rest)
+    if (isEnabled(by)) options = await this.#groupOpened(groupOf(by), options)
     const shared = isEnabled(by) ? this.#components.coordinator(groupOf(by)) : undefined
     if (isEnabled(placed)) this.#checkSingleInstance(name)
     const state = new AgentStateStore(
@@ -166,6 +173,17 @@ export class AgentManager {
 
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string {
     return this.#components.node.delegate(agent, holder, options)
+  }
+
+  /** Waits until a consensus group is open on this node, and returns the rest of the wait. */
+  async #groupOpened(group: unknown, wait: WaitOptions): Promise<WaitOptions> {
+    const opened = (): Promise<WaitOptions> => this.#components.withGroup(group, wait, async (_, rest) => rest)
+    this.#awaitingGroup++
+    try {
+      return await (Number.isFinite(wait.timeout) ? opened() : awaitVoters(opened))
+    } finally {
+      this.#awaitingGroup--
+    }
   }
 
   /** Announces an agent that is already in the registry. */

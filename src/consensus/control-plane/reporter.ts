@@ -66,8 +66,12 @@ export class ControlPlaneReporter {
   }
 }
 
-/** Only nodes with `controlPlane.expect` report their role. */
+/** Only nodes with `controlPlane.expect` have a role. Other nodes report a formation that they wait for. */
 function roleOf(self: string, situation: Situation, own: Announcement | undefined): Report | undefined {
+  if (own === undefined && situation.id === undefined) {
+    const { reason, message } = diagnose(situation)
+    return reason === 'forming' ? { phase: 'forming', message } : undefined
+  }
   if (own?.expect === undefined) return undefined
   const { id, nodes } = situation
   if (id === undefined) {

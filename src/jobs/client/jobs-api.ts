@@ -18,6 +18,7 @@ import {
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
+import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import { checkObject } from '../../consensus/options.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { checkWait, checkWaitKeys, isCount } from '../../messaging/options.ts'
@@ -218,7 +219,10 @@ export class JobsApi implements TurnJobs {
   async schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord> {
     const { templates, messageBytes } = this.#components
     const { call, body } = declarationOf(name, options, templates(), messageBytes)
-    return (await this.#call(call, options, undefined, undefined, body)) as ScheduleRecord
+    const declare = (): Promise<unknown> => this.#call(call, options, undefined, undefined, body)
+    // An outside client gets an answer in time, and repeats the call itself.
+    const isBounded = options.timeout !== undefined || this.#caller !== undefined
+    return (await (isBounded ? declare() : awaitVoters(declare))) as ScheduleRecord
   }
 
   async schedules(options: WaitOptions = {}): Promise<ScheduleRecord[]> {

@@ -213,6 +213,30 @@ describe('a node without a controlPlane setting', () => {
     assert.equal((await cluster.run(node.placement.place('ledger', peer))).peer, peer)
   })
 
+  it('waits at start-up for as long as voters are missing, but not if there are none', async () => {
+    await using cluster = new Cluster()
+    const { node, events } = await cluster.start('client', CLIENT)
+    const nightly = { cron: '@daily', agent: 'counter' }
+    await assert.rejects(cluster.run(node.agent('early', { coordinated: true })), { code: 'ERR_NO_CONSENSUS' })
+    await assert.rejects(cluster.run(node.jobs.schedule('early', nightly)), { code: 'ERR_NO_CONSENSUS' })
+
+    await startAll(cluster, 'a')
+    const started = Promise.all([node.agent('counter', { coordinated: true }), node.jobs.schedule('first', nightly)])
+    await cluster.advance(30_000)
+    assert.match(events.at(-1)!.message, /1 of 3 founders seen/)
+    await startAll(cluster, 'bc')
+    await cluster.run(started)
+
+    for (const label of 'bc') cluster.crash(label)
+    await assert.rejects(cluster.run(node.jobs.schedule('bounded', { ...nightly, timeout: 15_000 })), {
+      code: 'ERR_NO_QUORUM'
+    })
+    const declared = node.jobs.schedule('second', nightly)
+    await cluster.advance(30_000)
+    await startAll(cluster, 'b')
+    assert.equal((await cluster.run(declared)).name, 'second')
+  })
+
   it('orders messages and publications totally on request, from the first one on', async () => {
     await using cluster = new Cluster()
     const [sender, receiver] = [await cluster.start('s', CLIENT), await cluster.start('r', CLIENT)]

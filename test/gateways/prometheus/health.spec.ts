@@ -43,6 +43,20 @@ describe('health probes', () => {
     assert.equal(await get(seed, '/readyz'), '200 ready')
   })
 
+  it('report starting while the first agents wait for the control plane', async () => {
+    await using node = await createNode({ observability })
+    const register = (signal: AbortSignal): Promise<unknown> =>
+      node.agent('worker', { coordinated: true, timeout: 60_000, signal }).catch(() => {})
+    for (const expected of ['503 starting', '200 ready']) {
+      const controller = new AbortController()
+      const registering = register(controller.signal)
+      assert.equal(await get(node, '/readyz'), expected)
+      controller.abort()
+      await registering
+      assert.equal(await get(node, '/readyz'), '200 ready')
+    }
+  })
+
   it('report ready from the first join on', async () => {
     await using folder = await temporaryFolder()
     const bootstrap = join(folder.path, 'peers.txt')
