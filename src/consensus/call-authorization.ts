@@ -3,6 +3,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { Action } from '../security/authorization/core/types.ts'
 import { decodeCommand, partOf } from './core/state/command.ts'
+import { agentsOfCall } from './state-calls.ts'
 import { type OrderedPublication, publicationOf } from './total-order/sequence-reader.ts'
 
 const SEQUENCES = 'sequences'
@@ -32,7 +33,21 @@ export function callRefusal(
   const action = actionOf(call.op, part)
   // Taking a lock requires a session, so the `lock` permission also covers sessions.
   if (part === 'sessions' && authority.checkHost('lock', peer, group) === undefined) return undefined
-  return authority.refusalOfHost(action, peer, group)
+  let refusal = authority.checkHost(action, peer, group)
+  // A rule that denies the call for the whole group also overrides `state`.
+  if (refusal !== undefined && refusal.details?.['rule'] === undefined && authority.policy.covers('state'))
+    refusal = stateRefusal(authority, peer, call, refusal)
+  if (refusal !== undefined) authority.report(refusal)
+  return refusal
+}
+
+/** Judges a call by the `state` permission. `otherwise` is the error for a call that this permission cannot cover. */
+function stateRefusal(authority: Authorizer, peer: string, call: Call, otherwise: MeshError): MeshError | undefined {
+  const refusalOf = (agent: string): MeshError | undefined => authority.checkHost('state', peer, agent)
+  const agents = agentsOfCall(call)
+  if (agents === undefined) return otherwise
+  if (agents.length > 0) return agents.values().map(refusalOf).find(Boolean)
+  return authority.mayKeepSomeState(peer) ? undefined : otherwise
 }
 
 /** Readers of the log cannot verify the publisher, and may never learn its role, so both are checked here. */

@@ -258,7 +258,7 @@ export class Services {
     this.gossip = createGossip(config, { ...networkTier, neighbours: () => this.overlay.neighbours })
     const first =
       config.bootstrap.length === 0 && config.bootstrapFile === undefined && !config.libp2p?.peerDiscovery?.length
-    this.rates = new RateLimitDriver({ clock, links, membership, first, emit })
+    this.rates = new RateLimitDriver({ clock, links, membership, authority: security.authority, first, emit })
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({
       ...deliveryTier,

@@ -8,6 +8,7 @@ import type { Clock } from '../base/ports.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
 import { isSameQuota, legacyQuota } from './core/quotas.ts'
 import { RateLimiter } from './rate-limiter.ts'
 import type { Acquired, AcquireOptions, RateLimit, RateLimitEvent } from './types.ts'
@@ -16,12 +17,13 @@ export interface RateLimitDriverComponents {
   clock: Clock
   links: Links
   membership: Membership
+  authority: Pick<Authorizer, 'policy' | 'checkHost' | 'refusalOfHost' | 'refusalOfOwn' | 'onChange'>
   /** The node has no bootstrap peers, so an empty view means that it is alone. */
   first: boolean
   emit: (event: RateLimitEvent) => void
 }
 
-/** The entries of one limit, by peer. An undefined entry was deleted or is invalid. */
+/** The entries of one limit, by peer. An undefined entry was deleted, is invalid or is forbidden. */
 type Entries = Map<string, RateEntry | undefined>
 
 /** Each distributed limit takes one entry in the membership view. */
@@ -40,6 +42,9 @@ export class RateLimitDriver implements LinkHandler {
     this.#components = components
     components.links.register(this)
     this.#leave = components.membership.subscribe((event) => this.#onMembership(event))
+    components.authority.onChange((cause) => {
+      if (cause === 'rules' || components.authority.policy.covers('limit')) this.#review()
+    })
   }
 
   create(definition: Omit<RateLimit, 'ready'>): RateLimit {
@@ -51,6 +56,8 @@ export class RateLimitDriver implements LinkHandler {
     }
     if (this.#limits.size >= MAX_LIMITS)
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${MAX_LIMITS} rate limits.`)
+    const refusal = distributed ? this.#components.authority.refusalOfOwn('limit', id) : undefined
+    if (refusal !== undefined) throw refusal
     const limit = this.#limit(definition)
     this.#limits.set(id, limit)
     if (distributed) {
@@ -111,7 +118,9 @@ export class RateLimitDriver implements LinkHandler {
       const { key, value } = event.entry
       if (!key.startsWith(ENTRY_PREFIX)) return
       const limit = this.#limits.get(key.slice(ENTRY_PREFIX.length))
-      if (limit?.definition.distributed) this.#sync(limit, new Map([[event.member.record.peer, readRateEntry(value)]]))
+      if (!limit?.definition.distributed) return
+      const { peer } = event.member.record
+      this.#sync(limit, new Map([[peer, this.#admits(peer, limit.definition.id) ? readRateEntry(value) : undefined]]))
     } else if (event.kind === 'member-down') {
       const { peer } = event.member.record
       for (const limit of this.#limits.values()) {
@@ -120,6 +129,16 @@ export class RateLimitDriver implements LinkHandler {
         this.#sync(limit, new Map())
       }
     }
+  }
+
+  /** Applies a change of the access rules or roles to the participants. */
+  #review(): void {
+    for (const [id, limit] of this.#limits) if (limit.definition.distributed) this.#sync(limit, this.#entries(id))
+  }
+
+  #admits(peer: string, id: string): boolean {
+    const { authority } = this.#components
+    return !authority.policy.covers('limit') || authority.checkHost('limit', peer, id) === undefined
   }
 
   /** Matches this node's entry to the legacy nodes, and passes the `changed` entries, by peer, to the limit. */
@@ -139,7 +158,8 @@ export class RateLimitDriver implements LinkHandler {
     const entries: Entries = new Map()
     for (const member of this.#components.membership.members()) {
       const entry = readRateEntry(member.entries.get(ENTRY_PREFIX + id)?.value)
-      if (entry !== undefined) entries.set(member.record.peer, entry)
+      const { peer } = member.record
+      if (entry !== undefined) entries.set(peer, this.#admits(peer, id) ? entry : undefined)
     }
     return entries
   }
@@ -150,7 +170,9 @@ export class RateLimitDriver implements LinkHandler {
     const message = decodeRateMessage(kind, body)
     if (link.direction === 'inbound') this.#inbound.set(link.peer, link)
     const limit = this.#limits.get(message.id)
-    if (limit?.definition.distributed) limit.handle({ kind: 'message', from: link.peer, message })
+    if (!limit?.definition.distributed) return
+    if (this.#admits(link.peer, message.id)) limit.handle({ kind: 'message', from: link.peer, message })
+    else this.#components.authority.refusalOfHost('limit', link.peer, message.id)
   }
 
   closed(link: Link): void {

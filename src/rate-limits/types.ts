@@ -53,7 +53,8 @@ export type RateLimitEvent =
 export interface RateLimits {
   /**
    * Creates a limit, or returns the existing one with the same ID and options. Throws `ERR_CONFIG` if the options
-   * differ from those of the existing one on this node. Also throws `ERR_LIMIT` (1,000 exist) or `ERR_STOPPED`.
+   * differ from those of the existing one on this node. Also throws `ERR_LIMIT` (1,000 exist), `ERR_STOPPED`, or
+   * `ERR_FORBIDDEN` if the access rules do not let this node share the limit.
    *
    * @example
    * node.rateLimits.create('tool-calls', { capacity: 100, refillRate: 50, distributed: true })

@@ -36,7 +36,7 @@ export const auth: Register = (program, cli) => {
   const check = group.command('check').description('Explain whether an action would be allowed')
   check.argument('<from>', 'an agent name, role, PeerId, key id, certificate name or token name')
   check.addArgument(new Argument('<action>').choices(ACTIONS))
-  check.argument('<to>', 'an agent, a topic, or a group, map or pipeline')
+  check.argument('<to>', 'an agent, a topic, or a group, map, pipeline or rate limit')
   withRules(check)
     .option('--type <type>', 'the message type')
     .option('--zone <zone>', 'the zone that the host of <from> declares')

@@ -197,6 +197,11 @@ export class Authorizer implements Authority {
     return allowed ? undefined : forbidden({ action, from, to, type: undefined, rule })
   }
 
+  /** Whether a peer has the `state` permission for any agent. */
+  mayKeepSomeState(peer: string): boolean {
+    return !this.isRevoked(peer) && this.#policy.allowsSomeState({ peer, zone: this.zoneOf(peer) })
+  }
+
   /**
    * Checks whether a reader may have a topic's group keys. For rumours the reader is a host, which uses an agent named
    * after its PeerId.

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
-import type { Node } from '../../../src/index.ts'
+import type { Node, Receiver, Rule } from '../../../src/index.ts'
 import { keyValue } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 
-const allow = (action: 'vote' | 'propose' | 'read' | 'lock' | 'gossip' | 'admin', from: string, to: string) =>
-  ({ effect: 'allow', action, from, to }) as const
+const allow = (action: Rule['action'], from: string, to: string): Rule => ({ effect: 'allow', action, from, to })
 
 const idOf = (node: Node): string => node.peerId.toString()
 
@@ -43,6 +42,74 @@ describe('authority: groups, rumours and maps', () => {
       await assert.rejects(refused, { code: 'ERR_FORBIDDEN' })
     voter.authority.use([allow('read', 'planner', 'config')])
     assert.equal(await own.read('limit'), 2)
+  })
+
+  it("gives a host with `state` one agent's coordinated state, and nothing else of the group", async () => {
+    await using mesh = await createMesh({ nodes: 2, seed: 6 })
+    const [voter, client] = mesh.nodes as [Node, Node]
+    const options = { voters: [idOf(voter)], machine: keyValue() }
+    await voter.consensus('config', options)
+    const group = await client.consensus('config', options)
+    const receive: Receiver = async ({ data }, ctx) =>
+      ctx.commit([{ type: 'put', key: 'total', value: ((await ctx.state.get('total')) ?? 0) + data }])
+    const own = await client.agent('ledger.eu', { receive, coordinated: { group } })
+    const other = await client.agent('ledger.archive', {
+      handle: { write: (_, ctx) => ctx.commit([{ type: 'put', key: 'total', value: 9 }]) },
+      coordinated: { group }
+    })
+    const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
+    const rules = [
+      allow('host', idOf(client), 'ledger.*'),
+      allow('state', idOf(client), 'ledger.*'),
+      { ...allow('state', '*', 'ledger.archive'), effect: 'deny' as const }
+    ]
+    voter.authority.use(rules)
+
+    await own.send('ledger.eu', 1, { delivery: 'exactly-once' })
+    await own.send('ledger.eu', 2)
+    assert.deepEqual(await Array.fromAsync(own.state.entries()), [['total', 3]])
+    assert.equal(voter.counters().forbidden, 0)
+    await assert.rejects(other.state.get('total'), FORBIDDEN)
+    await assert.rejects(Array.fromAsync(other.state.entries()), FORBIDDEN)
+    await assert.rejects(own.request('ledger.archive', null, { type: 'write' }), /may not state ledger.archive/)
+    await assert.rejects(group.read('limit'), FORBIDDEN)
+    await assert.rejects(group.propose('limit', 1), FORBIDDEN)
+    await assert.rejects(group.lock('migrate'), FORBIDDEN)
+
+    voter.authority.use([...rules, { ...allow('*', idOf(client), 'config'), effect: 'deny' }])
+    await assert.rejects(own.state.get('total'), FORBIDDEN)
+    // Rules that do not name the action keep their meaning.
+    voter.authority.use([allow('*', idOf(client), 'ledger.*')])
+    await assert.rejects(own.state.get('total'), FORBIDDEN)
+    voter.authority.use([allow('read', idOf(client), 'config'), allow('state', 'someone', 'else')])
+    assert.equal(await own.state.get('total'), 3)
+  })
+
+  it('shares a rate limit only among the hosts with `limit`, once a rule names that action', async () => {
+    await using mesh = await createMesh({ nodes: 3, seed: 6 })
+    const [worker, web, late] = mesh.nodes as [Node, Node, Node]
+    const quota = { capacity: 100, refillRate: 100, distributed: true }
+    const grantsAll = async (): Promise<boolean> => {
+      await mesh.advance(10_000)
+      return (await mesh.run(worker.rateLimits.acquire('model', 90))).granted
+    }
+    const unrelated = allow('host', '*', 'other')
+    worker.authority.use([unrelated])
+    assert(worker.authority.explain(idOf(web), 'limit', 'model').allowed)
+    worker.rateLimits.create('model', quota)
+    web.rateLimits.create('model', { ...quota, capacity: 1 })
+    assert.equal(await grantsAll(), false)
+
+    const rules = [unrelated, allow('limit', idOf(worker), 'model')]
+    worker.authority.use(rules)
+    assert.equal(await grantsAll(), true)
+    late.rateLimits.create('model', { ...quota, capacity: 2 })
+    assert.equal(await grantsAll(), true)
+
+    late.authority.use(rules)
+    late.rateLimits.remove('model')
+    assert.throws(() => late.rateLimits.create('model', quota), { code: 'ERR_FORBIDDEN' })
+    assert.equal(late.rateLimits.create('model', { ...quota, distributed: false }).id, 'model')
   })
 
   it('lets a host take locks by a rule for its zone', async () => {

@@ -31,7 +31,10 @@ export interface AccessQuery {
 }
 
 /** Actions that are authorized per host instead of per agent. */
-const HOST_ACTIONS: ReadonlySet<Action> = new Set(['subscribe', 'vote', 'propose', 'read', 'lock', 'admin', 'gossip'])
+const HOST_ACTIONS: ReadonlySet<Action> = new Set([
+  ...(['subscribe', 'vote', 'propose', 'read', 'lock'] as const),
+  ...(['admin', 'gossip', 'state', 'limit'] as const)
+])
 
 /** Placeholder PeerId of the local node, whose agent names need no binding. */
 const LOCAL_PEER = ''
@@ -79,7 +82,9 @@ export function explainAccess(rules: readonly Rule[], query: AccessQuery, known?
     reason: policy.open
       ? 'there are no rules: everything is allowed'
       : rule === undefined
-        ? 'no rule allows it'
+        ? allowed
+          ? `no rule names the action ${action}, so every node may`
+          : 'no rule allows it'
         : allowed
           ? `a rule allows it, and none denies it${isElsewhere ? '' : `; only for agents of this node, since no host rule binds ${from}${orRole}`}`
           : 'a rule denies it',

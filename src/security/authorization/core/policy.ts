@@ -38,6 +38,12 @@ const MAX_CACHED = 1_024
 const OPEN: Decision = { allowed: true, rule: undefined }
 const DEFAULT_DENY: Decision = { allowed: false, rule: undefined }
 
+/** The decisions for these actions until a rule names them, so that rules written without them keep their meaning. */
+const OPT_IN: readonly (readonly [Action, Decision])[] = [
+  ['state', DEFAULT_DENY],
+  ['limit', OPEN]
+]
+
 /**
  * An empty policy allows everything. Otherwise an action needs a rule that allows it and none that denies it. A policy
  * is immutable: new rules create a new policy with empty caches.
@@ -56,16 +62,21 @@ export class Policy implements Authority {
   readonly #keys: RuleIndex
   readonly #roleNames: RuleIndex | undefined
   readonly #roles: RoleSource | undefined
+  /** The opt-in actions that no rule names. */
+  readonly #inactive: ReadonlyMap<Action, Decision>
   /** The latest claimant of each name, and whether the name is bound to it. */
   readonly #claims = new Map<string, Claim>()
   /** The names in the rules that are bound to each host. */
   readonly #bound = new Map<string, readonly string[]>()
+  /** The results of `allowsSomeState`, by host. */
+  readonly #keepsState = new Map<string, boolean>()
 
   /** `self` is the local PeerId, whose agent names need no binding. Create a new policy when a role changes. */
   constructor(rules: readonly Rule[], self: string, roles?: RoleSource) {
     this.#roles = roles
     this.rules = rules
     this.#self = self
+    this.#inactive = new Map(OPT_IN.filter(([action]) => !rules.some((rule) => rule.action === action)))
     // Sorting clusters rules that match together, so that most blocks of a bit set are empty.
     const sorted = rules.toSorted((a, b) => compare(a.action, b.action) || compare(a.from, b.from))
     this.#decisions = sorted.map((rule) => ({ allowed: rule.effect === 'allow', rule }))
@@ -84,6 +95,11 @@ export class Policy implements Authority {
     return this.rules.length === 0
   }
 
+  /** Whether the rules decide the action. For `state` and `limit` they do so only if one of them names it. */
+  covers(action: Action): boolean {
+    return !this.open && !this.#inactive.has(action)
+  }
+
   refusal(action: Action, from: Principal, to: string, type?: string): MeshError | undefined {
     const { allowed, rule } = this.decide(action, from, to, type)
     return allowed ? undefined : forbidden({ action, from, to, type, rule })
@@ -92,6 +108,8 @@ export class Policy implements Authority {
   /** For `subscribe`, `to` may be a pattern, which is allowed entirely or not at all. */
   decide(action: Action, from: Principal, to: string, type = ''): Decision {
     if (this.open) return OPEN
+    const fixed = this.#inactive.get(action)
+    if (fixed !== undefined) return fixed
     const query = this.#query(action, from, to, type)
     const decision = this.#decide(query)
     return query.isWeak && decision.allowed ? this.#decide({ ...query, name: ALL }) : decision
@@ -100,7 +118,7 @@ export class Policy implements Authority {
   /** Decides a host-level action. Unless denied itself, a host also has the permissions of every name bound to it. */
   decideForHost(action: Action, from: Pick<Principal, 'peer' | 'zone'>, to: string): Decision {
     const own = this.decide(action, from, to)
-    if (own.allowed || own.rule !== undefined) return own
+    if (own.allowed || own.rule !== undefined || !this.covers(action)) return own
     const names = this.namesOf(from)
     const query = this.#query(action, from, to, '')
     // A name in the rules may be another node's role, so this node must not assume that it holds them all.
@@ -111,6 +129,20 @@ export class Policy implements Authority {
       if (decision.allowed) return decision
     }
     return own
+  }
+
+  /** Whether an allow rule gives a host the `state` permission for any agent. Deny rules are not considered. */
+  allowsSomeState(from: Pick<Principal, 'peer' | 'zone'>): boolean {
+    const host = `${from.zone ?? ''}\n${from.peer}`
+    const known = this.#keepsState.get(host)
+    if (known !== undefined) return known
+    const principals: Principal[] = [from, ...this.namesOf(from).map((agent) => ({ ...from, agent }))]
+    const allowed = this.rules
+      .filter(({ effect, action }) => effect === 'allow' && (action === 'state' || action === '*'))
+      .some((rule) => principals.some((one) => this.matching('state', one, rule.to).includes(rule)))
+    if (this.#keepsState.size >= MAX_CACHED) this.#keepsState.clear()
+    this.#keepsState.set(host, allowed)
+    return allowed
   }
 
   matching(action: Action, from: Principal, to: string, type = ''): Rule[] {

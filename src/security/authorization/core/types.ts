@@ -4,7 +4,7 @@ import type { MeshError } from '../../../../protocols/errors.ts'
 
 export const ACTIONS = [
   ...(['request', 'send', 'publish', 'subscribe', 'host', 'vote', 'propose'] as const),
-  ...(['read', 'lock', 'gossip', 'pipeline', 'admin'] as const)
+  ...(['read', 'lock', 'gossip', 'pipeline', 'admin', 'state', 'limit'] as const)
 ] as const
 
 export type Action = (typeof ACTIONS)[number]
@@ -18,7 +18,7 @@ export interface Rule {
   readonly action: Action | '*'
   /** An agent name, PeerId, key id, token name, or the name of a node's or client's certificate. */
   readonly from: string
-  /** An agent's name, a topic, or the name of a group, map or pipeline. */
+  /** An agent's name, a topic, or the name of a group, map, pipeline or rate limit. */
   readonly to: string
   /** The message type. A rule with a type applies only to messages. */
   readonly type?: string | undefined

@@ -169,6 +169,7 @@ function isLike(pattern: string, name: string): boolean {
 
 describe('actions', () => {
   it('match the public API', () => {
-    assert.equal(ACTIONS.join(), 'request,send,publish,subscribe,host,vote,propose,read,lock,gossip,pipeline,admin')
+    const names = 'request,send,publish,subscribe,host,vote,propose,read,lock,gossip,pipeline,admin,state,limit'
+    assert.equal(ACTIONS.join(), names)
   })
 })
