@@ -9,7 +9,7 @@ import { ROOT } from '../../test/kit/project.ts'
 
 const FOLDER = join(ROOT, 'node_modules', '.cache', 'bundles')
 
-const ENTRIES = ['src/cli/main.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
+const ENTRIES = ['src/{index,cli/main}.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
 
 /** Native modules, packages that load their own files, and CommonJS packages that are imported lazily by name. */
 const EXTERNAL = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'undici', 'yaml', 'phoenix-mesh']

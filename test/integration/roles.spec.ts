@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFile, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
@@ -7,19 +7,23 @@ import { createNode, type NodeOptions } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
-import { ROOT } from '../kit/project.ts'
 import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-/** Runs the commands of the guide, and writes its rules file. */
-async function followGuide() {
+const RULES = `
+- { effect: allow, action: host, from: worker, to: renderer }
+- { effect: allow, action: host, from: ledger, to: books }
+- { effect: allow, action: request, from: api, to: renderer }
+- { effect: allow, action: request, from: worker, to: books }
+`
+
+/** Issues certificates with the CLI, and writes a rules file. */
+async function setUpRoles() {
   const folder = await temporaryFolder()
   const at = (file: string): string => join(folder.path, file)
-  const guide = await readFile(join(ROOT, 'docs/security.md'), 'utf8')
-  const [, commands, rules] = /### Secure a mesh.*?```sh\n(.*?)\n```.*?```yaml\n(.*?)```/s.exec(guide)!
-  for (const command of commands!.split('\n'))
-    assert.equal((await within([...command.split(' ').slice(1), '--folder', folder.path], {})).code, 0)
-  await writeFile(at('roles.yaml'), rules!)
+  for (const command of ['create', 'issue --roles api worker ledger'])
+    assert.equal((await within(['certificates', ...command.split(' '), '--folder', folder.path], {})).code, 0)
+  await writeFile(at('roles.yaml'), RULES)
   const as = (role: string, transitional = false): NodeOptions => ({
     authority: at('roles.yaml'),
     security: {
@@ -39,13 +43,13 @@ describe('a mesh with roles', () => {
   const handle = { read: () => 120 }
 
   it('learns the role of a node that it cannot connect to', async () => {
-    await using guide = await followGuide()
-    await using api = await createNode(guide.as('api'))
+    await using roles = await setUpRoles()
+    await using api = await createNode(roles.as('api'))
     const bootstrap = api.multiaddrs
-    await using ledger = await createNode({ ...guide.as('ledger'), bootstrap })
+    await using ledger = await createNode({ ...roles.as('ledger'), bootstrap })
     await ledger.agent('books', { handle })
     await ledger.ready()
-    const options = guide.as('worker')
+    const options = roles.as('worker')
     const security = { ...options.security, connections: { deny: [String(ledger.peerId)] } }
     await using worker = await createNode({ ...options, security, bootstrap })
     await until('the role to arrive', () => worker.authority.explain(ledger.peerId, 'host', 'books').allowed)
@@ -53,21 +57,21 @@ describe('a mesh with roles', () => {
   })
 
   it('lists the role of each peer', async () => {
-    await using guide = await followGuide()
-    await using ledger = await createNode({ ...guide.as('ledger'), name: 'first' })
-    await using api = await createNode({ ...guide.as('api'), bootstrap: ledger.multiaddrs })
+    await using roles = await setUpRoles()
+    await using ledger = await createNode({ ...roles.as('ledger'), name: 'first' })
+    await using api = await createNode({ ...roles.as('api'), bootstrap: ledger.multiaddrs })
     await api.ready()
     assert.equal(api.peers()[0]!.role, 'ledger')
     const { stdout, stderr } = await within(['peers', '--bootstrap', String(ledger.multiaddrs[0])], {
-      PHOENIX_SECURITY_CERTIFICATE_CERT: join(guide.path, 'worker.crt'),
-      PHOENIX_SECURITY_CERTIFICATE_KEY: join(guide.path, 'worker.key'),
-      PHOENIX_SECURITY_CERTIFICATE_CA: join(guide.path, 'ca.crt')
+      PHOENIX_SECURITY_CERTIFICATE_CERT: join(roles.path, 'worker.crt'),
+      PHOENIX_SECURITY_CERTIFICATE_KEY: join(roles.path, 'worker.key'),
+      PHOENIX_SECURITY_CERTIFICATE_CA: join(roles.path, 'ca.crt')
     })
     assert.match(stdout, /^PEER +NAME +ROLE .* first +ledger /s, stderr)
   })
 
   it('lets a role vote, and delivers the job and publication of a node that no reader has met', async () => {
-    await using guide = await followGuide()
+    await using roles = await setUpRoles()
     const authority = [
       { effect: 'allow', action: 'vote', from: 'ledger', to: 'control-plane' },
       { effect: 'allow', action: 'host', from: 'worker', to: 'renderer' },
@@ -76,19 +80,19 @@ describe('a mesh with roles', () => {
       { effect: 'allow', action: 'publish', from: 'api', to: 'orders' }
     ] as const
     await using voter = await createNode({
-      ...guide.as('ledger'),
+      ...roles.as('ledger'),
       authority,
-      dataDir: join(guide.path, 'data'),
+      dataDir: join(roles.path, 'data'),
       controlPlane: { expect: 1 }
     })
     const bootstrap = voter.multiaddrs
-    await using api = await createNode({ ...guide.as('api'), authority, bootstrap })
+    await using api = await createNode({ ...roles.as('api'), authority, bootstrap })
     await api.ready()
     const shop = await api.agent('shop')
     await shop.send('renderer', 1, { durable: 'replicated' })
     await shop.publish('orders', 2, { durable: 'replicated' })
     await api.stop()
-    await using worker = await createNode({ ...guide.as('worker'), authority, bootstrap })
+    await using worker = await createNode({ ...roles.as('worker'), authority, bootstrap })
     await worker.ready()
     const job = Promise.withResolvers<unknown>()
     const renderer = await worker.agent('renderer', { receive: ({ data }) => job.resolve(data) })
@@ -104,11 +108,11 @@ describe('a mesh with roles', () => {
   })
 
   it('tells a node that its role may not vote, although another role may', async () => {
-    await using guide = await followGuide()
+    await using roles = await setUpRoles()
     await using worker = await createNode({
-      ...guide.as('worker'),
+      ...roles.as('worker'),
       authority: [{ effect: 'allow', action: 'vote', from: 'ledger', to: 'control-plane' }],
-      dataDir: join(guide.path, 'data'),
+      dataDir: join(roles.path, 'data'),
       controlPlane: { expect: 1 },
       start: false
     })
@@ -118,10 +122,10 @@ describe('a mesh with roles', () => {
   })
 
   it('reports an unbound agent only once it has a handler', async () => {
-    await using guide = await followGuide()
-    await using ledger = await createNode(guide.as('ledger'))
+    await using roles = await setUpRoles()
+    await using ledger = await createNode(roles.as('ledger'))
     await ledger.agent('books', { handle })
-    await using worker = await createNode({ ...guide.as('worker'), bootstrap: ledger.multiaddrs })
+    await using worker = await createNode({ ...roles.as('worker'), bootstrap: ledger.multiaddrs })
     await worker.ready()
     const clerk = await worker.agent('clerk')
     await worker.agent('renderer')
@@ -133,11 +137,11 @@ describe('a mesh with roles', () => {
   })
 
   it('has doctor name the role, or the file that is wrong', async () => {
-    await using guide = await followGuide()
+    await using roles = await setUpRoles()
     const doctor = async (cert: string, key: string, ...args: string[]): Promise<string> => {
-      const { stdout } = await within(['doctor', '--data', join(guide.path, 'data'), ...args], {
-        PHOENIX_SECURITY_CERTIFICATE_CERT: join(guide.path, cert),
-        PHOENIX_SECURITY_CERTIFICATE_KEY: key.includes('.') ? join(guide.path, key) : key
+      const { stdout } = await within(['doctor', '--data', join(roles.path, 'data'), ...args], {
+        PHOENIX_SECURITY_CERTIFICATE_CERT: join(roles.path, cert),
+        PHOENIX_SECURITY_CERTIFICATE_KEY: key.includes('.') ? join(roles.path, key) : key
       })
       return stdout
     }
@@ -156,9 +160,9 @@ describe('a mesh with roles', () => {
     needs('git', 'tar').it(
       `admits the ${release ? 'latest' : 'first'} release without a role in transitional mode, and a command with one`,
       async () => {
-        await using guide = await followGuide()
+        await using roles = await setUpRoles()
         const released = await import(pathToFileURL(join(releaseRoot(release), 'src/index.ts')).href)
-        await using ledger = await createNode(guide.as('ledger', true))
+        await using ledger = await createNode(roles.as('ledger', true))
         await ledger.agent('books', { handle })
         await using old = await (released.createNode as typeof createNode)({ bootstrap: ledger.multiaddrs })
         await old.ready()
@@ -168,8 +172,8 @@ describe('a mesh with roles', () => {
         const { stdout, stderr } = await within(
           ['request', 'books', '{}', '--type', 'read', '--bootstrap', String(ledger.multiaddrs[0])],
           {
-            PHOENIX_SECURITY_CERTIFICATE_CERT: join(guide.path, 'worker.crt'),
-            PHOENIX_SECURITY_CERTIFICATE_KEY: join(guide.path, 'worker.key')
+            PHOENIX_SECURITY_CERTIFICATE_CERT: join(roles.path, 'worker.crt'),
+            PHOENIX_SECURITY_CERTIFICATE_KEY: join(roles.path, 'worker.key')
           }
         )
         assert.equal(stdout, '120\n', stderr)

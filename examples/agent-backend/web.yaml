@@ -1,0 +1,3 @@
+authority: roles.yaml
+security.certificate: { cert: certificates/web.crt, key: certificates/web.key, ca: certificates/ca.crt }
+transports.http2.tokens: { app: "${APP_TOKEN}", reviewer: "${REVIEWER_TOKEN}" }
