@@ -3,7 +3,6 @@ import { createNode, type Node } from '../../src/index.ts'
 import { readRepositoryFile } from '../kit/markdown.ts'
 
 describe('a feature documented as unsupported', () => {
-  const text = readRepositoryFile('docs/guarantees.md').split('## Not in this version')[1]!
   // biome-ignore lint/suspicious/noExplicitAny: none of this is in the types
   let agent: any
   let node: Node
@@ -14,14 +13,20 @@ describe('a feature documented as unsupported', () => {
   })
   after(() => node.stop())
 
-  const cases: [feature: string, code: string, () => unknown][] = [
-    ["ordering: 'causal'", 'ERR_UNSUPPORTED', () => agent.request('worker', 1, { type: 'run', ordering: 'causal' })],
-    ['total', 'ERR_UNSUPPORTED', () => agent.request('a', 1, { type: 't', ordering: 'total' })],
-    ['exactly-once', 'ERR_CONFIG', () => agent.subscribe('a.b', { delivery: 'exactly-once' })]
+  const cases: [page: string, feature: string, code: string, () => unknown][] = [
+    [
+      'requests',
+      "ordering: 'causal'",
+      'ERR_UNSUPPORTED',
+      () => agent.request('worker', 1, { type: 'run', ordering: 'causal' })
+    ],
+    ['requests', "'total'", 'ERR_UNSUPPORTED', () => agent.request('a', 1, { type: 't', ordering: 'total' })],
+    ['topics', 'exactly-once', 'ERR_CONFIG', () => agent.subscribe('a.b', { delivery: 'exactly-once' })]
   ]
-  for (const [feature, code, ask] of cases) {
+  for (const [page, feature, code, ask] of cases) {
     it(`is refused with ${code}: ${feature}`, async () => {
-      assert(text.includes(feature))
+      const paragraphs = readRepositoryFile(`docs/${page}.md`).split('\n\n')
+      assert(paragraphs.some((text) => text.includes(feature) && text.includes(code)))
       await assert.rejects(async () => ask(), { code })
     })
   }
