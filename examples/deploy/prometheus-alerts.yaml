@@ -64,6 +64,17 @@ groups:
           summary: Node {{ $labels.instance }} holds {{ $value }} dead letters.
           description: Replay or drop them with `phoenix dashboard` or `phoenix dead-letters`.
 
+      # Failed jobs are kept for days, so this fires only while their number is higher than it recently was.
+      - alert: PhoenixJobsFailing
+        expr: |
+          max by (job, agent) (phoenix_replicated_jobs{state="failed"}) > 0
+            unless max by (job, agent) (phoenix_replicated_jobs{state="failed"})
+              <= max by (job, agent) (max_over_time(phoenix_replicated_jobs{state="failed"}[15m] offset 15m))
+        labels: { severity: warning }
+        annotations:
+          summary: Agent {{ $labels.agent }} has new failed jobs, and {{ $value }} in all.
+          description: Inspect them with `phoenix jobs list`, and run them again with `phoenix jobs retry`.
+
       - alert: PhoenixMessagesDropped
         expr: rate(phoenix_dropped_total[5m]) > 0 or rate(phoenix_subscriptions_dropped_total[5m]) > 0
         for: 10m
@@ -103,6 +114,13 @@ groups:
         annotations:
           summary: A follower of Raft group {{ $labels.group }} lacks {{ $value }} entries.
           description: Restart or replace that voter before another one fails.
+
+      - alert: PhoenixSnapshotsFailing
+        expr: increase(phoenix_events_total{kind="snapshot-failed"}[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} cannot write a Raft snapshot.
+          description: Its log gives the cause. A group whose state is too large refuses writes until keys are deleted.
 
       # The threshold must be below the time that remains when your issuer renews a certificate or revocation list.
       - alert: PhoenixCertificateExpiring

@@ -20,11 +20,13 @@ const INCIDENTS: Record<string, Record<string, string>> = {
   PhoenixAgentStalled: { phoenix_agent_handled_total: '7x45', phoenix_agent_failures_total: '0x45' },
   PhoenixOutboxGrowing: { phoenix_outbox_messages: '2000+10x45' },
   PhoenixDeadLetters: { phoenix_dead_letters: '1x45' },
+  PhoenixJobsFailing: { 'phoenix_replicated_jobs{state="failed"}': '2x40 3x4' },
   PhoenixMessagesDropped: { phoenix_dropped_total: '0+1x45' },
   PhoenixCircuitOpen: { 'phoenix_circuits{state="open"}': '1x45' },
   PhoenixSubscriberLagging: { phoenix_subscription_lag_messages: '5000x45' },
   PhoenixGroupWithoutLeader: { phoenix_consensus_has_leader: '0x45' },
   PhoenixFollowerLagging: { phoenix_consensus_lag_entries: '5000x45' },
+  PhoenixSnapshotsFailing: { 'phoenix_events_total{kind="snapshot-failed"}': '0+1x45' },
   PhoenixCertificateExpiring: { phoenix_certificate_expiry_timestamp_seconds: '86400x45' }
 }
 
@@ -38,6 +40,7 @@ const HEALTHY = {
   phoenix_agent_failures_total: '0+1x45',
   phoenix_outbox_messages: '2000x45',
   phoenix_dead_letters: '0x45',
+  'phoenix_replicated_jobs{state="failed"}': '2x45',
   phoenix_dropped_total: '4x45',
   phoenix_consensus_has_leader: '1x45',
   phoenix_certificate_expiry_timestamp_seconds: '2592000x45'
