@@ -16,6 +16,35 @@ describe('replicated jobs in a pool', () => {
     assert.ok(failures > 0)
   })
 
+  it('keeps a backlog for a healthy worker that starts a minute after a broken one', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const { mesh, front, jobs } = kit
+    const ids = [...'abcde']
+    for (const id of ids) await front.send('worker', id, { ...REPLICATED, id, ...(id < 'c' && { key: id }) })
+    await front.send('worker', 1, { ...REPLICATED, id: 'capped', maxRetryDelay: 2_000 })
+    await front.send('worker', 1, { ...REPLICATED, id: 'short-lived', ttl: 30_000 })
+    await mesh.nodes[5]!.agent('worker', { receive: { other: () => {} } })
+    await mesh.nodes[4]!.agent('worker', { receive: { work: () => assert.fail('no API key') } })
+    await mesh.advance(62_000)
+    for (const id of ['capped', 'short-lived']) await assert.rejects(jobs.result('worker', id), /no API key/)
+    await mesh.nodes[5]!.agent('worker', { receive: { work: ({ data }) => data } })
+    for (const id of ids) assert.equal(await jobs.result('worker', id), id)
+  })
+
+  it('fails bad jobs without that wait: two on a new worker, and any number once it has finished a job', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    await mesh.nodes[4]!.agent('worker', { receive: ({ data }) => assert.equal(data, 'good', 'bad job') })
+    for (const ids of [
+      ['a', 'b'],
+      ['good', ...'cdef']
+    ]) {
+      for (const id of ids) await front.send('worker', id, { ...REPLICATED, id })
+      for (const id of ids.filter((id) => id !== 'good'))
+        await assert.rejects(jobs.result('worker', id, { timeout: 15_000 }), /bad job/)
+    }
+  })
+
   it('retries exactly-once jobs with a key on another instance of a coordinated agent', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs } = kit

@@ -17,6 +17,7 @@ import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, type JobTemplates, type Occupancy } from './job-send.ts'
 import type { JobProposer } from './proposer.ts'
 import type { WorkerRoster } from './worker-roster.ts'
+import { WorkerTrust } from './worker-trust.ts'
 
 export interface JobDispatcherComponents {
   readonly sending: SendingComponents
@@ -46,6 +47,7 @@ const TURN_LOST = new MeshError(
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly #components: JobDispatcherComponents
   readonly #runner: AttemptRunner<JobSend>
+  readonly #trust: WorkerTrust
   readonly #sends = new ShortLivedMap<number, JobSend>()
   readonly #adopted = new Set<JobSend>()
   readonly #budget = new DataBudget(
@@ -59,6 +61,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   constructor(components: JobDispatcherComponents) {
     this.#components = components
     this.#runner = new AttemptRunner(components.sending, this)
+    this.#trust = new WorkerTrust(components.sending)
   }
 
   get(row: number): JobSend | undefined {
@@ -167,6 +170,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { attempt } = send
     if (attempt?.ended === false) this.#runner.acknowledged(attempt)
     else this.#runner.traceOutcome(send, undefined)
+    this.#trust.succeeded(send)
     this.#settle(send)
     this.#record(send, 'succeeded', send.attempts, result)
   }
@@ -179,15 +183,20 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (hasStarted) send.closed = send.attempts
     if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) this.fail(send, TURN_LOST)
     else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay)
-    else this.#endAdopted(send, this.#note(send, error), error, delay)
+    else this.#endAdopted(send, this.#note(send, error, delay), error, delay)
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
-  /** Notes an attempt's error for the record, and returns its outcome. */
-  #note(send: JobSend, error: unknown): Outcome {
+  /** Notes an attempt's error for the record, and returns its outcome. A `delay` that the handler chose stands. */
+  #note(send: JobSend, error: unknown, delay: number | undefined): Outcome {
     const outcome = hasCode(error, 'ERR_TTL') ? this.#foundExpired(send) : outcomeOfError(error)
     send.answered = outcome === 'failed' || outcome === 'postponed'
-    if (outcome === 'failed') send.error = boundedError(toRemoteShape(error))
+    send.leastDelay = 0
+    if (outcome !== 'failed') return outcome
+    send.error = boundedError(toRemoteShape(error))
+    this.#trust.failed(send)
+    if (delay === undefined)
+      send.leastDelay = this.#trust.leastDelay(send, this.#components.state.table.rows.endsAt[send.row]!)
     return outcome
   }
 
@@ -354,7 +363,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined): void {
     const { send } = attempt
     if (!this.#runner.end(attempt, error)) return
-    const outcome = attempt.loss === undefined && attempt.run !== 'unsent' ? this.#note(send, error) : undefined
+    const outcome = attempt.loss === undefined && attempt.run !== 'unsent' ? this.#note(send, error, delay) : undefined
     if (outcome === 'refused') this.#runner.judge(send, outcome, error)
     else if (outcome === 'shed') this.#runner.judge(send, 'not-started', error, undefined, attempt)
     else this.#runner.failed(attempt, error, delay)
@@ -366,7 +375,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.answered = false
     if (answered && delay !== undefined) {
       send.closed = send.attempts
-      this.record(send, 'delayed', Math.ceil(delay))
+      this.record(send, 'delayed', Math.ceil(Math.max(delay, send.leastDelay)))
       this.#settle(send)
       return
     }
