@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { temporaryFolder } from '../kit/folder.ts'
 import { eventsOf, plainNode } from '../kit/plain-http.ts'
 import { until } from '../kit/until.ts'
@@ -272,6 +275,23 @@ describe('replicated jobs over HTTP', function () {
     assert.deepEqual((await call(gateway, '/replicated/jobs', { headers: as('rival') })).body, { jobs: [] })
     const { jobs } = (await call(gateway, '/replicated/jobs', { headers: as('shop') })).body
     assert.deepEqual([jobs.length, jobs[0].owner, jobs[0].state], [1, 'shop', 'waiting'])
+  })
+
+  it('give a reconnecting EventSource no error status during an outage, because it would give up', async () => {
+    await using alone = await plainNode()
+    const responses: Promise<IncomingMessage[]>[] = []
+    for (const resume of [{}, { 'last-event-id': '3' }]) {
+      const headers = { accept: 'text/event-stream', expect: '100-continue', ...resume }
+      const request = get(`${alone.url}/replicated/jobs/echo/order/events`, { headers, agent: false })
+      responses.push(once(request, 'response'))
+      // The gateway has the request, and looks for a control plane.
+      await once(request, 'continue')
+    }
+    await alone.node.stop()
+    const [fresh, resumed] = (await Promise.all(responses)).flat()
+    assert.deepEqual([fresh!.resume().statusCode, resumed!.statusCode], [503, 200])
+    assert.match(resumed!.headers['content-type']!, /^text\/event-stream/)
+    assert.match(await textOf(resumed!), /^: .*ERR_STOPPED.*\n\n$/)
   })
 
   it('say so if the mesh has no control plane', async () => {
