@@ -78,6 +78,28 @@ describe('the recipes under failures', () => {
     assert.ok(failures > 0)
   })
 
+  it('keeps a cancelled turn out of the history when its model answers late', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs, until } = kit
+    const answer = Promise.withResolvers<void>()
+    let started = false
+    const turn: Receiver = async ({ id }, ctx) => {
+      const history: string[] = (await ctx.state.get('ada')) ?? []
+      started = true
+      if (id === 'cancelled') await answer.promise
+      await ctx.commit([{ type: 'put', key: 'ada', value: [...history, id] }])
+    }
+    const chat = await mesh.nodes[4]!.agent('chat', { coordinated: true, receive: [turn, { concurrency: 2 }] })
+    for (const id of ['cancelled', 'next'])
+      await front.send('chat', null, { ...REPLICATED, type: 'turn', key: 'ada', id })
+    await until(() => started)
+    await jobs.cancel('chat', 'cancelled')
+    await mesh.advance(500)
+    answer.resolve()
+    await jobs.result('chat', 'next', { timeout: MINUTE })
+    assert.deepEqual(await chat.state.get('ada'), ['next'])
+  })
+
   it('applies an early or timely approval once, and refuses a late one', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
@@ -106,7 +128,11 @@ describe('the recipes under failures', () => {
       expire: ({ data: { post } }, ctx) => ctx.commit([{ type: 'delete', key: post }])
     })
     const step = (type: string, post: string, data = {}, delay = 0) =>
-      front.send('editor', { post, ...data }, { ...REPLICATED, type, key: post, id: `${post}/${type}`, delay })
+      front.send(
+        'editor',
+        { post, ...data },
+        { ...REPLICATED, maxRetries: 10, type, key: post, id: `${post}/${type}`, delay }
+      )
     const approve = (post: string) => step('decide', post, { verdict: 'approved' })
     const posts = ['late', 'timely', 'early']
     for (const post of posts) {
