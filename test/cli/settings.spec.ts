@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { MeshError } from '../../protocols/errors.ts'
 import { type Layer, leaves, resolveLayers } from '../../src/cli/settings/layers.ts'
 import { readSettings } from '../../src/cli/settings/settings.ts'
+import { within } from './phoenix.ts'
 
 describe('CLI settings', () => {
   let folder: string
@@ -48,6 +49,7 @@ describe('CLI settings', () => {
     const settings = await readSettings({ data: false, config: await file('dataDir: ./a') }, { PHOENIX_DATA: './b' })
     assert.equal(settings.config.dataDir, undefined)
     assert.equal(settings.origins.get('dataDir')?.source, '--no-data')
+    assert.match((await within(['doctor', '--no-data'])).stdout, /^ok +data folder: none/m)
     await assert.rejects(readSettings({ data: false, expectVoters: '3' }, {}), /needs a dataDir/)
   })
 

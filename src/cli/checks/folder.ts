@@ -10,11 +10,10 @@ import { verifyData } from '../../node/data-folder.ts'
 import { FAULTS, faultOf } from '../../storage/errors.ts'
 import { checkOwner } from '../../system/control/ownership.ts'
 import { looseMode } from '../../system/private-file.ts'
-import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
+import { type Check, type Finding, failure, ok, reasonOf } from './types.ts'
 
 export const dataFolder: Check = async ({ dataDir }) => {
-  if (dataDir === undefined)
-    return [warning('data folder', 'none', 'set one with --data, or all state is lost on restart')]
+  if (dataDir === undefined) return [ok('data folder', 'none; the node gets a new identity at each start')]
   try {
     await checkOwner(dataDir)
     const folder = await nearestExisting(resolve(dataDir))
