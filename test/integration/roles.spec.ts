@@ -56,6 +56,19 @@ describe('a mesh with roles', () => {
     assert.equal(worker.libp2p.getConnections(ledger.peerId).length, 0)
   })
 
+  it('tells a node that its role may not host an agent with handlers', async () => {
+    await using roles = await setUpRoles()
+    await using worker = await createNode(roles.as('worker'))
+    const events = record(worker.events())
+    await worker.agent('renderer', { handle })
+    await worker.agent('caller')
+    assert.equal(worker.counters().forbidden, 0)
+    await worker.agent('books', { handle })
+    assert.equal(worker.counters().forbidden, 1)
+    const event = await events.first(({ kind }) => kind === 'forbidden')
+    assert.deepEqual([event.action, event.to, event.role], ['host', 'books', 'worker'])
+  })
+
   it('lists the role of each peer', async () => {
     await using roles = await setUpRoles()
     await using ledger = await createNode({ ...roles.as('ledger'), name: 'first' })

@@ -85,7 +85,7 @@ export interface AgentManagerComponents {
   work: AgentMetrics
   node: Omit<AgentNode, 'closeAgent'>
   emit: (event: AgentChange | AgentEvent | DeliveryEvent) => void
-  authority: Pick<Authorizer, 'mayHost'>
+  authority: Pick<Authorizer, 'mayHost' | 'roles' | 'refusalOfOwn'>
   /** Omitted when tracing is off. */
   recorder?: ((agent: string) => HandlerRecorder) | undefined
 }
@@ -203,8 +203,10 @@ export class AgentManager {
 
   /** Tells the router and the mesh which types an instance handles. Returns the version of its membership entry. */
   #publish({ name, instance, inbox, coordinated }: Hosted): number {
-    const { routeSync, membership, catalog, ephemeral } = this.#components
+    const { routeSync, membership, catalog, ephemeral, authority } = this.#components
     const { operations } = inbox
+    // Such an agent still serves this node. Without the report, a worker with the wrong certificate would look healthy.
+    if (operations.length > 0 && authority.roles !== undefined) authority.refusalOfOwn('host', name)
     const contract = inbox.contract?.description.operations.length ? inbox.contract : undefined
     const announcement = {
       ...(coordinated !== undefined && { coordinated }),

@@ -71,7 +71,10 @@ describe('authority: groups, rumours and maps', () => {
     assert.equal(voter.counters().forbidden, 0)
     await assert.rejects(other.state.get('total'), FORBIDDEN)
     await assert.rejects(Array.fromAsync(other.state.entries()), FORBIDDEN)
-    await assert.rejects(own.request('ledger.archive', null, { type: 'write' }), /may not state ledger.archive/)
+    await assert.rejects(
+      own.request('ledger.archive', null, { type: 'write' }),
+      /may not use the state of ledger.archive/
+    )
     await assert.rejects(group.read('limit'), FORBIDDEN)
     await assert.rejects(group.propose('limit', 1), FORBIDDEN)
     await assert.rejects(group.lock('migrate'), FORBIDDEN)

@@ -266,11 +266,16 @@ export interface Refusal {
   readonly revoked?: true | undefined
 }
 
+/** For the actions whose names are not verbs. */
+const PHRASES: Partial<Record<Action, string>> = { state: 'use the state of', limit: 'share the rate limit' }
+
 /** The message reveals nothing about the rules. They appear only in `details`, which stays on this node. */
 export function forbidden(refusal: Refusal): MeshError {
   const { action, from, to, type, delegation } = refusal
   const who = from.certificate ?? from.agent ?? from.peer
   const what = type === undefined || type === '' ? to : `${to} (${type})`
   const shown = delegation === undefined ? '' : `; the delegation was rejected: ${delegation}`
-  return new MeshError('ERR_FORBIDDEN', `${who} may not ${action} ${what}${shown}`, { details: { ...refusal } })
+  return new MeshError('ERR_FORBIDDEN', `${who} may not ${PHRASES[action] ?? action} ${what}${shown}`, {
+    details: { ...refusal }
+  })
 }
