@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
 import { globSync } from 'node:fs'
-import { parse } from 'yaml'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { defaultDecodedBytes } from '../../../src/base/decode-budget.ts'
-import { leaves, resolveLayers } from '../../../src/cli/settings/layers.ts'
+import { fileLayer } from '../../../src/cli/settings/file.ts'
+import { resolveLayers } from '../../../src/cli/settings/layers.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
 import { node as schema } from '../../../src/node/config/schema.ts'
+import { temporaryFolder } from '../../kit/folder.ts'
 import { fences, readRepositoryFile, rows } from '../../kit/markdown.ts'
 import { ROOT } from '../../kit/project.ts'
 
@@ -27,9 +30,13 @@ describe('the phoenix.yaml examples of the manual', () => {
   for (const page of globSync('docs/*.md', { cwd: ROOT }).sort()) {
     for (const { line, text } of fences(readRepositoryFile(page))) {
       if (!text.startsWith('# phoenix.yaml')) continue
-      it(`are valid: ${page}:${line}`, () => {
+      it(`are valid: ${page}:${line}`, async () => {
         const filled = text.replace(/\$\{\w+\}/g, 'a-token-of-sufficient-length').replaceAll('12D3KooW…', PEER)
-        assert.doesNotThrow(() => resolveLayers([{ settings: leaves(parse(filled)), source: () => page }]))
+        await using folder = await temporaryFolder()
+        const file = join(folder.path, 'phoenix.yaml')
+        await writeFile(file, filled)
+        const layer = await fileLayer(file)
+        assert.doesNotThrow(() => resolveLayers([layer]))
       })
     }
   }
