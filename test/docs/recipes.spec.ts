@@ -119,7 +119,7 @@ describe('the recipes under failures', () => {
       },
       decide: async ({ data: { post, verdict } }, ctx) => {
         const draft = await ctx.state.get(post)
-        if (draft === undefined) return 'expired'
+        if (draft === undefined) return ctx.term('The draft has expired or failed.')
         if (draft.verdict !== undefined) return draft.verdict
         if (verdict === 'approved') published.push(draft.text)
         await ctx.commit([{ type: 'put', key: post, value: { verdict } }])
@@ -150,12 +150,31 @@ describe('the recipes under failures', () => {
     await mesh.advance(11_000)
     await approve('late')
     const agent = await mesh.nodes[5]!.agent('editor', { coordinated: true, receive: editor() })
-    const verdicts = await Promise.all(posts.map((post) => jobs.result('editor', `${post}/decide`)))
-    assert.deepEqual(verdicts, ['expired', 'approved', 'approved'])
+    const verdicts = await Promise.all(
+      posts.map((post) => jobs.result('editor', `${post}/decide`).catch(({ message }) => message))
+    )
+    assert.deepEqual(verdicts, ['The draft has expired or failed.', 'approved', 'approved'])
     assert.deepEqual(drafted, posts)
     assert.deepEqual(published.toSorted(), ['early', 'timely'])
     for (const post of posts) await jobs.result('editor', `${post}/expire`)
     assert.deepEqual(await collect(agent.state.entries()), [])
+  })
+
+  it('applies an early decision once it and its failed draft are retried', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    let isModelDown = true
+    const receive: Record<string, Receiver> = {
+      draft: (_, ctx) => (isModelDown ? ctx.nak() : ctx.commit([{ type: 'put', key: 'post', value: 'text' }])),
+      decide: async (_, ctx) => (await ctx.state.get('post')) ?? ctx.term('The draft has expired or failed.')
+    }
+    for (const type of ['draft', 'decide'])
+      await front.send('editor', null, { ...REPLICATED, type, key: 'post', id: type, maxRetries: 0 })
+    await mesh.nodes[4]!.agent('editor', { coordinated: true, receive })
+    await assert.rejects(jobs.result('editor', 'decide'), /expired or failed/)
+    isModelDown = false
+    for (const id of ['draft', 'decide']) assert.equal(await jobs.retry('editor', id), true)
+    assert.equal(await jobs.result('editor', 'decide'), 'text')
   })
 
   it('writes each digest of each tick once, after an empty pool and a worker that dies while it submits', async () => {
@@ -165,7 +184,7 @@ describe('the recipes under failures', () => {
     const start = async (i: number, diesAt?: string): Promise<void> => {
       const planner = await mesh.nodes[i]!.agent('planner')
       await mesh.nodes[i]!.agent('digests', {
-        handle: {
+        receive: {
           night: async ({ time }) => {
             for (const customer of ['ada', 'grace']) {
               if (customer === diesAt) await never()
@@ -181,7 +200,7 @@ describe('the recipes under failures', () => {
     await until(async () => (await count('waiting')) === 2)
     await jobs.unschedule('nightly')
     await start(4, 'grace')
-    await until(async () => (await count('succeeded')) === 2)
+    await until(async () => (await count('succeeded')) === 1)
     mesh.crash(4)
     await start(5)
     await until(async () => (await count('succeeded')) === 6)
