@@ -11,9 +11,9 @@
  *   npm run bench -- --only NAME --alone       measures the mesh without its baselines
  *   npm run bench -- --only NAME --profile DIR writes a CPU profile of each process of a two-process or job case
  *   npm run bench -- --runs 3                  another number of runs
- *   npm run bench -- --quick                   the cases in docs/speed.md: peers three times, most others once
+ *   npm run bench -- --quick                   the cases in docs/speed.md, three runs each
  *   npm run bench -- --write-docs              measures those cases, and rewrites the page, its chart and the README
- *   npm run bench -- --write-docs --resume     keeps the results of the last such run, and measures the missing cases
+ *   npm run bench -- --write-docs --resume     continues an interrupted run, without repeating a case
  *   npm run bench -- --render                  rewrites the documents from those results without measuring
  *   npm run bench -- --minutes 13              starts no case after this time
  *   npm run bench -- --json                    one JSON object per line
@@ -26,7 +26,7 @@ import { argumentsOf } from '../arguments.ts'
 import { agentCases } from './cases/agents.ts'
 import { cases, kinds } from './cases/index.ts'
 import { peerCases } from './cases/peers.ts'
-import type { Case } from './cases/types.ts'
+import { ALONE, type Case } from './cases/types.ts'
 import { Comparison, type Pace } from './harness/compare.ts'
 import { folderText } from './harness/folder.ts'
 import { installPeerClients } from './harness/peer-clients.ts'
@@ -36,7 +36,7 @@ import { writeDocuments } from './report/documents.ts'
 import { tabledCases } from './report/page.ts'
 import { newResults, RESULTS_FILE, type Results, savedResults, saveResults } from './report/results.ts'
 import { caseOf } from './report/standings.ts'
-import { QUICK } from './report/tables.ts'
+import { DIVISORS, DOCUMENTED_RUNS } from './report/tables.ts'
 
 const { values: options } = argumentsOf(import.meta.url, {
   options: {
@@ -56,6 +56,7 @@ const { values: options } = argumentsOf(import.meta.url, {
   }
 })
 const writesDocs = options['write-docs']
+const followsPage = writesDocs || options.quick
 const groups = [...(options.peers ? peerCases : []), ...(options.agents ? agentCases : [])]
 if (options.runs !== undefined && !/^[1-9]\d*$/.test(options.runs)) usage('--runs must be a positive whole number.')
 if (options.minutes !== undefined && !(Number(options.minutes) > 0)) usage('--minutes must be a positive number.')
@@ -66,14 +67,19 @@ if (writesDocs && (options.short || groups.length > 0 || options.only !== undefi
 if (writesDocs && (options.alone || options.profile !== undefined)) {
   usage('--write-docs needs undisturbed comparisons, so it cannot be combined with --alone or --profile.')
 }
+if (writesDocs && Number(options.runs ?? DOCUMENTED_RUNS) < DOCUMENTED_RUNS) {
+  usage(`--write-docs needs at least ${DOCUMENTED_RUNS} runs to show a spread.`)
+}
+if (options.resume && options.runs !== undefined) usage('--resume keeps the number of runs, so it takes no --runs.')
 if (options.profile !== undefined) enableProfiles(options.profile)
 
 // Every measurement starts new processes. A shared compile cache shortens their startup, which is not measured.
 const { directory } = enableCompileCache()
 if (directory !== undefined) process.env['NODE_COMPILE_CACHE'] ??= directory
 
+const command = `npm run bench -- ${process.argv.slice(2).join(' ')}`
 const results =
-  options.resume || options.render ? lastResults() : newResults(`npm run bench -- ${process.argv.slice(2).join(' ')}`)
+  options.resume || options.render ? lastResults() : newResults(command, Number(options.runs ?? DOCUMENTED_RUNS))
 const comparison = new Comparison(progress)
 if (!options.render) await measure()
 if (!options.json) console.log(`${table(results.rows)}\nDisk: ${folderText()}`)
@@ -85,7 +91,9 @@ if (writesDocs || options.render) {
 }
 
 async function measure(): Promise<void> {
-  const done = new Set(results.rows.map((row) => caseOf(row.case)))
+  // A case that failed is a result too. Repeating it until it passes would hide that.
+  const failed = Object.keys(results.missing).filter((name) => results.missing[name] === 'failed')
+  const done = new Set([...results.rows.map((row) => caseOf(row.case)), ...failed])
   for (const it of selectedCases().filter(({ name }) => !done.has(name))) {
     const from = process.uptime()
     await run(options.alone ? alone(it) : it)
@@ -100,8 +108,8 @@ function lastResults(): Results {
 }
 
 function selectedCases(): readonly Case[] {
-  const documented = tabledCases([...peerCases, ...agentCases, ...cases])
-  const available = groups.length > 0 ? groups : options.quick || writesDocs ? documented : cases
+  const available =
+    groups.length > 0 ? groups : followsPage ? tabledCases([...peerCases, ...agentCases, ...cases]) : cases
   const prefixes = options.only?.split(',')
   if (prefixes === undefined) {
     return options.short && groups.length === 0 ? kinds : available.filter(({ optIn }) => !optIn)
@@ -117,14 +125,14 @@ function selectedCases(): readonly Case[] {
 /** Keeps only the absolute targets. A case without any gets a row without a baseline. */
 function alone(it: Case): Case {
   const limits = it.against.filter((against) => 'limit' in against)
-  return { ...it, lacks: undefined, against: limits.length > 0 ? limits : [{ name: 'alone', limit: Number.NaN }] }
+  return { ...it, lacks: undefined, against: limits.length > 0 ? limits : [ALONE] }
 }
 
 function paceOf({ name, sideBySide }: Case): Pace {
   if (options.short) return { runs: 1, divisor: 100, maxSize: 4, baselines: 1, used: true }
   const full: Pace = { runs: sideBySide ? 3 : 5, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
-  const pace = options.quick && !sideBySide ? { ...full, runs: 1, ...QUICK[name] } : full
-  return { ...pace, runs: Number(options.runs ?? pace.runs) }
+  if (followsPage) return { ...full, runs: results.runs, divisor: DIVISORS[name] ?? 1 }
+  return { ...full, runs: Number(options.runs ?? full.runs) }
 }
 
 /** A case that fails does not cost the results of the others. */

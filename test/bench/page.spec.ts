@@ -11,26 +11,29 @@ import { renderChart } from '../../scripts/bench/report/chart.ts'
 import { writeDocuments } from '../../scripts/bench/report/documents.ts'
 import { renderPage, renderReadme, tabledCases } from '../../scripts/bench/report/page.ts'
 import { newResults, type Results } from '../../scripts/bench/report/results.ts'
-import { SIDE_BY_SIDE, TABLES } from '../../scripts/bench/report/tables.ts'
+import { caseOf } from '../../scripts/bench/report/standings.ts'
+import { ALL_ROWS, SIDE_BY_SIDE } from '../../scripts/bench/report/tables.ts'
+import { rows } from '../kit/markdown.ts'
 
 describe('the generated tables of docs/speed.md', () => {
   const page = readFileSync('docs/speed.md', 'utf8')
   const readme = readFileSync('README.md', 'utf8')
   const usage = { value: 1, baseline: 1 }
   const row: Row = {
-    case: 'one-way/plain',
+    case: 'peer-acknowledged/tls',
     unit: 'messages/s',
     value: 12_345.6,
     baseline: 2_000,
     ratio: 6.17,
     runs: 3,
+    samples: { value: [12_345.6, 9_000, 15_000], baseline: [2_000, 3_000, 1_500] },
     messages: 5_000,
     aim: '≥ 10',
     met: false,
     cpu: usage,
     peakMiB: usage
   }
-  const results: Results = { ...newResults('a command'), rows: [row], missing: { durable: 'failed' } }
+  const results: Results = { ...newResults('a command', 3), rows: [row], missing: { 'durable-lone': 'failed' } }
   const sideBySide: Row[] = [
     { ...row, case: 'peer-requests/nats', p99: { value: 2_000, baseline: 9_000 } },
     { ...row, case: 'peer-requests/grpc', baseline: 3_000, ratio: 4.12 },
@@ -41,15 +44,23 @@ describe('the generated tables of docs/speed.md', () => {
     const measured = tabledCases([...peerCases, ...agentCases, ...cases]).flatMap(({ name, against }) =>
       against.map((it) => `${name}/${nameOf(it)}`)
     )
-    const listed = Object.values({ ...SIDE_BY_SIDE, ...TABLES }).flatMap((table) => table.map(([id]) => id))
-    assert.deepEqual(measured.filter((id) => !id.startsWith('formats-')).sort(), listed.sort())
+    assert.deepEqual(measured.sort(), ALL_ROWS.map(([id]) => id).sort())
   })
 
-  it('show the command, the figures, missed goals and failed cases', () => {
+  it('show the command, each figure with its range, and failed cases, but no goals', () => {
     const text = renderPage(page, results)
-    assert.match(text, /`a command` .* cores/)
-    assert(text.includes('| 12,300 messages/s | Plain libp2p: 2,000 | 6.17 (goal ≥ 10) | 3 × 5,000 |'))
-    assert(text.includes('| `durable` | Durable messages | failed |'))
+    assert.match(text, /`a command` \| 3 \| .* cores/)
+    assert(
+      text.includes(
+        '| 12,300 messages/s (9,000–15,000) | A batched loop over TLS: 2,000 (1,500–3,000) | 6.17 (3.00–10.0) |'
+      )
+    )
+    assert(text.includes('| `durable-lone` | One durable message at a time | failed |'))
+    assert.doesNotMatch(text, /goal/i)
+  })
+
+  it('show the rate of the mesh once, however many peers a case has', () => {
+    assert.equal(renderPage(page, { ...results, rows: sideBySide }).match(/12,300 messages/g)!.length, 1)
   })
 
   it('keep the prose and no figure of an earlier run', () => {
@@ -61,7 +72,7 @@ describe('the generated tables of docs/speed.md', () => {
 
   it('show CPU time and p99 beside each peer', () => {
     const text = renderPage(page, { ...results, rows: sideBySide })
-    assert(text.includes('| NATS over TLS: 2,000 | 6.17 (goal ≥ 10) | 10.0 : 10.0 | 2.00 : 9.00 |'))
+    assert(text.includes('| NATS over TLS: 2,000 (1,500–3,000) | 6.17 (3.00–10.0) | 10.0 : 10.0 | 2.00 : 9.00 |'))
   })
 
   it('chart each case against its best peer, and a longer time as a loss', () => {
@@ -72,15 +83,26 @@ describe('the generated tables of docs/speed.md', () => {
     )
   })
 
-  it('give the README only figures that are on the page', () => {
-    const figures = (text: string): string[] => {
-      const [region] = /<!-- table headlines -->.*?<!-- end -->/s.exec(text)!
-      return region.match(/^\| .*\d \|$/gm) ?? []
+  const headlines = (text: string): string[][] =>
+    rows(/<!-- table headlines -->.*?<!-- end -->/s.exec(text)![0], /./).slice(2)
+
+  it('give the README the best peer of each case, and the losses', () => {
+    assert.deepEqual(
+      headlines(renderReadme(readme, { ...results, rows: sideBySide })).map((cells) => cells.slice(2)),
+      [
+        ['gRPC stream: 3,000', '4.12'],
+        ['gRPC stream: 100', '0.50']
+      ]
+    )
+  })
+
+  it('are repeated in the README for every comparison with another system', () => {
+    const compared = new Set(Object.values(SIDE_BY_SIDE).flatMap((table) => table.map(([id]) => caseOf(id))))
+    assert.equal(headlines(readme).length, compared.size)
+    for (const [workload, mesh, peer] of headlines(readme)) {
+      for (const text of [`| ${workload} | ${mesh} (`, `| ${peer} (`])
+        assert(page.includes(text), `docs/speed.md lacks ${text}`)
     }
-    const fresh = { ...results, rows: sideBySide }
-    assert.equal(figures(renderReadme(readme, fresh)).length, 2)
-    for (const line of figures(renderReadme(readme, fresh))) assert(renderPage(page, fresh).includes(line), line)
-    for (const line of figures(readme)) assert(page.includes(line), `docs/speed.md lacks ${line}`)
   })
 
   it('write the other documents when one fails', () => {

@@ -37,16 +37,6 @@ export const durable: Case = {
   ]
 }
 
-/** Compares at-least-once delivery with JetStream, which acknowledges without an fdatasync. */
-export const durableJetstream: Case = {
-  ...durable,
-  name: 'durable-jetstream',
-  lacks: missingPrograms('nats-server'),
-  against: [
-    { job: job({ contender: 'jetstream', pattern: 'durable', messages: LONG, inFlight: IN_FLIGHT }), atLeast: 4 }
-  ]
-}
-
 /** One durable message at a time. */
 export const loneDurable: Case = {
   name: 'durable-lone',

@@ -10,16 +10,7 @@ import { consensus } from './consensus.ts'
 import { contract } from './contracts.ts'
 import { matching, resolving } from './curves.ts'
 import { datagram } from './datagram.ts'
-import {
-  deliveredBefore,
-  durable,
-  durableJetstream,
-  exactlyOnce,
-  exactlyOnceMqtt,
-  loneDurable,
-  recovery,
-  storing
-} from './durable.ts'
+import { deliveredBefore, durable, exactlyOnce, exactlyOnceMqtt, loneDurable, recovery, storing } from './durable.ts'
 import { echoMedian, echoTail } from './echo.ts'
 import { erlang } from './erlang.ts'
 import { floodCases } from './floods.ts'
@@ -93,7 +84,6 @@ export const cases: readonly Case[] = [
   exactlyOnce,
   ...deliveredBefore,
   recovery,
-  durableJetstream,
   exactlyOnceMqtt,
   ...spilling,
   ...consensus,

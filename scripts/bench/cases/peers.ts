@@ -1,6 +1,7 @@
 /** Side-by-side cases: the mesh against other messaging systems through their usual Node.js clients. */
 import { missingPrograms } from '../baselines/broker.ts'
 import { measurePair } from '../harness/pair.ts'
+import { measureSolo } from '../harness/solo.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Pattern } from '../harness/types.ts'
 import { type Case, job, p50, rate } from './types.ts'
@@ -36,6 +37,9 @@ function loneRequest(name: string, warmUp: number, atMost: number): Case {
 
 const bulk = (contender: string) => timed(contender, 'one-way', { bytes: BULK_BYTES, warmUp: 200 })
 const pipelined = (contender: string, pattern: Pattern) => timed(contender, pattern, { inFlight: IN_FLIGHT })
+/** A disk's first writes are its fastest, so these runs are longer. */
+const durable = (contender: string) =>
+  timed(contender, 'durable', { inFlight: IN_FLIGHT, seconds: { warmUp: 2, measured: 3 } })
 const start = (contender: string) => job({ contender, pattern: 'startup', messages: 1 })
 const startup = { sideBySide: true as const, measure: measureStartup, ours: start('ours') }
 
@@ -83,8 +87,13 @@ export const peerCases: readonly Case[] = [
     ...sideBySide,
     name: 'peer-durable',
     unit: 'messages/s',
-    ours: pipelined('application', 'durable'),
-    against: [{ job: pipelined('nats-jetstream', 'durable'), atLeast: 5 }]
+    measure: (it) => (it.contender === 'jetstream' ? measureSolo(it) : sideBySide.measure(it)),
+    ours: durable('application'),
+    against: [
+      // A client that writes the protocol straight to a socket shows the limit of the server.
+      { job: job({ contender: 'jetstream', pattern: 'durable', messages: 250_000, inFlight: IN_FLIGHT }), atLeast: 4 },
+      { job: durable('nats-jetstream'), atLeast: 5 }
+    ]
   },
   {
     ...sideBySide,

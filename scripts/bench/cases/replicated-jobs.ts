@@ -6,7 +6,7 @@ import { measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'
 import type { Job } from '../harness/types.ts'
 import { timed } from './peers.ts'
-import { type Case, type ComparedWith, job, rate } from './types.ts'
+import { ALONE, type Case, type ComparedWith, job, rate } from './types.ts'
 
 const IN_FLIGHT = 256
 /** Timeout in ms, sufficient for a million jobs on a slow disk. */
@@ -16,7 +16,10 @@ const lacks = missingPrograms('nats-server', 'rabbitmq-server')
 const queue = (contender: string): Job =>
   timed(contender, 'replicated-jobs', { inFlight: IN_FLIGHT, seconds: { warmUp: 5, measured: 5 } })
 
-/** The goal is twice the rate of the faster broker, so it applies to both. */
+const SYNCED = { name: 'jetstream', job: queue('nats-work-queue'), atLeast: 2 }
+/** It promises less than the mesh, so it has no goal. */
+const UNSYNCED = { name: 'jetstream-unsynced', job: queue('nats-work-queue-unsynced') }
+
 export const replicatedJobs: Case = {
   name: 'replicated-jobs',
   lacks,
@@ -25,14 +28,7 @@ export const replicatedJobs: Case = {
   measure: (it) => measurePair(it),
   value: rate,
   ours: queue('jobs'),
-  against: [
-    {
-      name: lacks === undefined && !natsCanSync() ? 'jetstream-unsynced' : 'jetstream',
-      job: queue('nats-work-queue'),
-      atLeast: 2
-    },
-    { job: queue('rabbitmq'), atLeast: 2 }
-  ]
+  against: [...(lacks !== undefined || natsCanSync() ? [SYNCED] : []), UNSYNCED, { job: queue('rabbitmq'), atLeast: 2 }]
 }
 
 const backlog = (messages: number): Job =>
@@ -62,5 +58,6 @@ export const replicatedBacklog: readonly Case[] = [
   figure('1m-memory', LARGE, 'MB', memory, MEMORY),
   figure('1m-failover', LARGE, 'ms', failover, FAILOVER),
   figure('1m-submit', LARGE, 'µs each', submit, LINEAR),
-  figure('1m-catch-up', LARGE, 'µs each', catchUp, LINEAR)
+  figure('1m-catch-up', LARGE, 'µs each', catchUp, LINEAR),
+  figure('1m-replace', LARGE, 's', ({ extra }) => extra!['catch-up s']!, ALONE)
 ]

@@ -44,6 +44,9 @@ export interface Case {
   against: ComparedWith[]
 }
 
+/** For a figure that has neither a baseline nor a target. */
+export const ALONE: ComparedWith = { name: 'alone', limit: Number.NaN }
+
 export const rate = ({ messages, seconds }: Measurement): number => messages / seconds
 export const p50 = (measurement: Measurement): number => measurement.p50!
 export const p99 = (measurement: Measurement): number => measurement.p99!

@@ -12,6 +12,8 @@ export interface Row {
   /** Ratio of the two medians. */
   ratio: number
   runs: number
+  /** The result of each run, in order. A row with an absolute target has none for its baseline. */
+  samples: { value: number[]; baseline: number[] }
   /** Operations measured in each run. */
   messages: number
   /** The target ratio, if any. */
@@ -99,9 +101,10 @@ function row(it: Case, against: ComparedWith, ours: Measurement[], theirs: Measu
     value: median(ours.map(figure)),
     baseline: theirs.length === 0 ? 0 : median(theirs.map(figure))
   })
-  const value = (it.summarize ?? median)(ours.map(it.value))
+  const samples = { value: ours.map(it.value), baseline: theirs.map(it.value) }
+  const value = (it.summarize ?? median)(samples.value)
   const extra = extraOf(ours)
-  const baseline = 'limit' in against ? against.limit : median(theirs.map(it.value))
+  const baseline = 'limit' in against ? against.limit : median(samples.baseline)
   const ratio = value / baseline
   return {
     case: `${it.name}/${nameOf(against)}`,
@@ -110,6 +113,7 @@ function row(it: Case, against: ComparedWith, ours: Measurement[], theirs: Measu
     baseline,
     ratio,
     runs: ours.length,
+    samples,
     messages: ours[0]!.messages,
     ...aim(against, ratio),
     cpu: both(({ cpuSeconds, messages }) => (cpuSeconds / messages) * 100_000),

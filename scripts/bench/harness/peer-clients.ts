@@ -11,8 +11,8 @@ const FOLDER = new URL('../peers/', import.meta.url)
 const INSTALLED = new URL('node_modules/.installed', FOLDER)
 
 export const PEERS = [
-  ...['nats', 'nats-jetstream', 'nats-kv', 'nats-work-queue', 'nats-stream', 'nats-stream-unsynced'],
-  ...['rabbitmq', 'grpc', 'zeromq']
+  ...['nats', 'nats-jetstream', 'nats-kv', 'nats-work-queue', 'nats-work-queue-unsynced'],
+  ...['nats-stream', 'nats-stream-unsynced', 'rabbitmq', 'grpc', 'zeromq']
 ]
 
 /** Does nothing if the locked versions are installed. */

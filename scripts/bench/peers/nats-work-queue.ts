@@ -1,16 +1,16 @@
 /** Peer: a JetStream work queue with three replicas and a pull consumer, through the official client without TLS. */
 import { AckPolicy, jetstream, RetentionPolicy } from '@nats-io/jetstream'
-import { natsCanSync } from '../baselines/nats-cluster.ts'
 import type { Contender } from '../harness/types.ts'
 import { counter, oneWay } from '../workloads/load.ts'
 import { consumeStream, STREAM } from './jetstream-cluster.ts'
 import { connectNats } from './nats-server.ts'
 
-export const contender: Contender = {
+/** `sync` makes the servers sync before they acknowledge. */
+export const workQueueContender = (sync: boolean): Contender => ({
   receive(job, tally) {
     const count = counter(job, tally)
     return consumeStream({
-      sync: natsCanSync(),
+      sync,
       stream: { retention: RetentionPolicy.Workqueue },
       consumer: { ack_policy: AckPolicy.Explicit, max_ack_pending: job.inFlight },
       consume: {
@@ -31,4 +31,6 @@ export const contender: Contender = {
       close: () => connection.close()
     }
   }
-}
+})
+
+export const contender = workQueueContender(true)

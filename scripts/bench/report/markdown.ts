@@ -1,8 +1,8 @@
 /** Markdown tables, and the generated regions of a page. */
 
-/** Counts are exact. Measurements get three significant digits, since further digits are noise. */
+/** Measurements get three significant digits, since further digits are noise. */
 export function rounded(value: number): string {
-  return value.toLocaleString('en', Number.isInteger(value) ? {} : { maximumSignificantDigits: 3 })
+  return value.toLocaleString('en', { maximumSignificantDigits: 3 })
 }
 
 export function markdown(head: readonly string[], lines: readonly (readonly string[])[]): string {

@@ -9,6 +9,8 @@ export const RESULTS_FILE = fileURLToPath(new URL('../../../.data/bench-results.
 
 export interface Results {
   readonly command: string
+  /** How often every case is measured. */
+  readonly runs: number
   readonly hardware: string
   readonly software: string
   seconds: number
@@ -17,11 +19,11 @@ export interface Results {
   readonly missing: Record<string, string>
 }
 
-export function newResults(command: string): Results {
+export function newResults(command: string, runs: number): Results {
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB of memory`
   const hardware = `${cpus()[0]?.model ?? 'Unknown processor'}, ${availableParallelism()} cores, ${memory}`
   const software = `${type()} ${machine()}, Node.js ${process.versions.node}`
-  return { command, hardware, software, seconds: 0, rows: [], missing: {} }
+  return { command, runs, hardware, software, seconds: 0, rows: [], missing: {} }
 }
 
 export function saveResults(results: Results): void {
@@ -31,5 +33,7 @@ export function saveResults(results: Results): void {
 }
 
 export function savedResults(): Results | undefined {
-  return existsSync(RESULTS_FILE) ? JSON.parse(readFileSync(RESULTS_FILE, 'utf8')) : undefined
+  if (!existsSync(RESULTS_FILE)) return undefined
+  // A row without a baseline has NaN, which JSON stores as null.
+  return JSON.parse(readFileSync(RESULTS_FILE, 'utf8'), (_, value) => value ?? Number.NaN)
 }
