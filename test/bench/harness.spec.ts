@@ -87,6 +87,7 @@ describe('the benchmark harness', () => {
       baseline: 2,
       ratio: 1.5,
       runs: 1,
+      samples: { value: [3], baseline: [2] },
       messages: 9,
       cpu: both,
       peakMiB: both

@@ -1,32 +1,45 @@
 /** Plays each cell of the failure table in docs/choosing.md on a simulated mesh. */
 
 import assert from 'node:assert/strict'
-import { createMesh } from '../../src/testing/index.ts'
+import type { Agent, Node, SubscribeOptions } from '../../src/index.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { readRepositoryFile, rows } from '../kit/markdown.ts'
 
 const [SENDER, FIRST, SECOND] = [0, 1, 2]
 const type = 'work'
 
-const handler = (node, work) => node.agent('worker', { handle: { work } })
-const receiver = (node, work) => node.agent('worker', { receive: work })
+type Serve = (node: Node, work: () => Promise<void>) => Promise<unknown>
+type Open = (node: Node) => Promise<() => Promise<unknown>>
 
-const member = (options) => async (node, work) => {
-  const jobs = (await node.agent('worker')).subscribe('jobs', { queue: 'workers', ...options })
-  await jobs.ready
-  const loop = async () => {
-    for await (const _ of jobs) await work()
-  }
-  const run = () => loop().catch((error) => error.message === 'broken' && run())
-  void run()
+interface Failure {
+  firstRun?: (mesh: Mesh) => Promise<unknown>
+  during?: (mesh: Mesh, i: number) => unknown
 }
+
+const handler: Serve = (node, work) => node.agent('worker', { handle: { work } })
+const receiver: Serve = (node, work) => node.agent('worker', { receive: work })
+
+const member =
+  (options: SubscribeOptions): Serve =>
+  async (node, work) => {
+    const jobs = (await node.agent('worker')).subscribe('jobs', { queue: 'workers', ...options })
+    await jobs.ready
+    const loop = async () => {
+      for await (const _ of jobs) await work()
+    }
+    const run = (): Promise<unknown> => loop().catch((error) => error.message === 'broken' && run())
+    void run()
+  }
 
 /** `open` runs on the sender while the workers are up, and returns the call that submits the work. */
-const call = (submit) => async (node) => {
-  const agent = await node.agent('sender')
-  return () => submit(agent)
-}
+const call =
+  (submit: (agent: Agent) => Promise<unknown>): Open =>
+  async (node) => {
+    const agent = await node.agent('sender')
+    return () => submit(agent)
+  }
 
-const PATTERNS = {
+const PATTERNS: Record<string, { serve: Serve; open: Open }> = {
   '`request()`': { serve: handler, open: call((agent) => agent.request('worker', 1, { type })) },
   '`send()`': { serve: receiver, open: call((agent) => agent.send('worker', 1, { type })) },
   '`send()`, `durable: true`': {
@@ -55,7 +68,7 @@ const PATTERNS = {
   }
 }
 
-async function broken(mesh) {
+async function broken(mesh: Mesh) {
   await mesh.sleep(1_000)
   throw new Error('broken')
 }
@@ -66,7 +79,7 @@ const endless = () => new Promise(() => {})
  * In the order of the columns. `firstRun` takes the place of the work's first run, on node `i`. That node also dies
  * with the sender, because a run that has started could otherwise finish work that nothing keeps.
  */
-const FAILURES = {
+const FAILURES: Record<string, Failure> = {
   'the handler throws': { firstRun: broken },
   'the worker dies': { firstRun: endless, during: (mesh, i) => mesh.crash(i) },
   'no worker is running': {},
@@ -87,16 +100,16 @@ const FAILURES = {
 }
 
 /** Resolves with `finished`, `error` or `lost`. Without `firstRun`, the pool is empty for `absence` ms. */
-async function play(name, { firstRun, during }, absence) {
-  const { serve, open } = PATTERNS[name]
+async function play(name: string, { firstRun, during }: Failure, absence: number) {
+  const { serve, open } = PATTERNS[name]!
   const voters = name.includes('replicated') ? [3, 4, 5] : []
   const controlPlane = voters.length > 0 && { controlPlane: { voters } }
   await using mesh = await createMesh({ nodes: 3 + voters.length, disks: true, ...controlPlane })
   let isSubmitted = false
   let firstWorker: number | undefined
   let outcome: string | undefined
-  const start = (i) =>
-    serve(mesh.nodes[i], async () => {
+  const start = (i: number) =>
+    serve(mesh.nodes[i]!, async () => {
       if (!isSubmitted) return
       if (firstRun !== undefined && firstWorker === undefined) {
         firstWorker = i
@@ -104,15 +117,15 @@ async function play(name, { firstRun, during }, absence) {
       }
       outcome ??= 'finished'
     })
-  const advanceUntil = async (condition, limit, step) => {
+  const advanceUntil = async (condition: () => unknown, limit: number, step: number) => {
     for (const end = mesh.now + limit; !condition() && mesh.now < end; ) await mesh.advance(step)
   }
 
   for (const i of [FIRST, SECOND]) await start(i)
   await mesh.advance(1_000)
-  const submit = await open(mesh.nodes[SENDER])
+  const submit = await open(mesh.nodes[SENDER]!)
   if (firstRun === undefined) {
-    for (const i of [FIRST, SECOND]) await mesh.nodes[i].stop()
+    for (const i of [FIRST, SECOND]) await mesh.nodes[i]!.stop()
     await mesh.advance(1_000)
   }
   isSubmitted = true
@@ -127,7 +140,7 @@ async function play(name, { firstRun, during }, absence) {
     await advanceUntil(() => firstWorker !== undefined, 10_000, 100)
     assert.notEqual(firstWorker, undefined, 'the work never started')
     await mesh.advance(300)
-    await during?.(mesh, firstWorker)
+    await during?.(mesh, firstWorker!)
   }
   await advanceUntil(() => outcome, 30_000, 500)
   return outcome ?? 'lost'
@@ -135,7 +148,7 @@ async function play(name, { firstRun, during }, absence) {
 
 describe('the failure table of docs/choosing.md', () => {
   const table = rows(readRepositoryFile('docs/choosing.md'), /./).filter(
-    (cells) => cells.length === 6 && cells[0] in PATTERNS
+    (cells) => cells.length === 6 && cells[0]! in PATTERNS
   )
 
   it('has a row for each pattern', () => {
@@ -150,7 +163,7 @@ describe('the failure table of docs/choosing.md', () => {
       it(`${name}, when ${failure}: ${cells[i]}`, async () => {
         // Ninety seconds outlast the one-minute wait. The tests of each feature check the longer limits.
         const absence = cells[i] === 'waits 1 minute' ? 30_000 : 90_000
-        assert.equal(await play(name, steps, absence), /^(retried|waits)/.test(cells[i]) ? 'finished' : cells[i])
+        assert.equal(await play(name!, steps, absence), /^(retried|waits)/.test(cells[i]!) ? 'finished' : cells[i])
       })
     }
   }

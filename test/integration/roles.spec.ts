@@ -65,7 +65,7 @@ describe('a mesh with roles', () => {
     assert.equal(worker.counters().forbidden, 0)
     await worker.agent('books', { handle })
     assert.equal(worker.counters().forbidden, 1)
-    const event = await events.first(({ kind }) => kind === 'forbidden')
+    const event = await events.first((event) => event.kind === 'forbidden')
     assert.deepEqual([event.action, event.to, event.role], ['host', 'books', 'worker'])
   })
 
