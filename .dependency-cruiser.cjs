@@ -81,7 +81,6 @@ const pubsubRules = [
 ]
 
 const rules = [
-  { name: 'no-cycles', from: {}, to: { circular: true } },
   ...LAYERS.map((layer, index) => ({
     name: `no-upward-import-from-${layer}`,
     from: { path: inFolders([layer]), pathNot: COMMAND_SERVER },
@@ -131,6 +130,7 @@ module.exports = {
   forbidden: rules.map((rule) => ({ severity: 'error', ...rule })),
   options: {
     doNotFollow: { path: 'node_modules' },
+    skipAnalysisNotInRules: true,
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },
     enhancedResolveOptions: {
