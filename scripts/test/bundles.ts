@@ -1,27 +1,44 @@
 /** Bundles the entry points that tests start as child processes, because module loading dominates their run time. */
 
 import { globSync } from 'node:fs'
-import { readFile, rm } from 'node:fs/promises'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { readFile, rm, writeFile } from 'node:fs/promises'
+import { join, relative } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import { ROOT } from '../../test/kit/project.ts'
 
 const FOLDER = join(ROOT, 'node_modules', '.cache', 'bundles')
 
-const ENTRIES = ['src/{index,cli/main}.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
+const ENTRIES = globSync(
+  [
+    'src/{index,testing/index,cli/main}.ts',
+    'scripts/quickstart/{main,host}.ts',
+    'test/kit/host.ts',
+    '{test,scripts}/**/{many-nodes,*script,*scripts}.ts'
+  ],
+  { cwd: ROOT, exclude: ['**/node_modules'] }
+)
 
 /** Native modules, packages that load their own files, and CommonJS packages that are imported lazily by name. */
 const EXTERNAL = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'undici', 'yaml', 'phoenix-mesh']
 
-/** Bundled modules keep their original URL, so relative paths still resolve. */
+const RELATIVE_MODULE_URL = /new URL\('(\.[^']+\.ts)', import\.meta\.url\)/g
+
+/**
+ * Bundled modules keep their original URL, so relative paths still resolve. The URL of another entry point is replaced
+ * with that of its bundle, so a bundle's child processes start from bundles too.
+ */
 const keepModuleUrls: Plugin = {
   name: 'keep-module-urls',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\/(src|protocols|test|scripts)\/.*\.ts$/ }, async ({ path }) => {
-      const text = await readFile(path, 'utf8')
-      const url = JSON.stringify(pathToFileURL(path).href)
-      return { loader: 'ts', contents: text.replaceAll('import.meta.url', url) }
+      const url = pathToFileURL(path)
+      const text = (await readFile(path, 'utf8')).replaceAll(RELATIVE_MODULE_URL, (original, target) => {
+        const entry = relative(ROOT, fileURLToPath(new URL(target, url)))
+        if (!ENTRIES.includes(entry)) return original
+        return `new URL(${JSON.stringify(pathToFileURL(join(FOLDER, entry.replace(/\.ts$/, '.js'))))})`
+      })
+      return { loader: 'ts', contents: text.replaceAll('import.meta.url', JSON.stringify(url)) }
     })
 }
 
@@ -31,11 +48,14 @@ export async function bundle(): Promise<string> {
   await rm(FOLDER, { recursive: true, force: true })
   await build({
     absWorkingDir: ROOT,
-    entryPoints: globSync(ENTRIES, { cwd: ROOT }),
+    entryPoints: ENTRIES,
     outdir: FOLDER,
     outbase: ROOT,
     bundle: true,
     splitting: true,
+    minifyWhitespace: true,
+    lineLimit: 160,
+    legalComments: 'none',
     format: 'esm',
     platform: 'node',
     target: 'node24',
@@ -44,5 +64,7 @@ export async function bundle(): Promise<string> {
     logLevel: 'warning',
     banner: { js: "import { createRequire as _ } from 'node:module'; const require = _(import.meta.url);" }
   })
+  // Without this, Node.js parses each file an extra time to detect its format.
+  await writeFile(join(FOLDER, 'package.json'), JSON.stringify({ type: 'module' }))
   return FOLDER
 }

@@ -12,10 +12,12 @@
  */
 import { globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { MISSING_PROGRAM } from '../../test/kit/programs.ts'
 import { PATH_VARIABLES, RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
-import { headlineOf } from './report.ts'
+import { costTable, spent } from './cost.ts'
+import { headlineOf, type Report } from './report.ts'
 import { runFiles } from './worker-pool.ts'
 
 /** These start many processes, so only a few run at once. */
@@ -46,27 +48,29 @@ process.env['TEST_BUNDLES'] = await bundle()
 if (hidesPrograms) {
   process.env['PATH'] = new RestrictedPath().path
   for (const variable of Object.values(PATH_VARIABLES)) delete process.env[variable]
-  // The other tests are not repeated, because every run hides all programs from them.
-  process.env['TEST_ONLY_MISSING_PROGRAMS'] = '1'
 }
 
 let passed = 0
 const failed: string[] = []
 const skipped: string[] = []
-const multiProcess = files.filter((file) => MULTI_PROCESS.test(file))
-const others = files.filter((file) => !MULTI_PROCESS.test(file))
+const reports = new Map<string, Report>()
+const all = files.map((file) => ({ file, titles: hidesPrograms ? MISSING_PROGRAM.source : '' }))
+const multiProcess = all.filter(({ file }) => MULTI_PROCESS.test(file))
+const others = all.filter(({ file }) => !MULTI_PROCESS.test(file))
 await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
-  passed += report.passed
+  passed += report.passed.length
+  reports.set(file, report)
   failed.push(...report.failures.map((text) => `${file}: ${headlineOf(text)}`))
   skipped.push(...report.skipped.map((title) => `${file}: ${title}`))
-  const { took, computed } = report
-  if (options.times) console.log(`${took.toFixed(1)} s, ${computed.toFixed(1)} s of CPU: ${file}`)
-  else if (report.failures.length === 0) process.stdout.write('.')
+  if (report.failures.length === 0) process.stdout.write('.')
   for (const text of report.failures) console.log(`\n\n${file}: ${text}\n`)
 })
 
 const isForbidden = process.env['CI'] !== undefined && !hidesPrograms
 console.log('\n')
+if (options.times) console.log(costTable(reports))
+const { wall, cpu } = spent()
+console.log(`The tests took ${wall.toFixed(0)} s, and ${cpu.toFixed(0)} s of CPU time.`)
 if (!hidesPrograms)
   for (const title of skipped) console.log(`skipped${isForbidden ? ', which CI forbids' : ''}: ${title}`)
 for (const headline of failed) console.log(`failed: ${headline}`)

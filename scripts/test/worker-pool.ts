@@ -2,9 +2,12 @@
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { failed, type Report } from './report.ts'
+import { type Assignment, failed, type Report } from './report.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
+
+/** A larger young generation saves about a fifth of the CPU time of a simulation. */
+const V8_OPTIONS = ['--min-semi-space-size=32']
 
 type OnReport = (file: string, report: Report) => void
 
@@ -12,14 +15,14 @@ type OnReport = (file: string, report: Report) => void
 const MAX_MULTI_PROCESS = 2
 
 export async function runFiles(
-  multiProcess: string[],
-  others: string[],
+  multiProcess: Assignment[],
+  others: Assignment[],
   processes: number,
   onReport: OnReport
 ): Promise<void> {
-  const work = async (...queues: string[][]): Promise<void> => {
-    const next = (): string | undefined => queues.find(({ length }) => length > 0)?.shift()
-    for (let file = next(); file !== undefined; file = next()) await runInWorker(file, next, onReport)
+  const work = async (...queues: Assignment[][]): Promise<void> => {
+    const next = (): Assignment | undefined => queues.find(({ length }) => length > 0)?.shift()
+    for (let first = next(); first !== undefined; first = next()) await runInWorker(first, next, onReport)
   }
   const hands = Array.from({ length: processes }, (_, i) => {
     if (i < MAX_MULTI_PROCESS) return work(multiProcess, others)
@@ -28,18 +31,18 @@ export async function runFiles(
   await Promise.all(hands)
 }
 
-async function runInWorker(first: string, next: () => string | undefined, onReport: OnReport): Promise<void> {
-  const worker = fork(WORKER)
+async function runInWorker(first: Assignment, next: () => Assignment | undefined, onReport: OnReport): Promise<void> {
+  const worker = fork(WORKER, { execArgv: [...process.execArgv, ...V8_OPTIONS] })
   const exit = once(worker, 'exit').then(([code, signal]) => code ?? signal)
-  let last = first
-  for (let file: string | undefined = first; file !== undefined; file = next()) {
-    last = file
-    worker.send(file)
+  let { file } = first
+  for (let assignment: Assignment | undefined = first; assignment !== undefined; assignment = next()) {
+    file = assignment.file
+    worker.send(assignment)
     const report = await Promise.race([once(worker, 'message').then(([report]) => report as Report), exit])
     if (typeof report !== 'object') return onReport(file, failed(`terminated its process: ${report}`))
     onReport(file, report)
   }
   worker.disconnect()
   const end = await exit
-  if (end !== 0) onReport(last, failed(`or an earlier file leaked a resource: ${end}`))
+  if (end !== 0) onReport(file, failed(`or an earlier file leaked a resource: ${end}`))
 }

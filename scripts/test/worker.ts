@@ -5,9 +5,11 @@ import { inspect } from 'node:util'
 import { queryObjects } from 'node:v8'
 import Mocha from 'mocha'
 import settings from '../../.mocharc.json' with { type: 'json' }
-import { MISSING_PROGRAM } from '../../test/kit/programs.ts'
-import { failed, type Report } from './report.ts'
+import { stopwatch } from './cost.ts'
+import { type Assignment, failed, type Report } from './report.ts'
 
+// Child processes of tests must not inherit the worker's V8 options.
+process.execArgv = []
 for (const file of settings.require) await import(new URL(`../../${file}`, import.meta.url).href)
 
 /** How long the process may stay busy after the last test, in ms. */
@@ -22,12 +24,12 @@ let leakSuspect: string | undefined
 process.on('uncaughtException', (error) => {
   if (!isRunning) leftovers.push(describeFailure('after a test had finished', error))
 })
-process.on('message', async (file: string) => {
-  const report = await runFile(file).catch((error) => failed(describeFailure('cannot be loaded', error)))
+process.on('message', async (assignment: Assignment) => {
+  const report = await runFile(assignment).catch((error) => failed(describeFailure('cannot be loaded', error)))
   // Closed sockets stay listed for a moment.
   await sleep(5)
   const hasSockets = process.getActiveResourcesInfo().some((name) => /^(TCP|UDP)/.test(name))
-  leakSuspect = hasSockets ? (leakSuspect ?? file) : undefined
+  leakSuspect = hasSockets ? (leakSuspect ?? assignment.file) : undefined
   process.send!({ ...report, failures: [...report.failures, ...leftovers.splice(0)] } satisfies Report)
 })
 process.on('disconnect', () => {
@@ -44,24 +46,24 @@ process.on('exit', () => {
   process.exitCode = 1
 })
 
-async function runFile(file: string): Promise<Report> {
-  const [began, used] = [performance.now(), process.cpuUsage()]
+async function runFile({ file, titles }: Assignment): Promise<Report> {
+  const costOfFile = stopwatch()
   const mocha = new Mocha({ timeout: settings.timeout, reporter: Mocha.reporters.Base })
-  if (process.env['TEST_ONLY_MISSING_PROGRAMS'] !== undefined) mocha.grep(MISSING_PROGRAM)
-  await mocha.addFile(file).loadFilesAsync()
+  await mocha.grep(new RegExp(titles)).addFile(file).loadFilesAsync()
+  const costOfTest = stopwatch()
+  const passed: Report['passed'][number][] = []
   const failures: string[] = []
   const skipped: string[] = []
   const ended = Promise.withResolvers<void>()
   isRunning = true
   const runner = mocha.run(() => ended.resolve())
+  runner.on('pass', (test) => passed.push({ title: test.fullTitle(), ...costOfTest() }))
   runner.on('fail', (test, error) => failures.push(describeFailure(test.fullTitle(), error)))
   runner.on('pending', (test) => skipped.push(test.fullTitle()))
   await ended.promise
   isRunning = false
   mocha.dispose()
-  const { user, system } = process.cpuUsage(used)
-  const [took, computed] = [(performance.now() - began) / 1e3, (user + system) / 1e6]
-  return { passed: runner.stats!.passes, failures, skipped, took, computed }
+  return { passed, failures, skipped, ...costOfFile() }
 }
 
 /** An assertion's message already contains the compared values. */
