@@ -1,33 +1,32 @@
 /**
- * Runs the test files in parallel.
+ * Runs the test files in parallel. A test whose title contains `[slow]` is in the slow tier, and any other in the fast.
  *
- *   npm run mocha                                every file
- *   npm run mocha -- integration causality       files whose path contains one of these words
- *   npm run mocha -- --jobs 1 --times            one file at a time, with durations
+ *   npm run mocha                                the fast tier
+ *   npm run mocha -- --tier slow                 the slow tier; `all` runs both
+ *   npm run mocha -- jobs gossip                 both tiers of these features, which are named like the folders of src/
+ *   npm run mocha -- jobs --tier fast            one tier of a feature
+ *   npm run mocha -- integration/nat             any other word selects the files whose path contains it
+ *   npm run mocha -- --jobs 1 --times            one file at a time, and a table of CPU time per file and test
  *   npm run mocha -- --hide-programs             the tests that declare a program, as if none were installed
  *
  * Prints a dot per file and failures as they occur. It ends with a `failed:` line for each failure, and then
  * `N passed, N failed, N skipped`. If `CI` is set, a skipped test fails the run, because CI installs everything that the
  * tests need. With `--hide-programs`, skips are expected and only counted.
  */
-import { globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { MISSING_PROGRAM } from '../../test/kit/programs.ts'
 import { PATH_VARIABLES, RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
 import { costTable, spent } from './cost.ts'
+import { FEATURES } from './features.ts'
 import { headlineOf, type Report } from './report.ts'
+import { select, TIERS, type Tier } from './selection.ts'
 import { runFiles } from './worker-pool.ts'
 
-/** These start many processes, so only a few run at once. */
-const MULTI_PROCESS = /^test\/(bench|cli|integration|package|quickstart|readme)/
-/** Slow files start first, so that they do not run alone at the end. */
-const LONG = /^test\/(simulation|bench\/short|cli\/commands|integration\/(transport-choice|partial-views))/
-
-const { values: options, positionals: parts } = argumentsOf(import.meta.url, {
+const { values: options, positionals: words } = argumentsOf(import.meta.url, {
   allowPositionals: true,
   options: {
+    tier: { type: 'string' },
     jobs: { type: 'string', default: String(availableParallelism() + 2) },
     times: { type: 'boolean', default: false },
     'hide-programs': { type: 'boolean', default: false }
@@ -35,14 +34,13 @@ const { values: options, positionals: parts } = argumentsOf(import.meta.url, {
 })
 
 const hidesPrograms = options['hide-programs']
-const files = globSync('test/**/*.spec.ts')
-  .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
-  .filter((file) => !hidesPrograms || readFileSync(file, 'utf8').includes('/programs.ts'))
-  .sort((a, b) => Number(LONG.test(b)) - Number(LONG.test(a)) || (a < b ? -1 : 1))
-if (files.length === 0) {
-  console.error(`No test file has ${parts.join(' or ')} in its path.`)
-  process.exit(2)
+const tier = (options.tier ?? (words.length > 0 || hidesPrograms ? 'all' : 'fast')) as Tier
+if (!TIERS.includes(tier)) usage(`--tier must be one of ${TIERS.join(', ')}, but is "${tier}".`)
+if (!/^[1-9]\d*$/.test(options.jobs)) usage(`--jobs must be a positive whole number, but is "${options.jobs}".`)
+for (const word of words.filter((word) => select({ words: [word], tier: 'all' }).length === 0)) {
+  usage(`"${word}" is not a feature or part of a test's path. The features are: ${Object.keys(FEATURES).join(', ')}.`)
 }
+const assignments = select({ words, tier, onlyMissingPrograms: hidesPrograms })
 
 process.env['TEST_BUNDLES'] = await bundle()
 if (hidesPrograms) {
@@ -50,16 +48,14 @@ if (hidesPrograms) {
   for (const variable of Object.values(PATH_VARIABLES)) delete process.env[variable]
 }
 
+const reports = new Map<string, Report>()
 let passed = 0
 const failed: string[] = []
 const skipped: string[] = []
-const reports = new Map<string, Report>()
-const all = files.map((file) => ({ file, titles: hidesPrograms ? MISSING_PROGRAM.source : '' }))
-const multiProcess = all.filter(({ file }) => MULTI_PROCESS.test(file))
-const others = all.filter(({ file }) => !MULTI_PROCESS.test(file))
-await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
+await runFiles(assignments, Number(options.jobs), (file, report) => {
+  // A second report blames a worker's last file for a leak, and has no times.
+  if (!reports.has(file)) reports.set(file, report)
   passed += report.passed.length
-  reports.set(file, report)
   failed.push(...report.failures.map((text) => `${file}: ${headlineOf(text)}`))
   skipped.push(...report.skipped.map((title) => `${file}: ${title}`))
   if (report.failures.length === 0) process.stdout.write('.')
@@ -69,10 +65,17 @@ await runFiles(multiProcess, others, Number(options.jobs), (file, report) => {
 const isForbidden = process.env['CI'] !== undefined && !hidesPrograms
 console.log('\n')
 if (options.times) console.log(costTable(reports))
-const { wall, cpu } = spent()
-console.log(`The tests took ${wall.toFixed(0)} s, and ${cpu.toFixed(0)} s of CPU time.`)
 if (!hidesPrograms)
   for (const title of skipped) console.log(`skipped${isForbidden ? ', which CI forbids' : ''}: ${title}`)
+const { wall, cpu } = spent()
+console.log(`The tests took ${wall.toFixed(0)} s, and ${cpu.toFixed(0)} s of CPU time.`)
+if (tier === 'fast') console.log('This was the fast tier. `npm run test:full` also runs the slow tests.')
 for (const headline of failed) console.log(`failed: ${headline}`)
 console.log(`${passed} passed, ${failed.length} failed, ${skipped.length} skipped`)
+if (passed + failed.length + skipped.length === 0) usage(`The selected files have no test in the tier "${tier}".`)
 if (failed.length > 0 || (isForbidden && skipped.length > 0)) process.exitCode = 1
+
+function usage(text: string): never {
+  console.error(text)
+  process.exit(2)
+}

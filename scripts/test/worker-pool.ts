@@ -11,15 +11,21 @@ const V8_OPTIONS = ['--min-semi-space-size=32']
 
 type OnReport = (file: string, report: Report) => void
 
+/** These start many processes, so only a few run at once. */
+const MULTI_PROCESS = /^test\/(bench|cli|examples|integration|package|quickstart)/
+/** Long files start first, so that they do not run alone at the end. */
+const LONG = /^test\/(simulation|package|examples|bench\/short|docs\/programs|cli\/commands|integration\/.*torture)/
 /** Concurrency limit for files that start many processes. One more may run when no other file is left. */
 const MAX_MULTI_PROCESS = 2
 
 export async function runFiles(
-  multiProcess: Assignment[],
-  others: Assignment[],
+  assignments: readonly Assignment[],
   processes: number,
   onReport: OnReport
 ): Promise<void> {
+  const ordered = assignments.toSorted((a, b) => Number(LONG.test(b.file)) - Number(LONG.test(a.file)))
+  const multiProcess = ordered.filter(({ file }) => MULTI_PROCESS.test(file))
+  const others = ordered.filter(({ file }) => !MULTI_PROCESS.test(file))
   const work = async (...queues: Assignment[][]): Promise<void> => {
     const next = (): Assignment | undefined => queues.find(({ length }) => length > 0)?.shift()
     for (let first = next(); first !== undefined; first = next()) await runInWorker(first, next, onReport)

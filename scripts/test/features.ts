@@ -1,0 +1,1 @@
+export const FEATURES: Readonly<Record<string, readonly string[]>> = {}
