@@ -7,6 +7,7 @@ import { join } from 'node:path'
 const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
 /** Benchmarks and the tests of stored data also compare it with the latest release. */
 export const LATEST_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
+export const RELEASES: readonly string[] = [RELEASED_COMMIT, LATEST_RELEASE]
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'
