@@ -16,6 +16,7 @@ const ENTRIES = [
   'src/{index,testing/index,cli/main}.ts',
   'scripts/quickstart/{main,host}.ts',
   'test/kit/host.ts',
+  'test/gateways/mcp/**/{fixture-server,fixture-tasks,fixture-legacy,stateful-server,conformance-deadlines}.ts',
   '{test,scripts}/**/{many-nodes,*script,*scripts}.ts'
 ]
 
