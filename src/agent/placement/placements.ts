@@ -59,7 +59,7 @@ export class Placements implements Placement {
     if (before.at === peer && before.to === undefined) return placedOf(agent, before)
     await client.propose(MEMBERS, { moving: agent, from: before.at, to: peer }, left())
     const placed = await this.#moved(client, agent, { ...before, to: peer }, left)
-    await this.#untilRoutable(agent, peer, left)
+    await this.#untilRoutable(agent, peer, left, before.at)
     return placed
   }
 
@@ -69,10 +69,14 @@ export class Placements implements Placement {
     return () => ({ ...wait, timeout: Math.max(0, end - clock.monotonic()) })
   }
 
-  /** If the peer has registered the agent, waits until it is routable so that the caller's next send finds it. */
-  async #untilRoutable(agent: string, peer: string, left: () => RemainingWait): Promise<void> {
+  /**
+   * If the peer has registered the agent, waits until the caller's next send would go there. After a move, the previous
+   * node keeps its route until it has seen the new one.
+   */
+  async #untilRoutable(agent: string, peer: string, left: () => RemainingWait, previous = peer): Promise<void> {
     const { clock, mayHave, isUp } = this.#components
-    while (mayHave(agent, peer) && !isUp(agent, peer)) {
+    const isRouted = (): boolean => isUp(agent, peer) && (previous === peer || !isUp(agent, previous))
+    while (mayHave(agent, peer) && !isRouted()) {
       const { timeout, signal } = left()
       if (timeout === 0 || signal?.aborted) return
       await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))

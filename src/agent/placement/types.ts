@@ -49,7 +49,7 @@ export interface Placement {
    * handlers and returns queued messages to their senders. If the old node is gone, the new one takes over.
    * Exactly-once messages in flight still take effect once.
    *
-   * Resolves once the move is committed and this node can reach the agent. Rejects with:
+   * Resolves once the move is committed and this node routes to the new host only. Rejects with:
    * - `ERR_CONFLICT` if the agent is not placed, or was moved elsewhere meanwhile.
    * - `ERR_NO_RESPONDERS` if the old node does not see it registered on the new one. The agent stays.
    * - `ERR_TIMEOUT`, in which case the move continues.

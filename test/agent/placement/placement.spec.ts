@@ -132,6 +132,20 @@ describe('placement', () => {
     assert.deepEqual(await booked(ledgers[3]!), onceEach(201))
   })
 
+  it('routes only to the new node once a move has resolved', async () => {
+    await using mesh = await createMesh({ nodes: 3, seed: 8, latency: [1, 20], controlPlane: { voters: [0] } })
+    for (const host of [1, 2]) await mesh.nodes[host]!.agent('feed', { placed: true, handle: { host: () => host } })
+    const { placement } = mesh.nodes[1]!
+    await placement.place('feed', peer(mesh, 1))
+    const caller = await mesh.nodes[1]!.agent('caller')
+    for (const host of [2, 1, 2, 1, 2, 1, 2, 1]) {
+      await placement.move('feed', peer(mesh, host))
+      const hosts = mesh.nodes[1]!.agents('feed').map(({ peer }) => peer)
+      assert.deepEqual(hosts, [peer(mesh, host)])
+      assert.equal((await caller.request('feed', null, { type: 'host' })).data, host)
+    }
+  })
+
   it('waits for running handlers before committing a move', async () => {
     let begun = false
     const { mesh, ledgers, placement, sender } = await fixture((_host, mesh) => async (message, ctx) => {
