@@ -1,13 +1,20 @@
 /** Runs test files in a pool of worker processes. */
 
-import { fork } from 'node:child_process'
+import { execFileSync, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { type Assignment, failed, type Report } from './report.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 
-/** A larger young generation saves about a fifth of the CPU time of a simulation. */
-const V8_OPTIONS = ['--min-semi-space-size=32']
+/**
+ * A worker's heap grows with every file that it loads. By default V8 marks all of it after each 64 MiB of buffers, which
+ * makes a test up to ten times slower than in a new process. A larger young generation saves another fifth.
+ */
+const V8_OPTIONS = supported([
+  '--external-memory-accounted-in-global-limit',
+  '--initial-old-space-size=512',
+  '--min-semi-space-size=32'
+])
 
 type OnReport = (file: string, report: Report) => void
 
@@ -51,4 +58,10 @@ async function runInWorker(first: Assignment, next: () => Assignment | undefined
   worker.disconnect()
   const end = await exit
   if (end !== 0) onReport(file, failed(`or an earlier file leaked a resource: ${end}`))
+}
+
+/** V8 adds and removes options between versions, and refuses to start with an unknown one. */
+function supported(options: readonly string[]): string[] {
+  const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' })
+  return options.filter((option) => known.includes(`  ${option.split('=')[0]} (`))
 }
