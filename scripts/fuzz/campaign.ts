@@ -32,6 +32,8 @@ export interface Campaign {
 export interface Task extends Required<Omit<Campaign, 'node'>> {
   /** An empty scratch folder, removed afterwards. */
   readonly folder: string
+  /** The folder of instrumented modules, which lasts for the whole campaign. */
+  readonly cache: string
   /** Id of the process that receives the results. */
   readonly parent: number
 }
@@ -55,14 +57,15 @@ export interface Fault {
 
 /** Fuzzes targets sequentially and reports each outcome. Continues after a hang or memory exhaustion. */
 export async function fuzz({ node, names, ...others }: Campaign, onOutcome: (outcome: Outcome) => void): Promise<void> {
-  for (let left = names; left.length > 0; ) {
-    const folder = mkdtempSync(join(tmpdir(), 'phoenix-fuzz-'))
-    try {
-      const own = { names: left.slice(0, TARGETS_PER_PROCESS), folder, parent: process.pid }
+  const cache = mkdtempSync(join(tmpdir(), 'phoenix-fuzz-'))
+  try {
+    for (let left = names; left.length > 0; ) {
+      const folder = mkdtempSync(join(cache, 'task-'))
+      const own = { names: left.slice(0, TARGETS_PER_PROCESS), folder, cache, parent: process.pid }
       left = left.slice(await play(node, { ...DEFAULTS, ...others, ...own }, onOutcome))
-    } finally {
-      rmSync(folder, { recursive: true })
     }
+  } finally {
+    rmSync(cache, { recursive: true })
   }
 }
 

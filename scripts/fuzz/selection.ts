@@ -9,9 +9,15 @@ export function worthKeeping(target: Target, inputs: readonly Uint8Array[]): Uin
   const isNews = (input: Uint8Array): boolean => {
     target.play(input)
     const before = branches
-    branches = counters.reduce((sum, counts) => sum + counts.filter((count) => count > 0).length, 0)
+    branches = countCovered(counters)
     return branches > before
   }
   for (const seed of target.seeds()) isNews(seed)
   return inputs.toSorted((a, b) => a.length - b.length).filter(isNews)
+}
+
+function countCovered(counters: readonly Uint8Array[]): number {
+  let covered = 0
+  for (const counts of counters) for (let i = 0; i < counts.length; i++) if (counts[i] !== 0) covered++
+  return covered
 }

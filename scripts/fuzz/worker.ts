@@ -42,6 +42,7 @@ settings.merge(
 registerGlobals(settings)
 register('./strip-types.ts', import.meta.url)
 registerEsmLoaderHooks(await initFuzzing(settings))
+register('./module-cache.ts', import.meta.url, { data: task.cache })
 const { targets }: { targets: readonly Target[] } = await import(task.url)
 
 const growth = new LeakDetector()

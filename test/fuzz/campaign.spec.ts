@@ -4,7 +4,7 @@ import { nodeForJazzer } from '../../scripts/fuzz/glibc.ts'
 
 const url = new URL('./faulty.ts', import.meta.url).href
 
-describe('a campaign', function () {
+describe('a campaign [slow]', function () {
   this.timeout(600_000)
 
   let node: readonly string[]

@@ -32,7 +32,7 @@ describe('arbitrary network input', () => {
     })
   }
 
-  it('crashes no decoder under Jazzer.js', async function () {
+  it('crashes no decoder under Jazzer.js [slow]', async function () {
     this.timeout(600_000)
     const node = nodeForJazzer()
     if (node === undefined) this.skip()
