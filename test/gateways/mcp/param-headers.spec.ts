@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import fc from 'fast-check'
 import { headerMismatch, paramHeaders, withValidHeaderParams } from '../../../src/gateways/mcp/param-headers.ts'
+import { codePoint } from '../../kit/code-points.ts'
 import { fixtureThroughMesh } from './conformance.ts'
 import { INFO, MODERN, Scope } from './kit.ts'
 
@@ -12,7 +13,7 @@ describe('MCP arguments in HTTP headers', () => {
   const schema = objectOf({ a: header('string', 'A'), nested: objectOf({ n: header('integer', 'N') }) })
 
   it('match the arguments that they were made from, and no others', () => {
-    const value = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('', ' a', '=?base64?YQ==?=', 'a\r\nb: c'))
+    const value = fc.oneof(fc.string({ unit: codePoint }), fc.constantFrom('', ' a', '=?base64?YQ==?=', 'a\r\nb: c'))
     fc.assert(
       fc.property(value, fc.integer(), (a, n) => {
         const headers = new Headers(paramHeaders(schema, { a, nested: { n } }))

@@ -9,6 +9,7 @@ import { EntryLog, sizeOf } from '../../../src/membership/core/log.ts'
 import { MembershipMachine } from '../../../src/membership/core/machine.ts'
 import { MemberEntry } from '../../../src/membership/core/member-entry.ts'
 import { suspicionTimeout } from '../../../src/membership/core/suspicion.ts'
+import { codePoint } from '../../kit/code-points.ts'
 import { sign } from './network.ts'
 
 const key = fc.constantFrom('a', 'b', 'c', 'd')
@@ -131,7 +132,7 @@ describe('estimated size', () => {
   it('is never below the MessagePack size', () => {
     const anything = fc.anything({ maxDepth: 3, maxKeys: 4, withDate: true })
     fc.assert(
-      fc.property(fc.oneof(anything, fc.string({ unit: 'binary' }), fc.uint8Array()), (value) => {
+      fc.property(fc.oneof(anything, fc.string({ unit: codePoint }), fc.uint8Array()), (value) => {
         fc.pre(!hasExotic(value))
         assert.ok(estimateSize(value) >= pack(value).byteLength)
       })

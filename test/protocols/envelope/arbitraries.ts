@@ -1,10 +1,11 @@
 import fc from 'fast-check'
 import type { Message } from '../../../protocols/envelope/message.ts'
+import { codePoint } from '../../kit/code-points.ts'
 
 /** Ordinary and hostile text, with `$` tags, prototype keys, numbers and every Unicode plane. */
 const text = fc.oneof(
   { weight: 6, arbitrary: fc.string({ maxLength: 12 }) },
-  { weight: 2, arbitrary: fc.string({ unit: 'binary', maxLength: 90 }) },
+  { weight: 2, arbitrary: fc.string({ unit: codePoint, maxLength: 90 }) },
   { weight: 1, arbitrary: fc.string({ minLength: 40, maxLength: 300 }) },
   {
     weight: 1,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { pack, packInto, unpack, unpackCopy } from '../../../protocols/envelope/messagepack.ts'
+import { codePoint } from '../../kit/code-points.ts'
 import { data } from './arbitraries.ts'
 
 /** Forces any enclosing value onto the general codec. */
@@ -35,7 +36,7 @@ const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
     fc.integer({ min: -33_000, max: -32_700 }),
     fc.double(),
     fc.string({ maxLength: 40 }),
-    fc.string({ unit: 'binary', maxLength: 130, size: 'max' }),
+    fc.string({ unit: codePoint, maxLength: 130, size: 'max' }),
     fc.constantFrom<unknown>('\ufeffa', '\ufffd', '\ud800', { $typedArray: ['Float32Array', 1] }, { $set: 1, a: 1 }),
     fc.array(fc.oneof({ arbitrary: fc.double(), weight: 20 }, fc.integer()), { minLength: 16, maxLength: 40 }),
     fc.float32Array({ maxLength: 70 }),

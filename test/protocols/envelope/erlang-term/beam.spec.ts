@@ -15,6 +15,7 @@ import {
   Tuple
 } from '../../../../protocols/envelope/erlang-term/terms.ts'
 import { type Beam, startBeam } from '../../../kit/beam.ts'
+import { codePoint } from '../../../kit/code-points.ts'
 import { needs } from '../../../kit/programs.ts'
 
 /** `Random(N)` is a term of any kind that nests at most N levels. */
@@ -56,7 +57,7 @@ const RANDOM = `
 
 const word = fc.integer({ min: 0, max: 0xffff_ffff })
 const name = fc.oneof(
-  fc.string({ unit: 'binary', maxLength: 20 }).filter((text) => text.isWellFormed()),
+  fc.string({ unit: codePoint, maxLength: 20 }).filter((text) => text.isWellFormed()),
   fc.constantFrom('ok', 'é'.repeat(255), '🐦'.repeat(255))
 )
 const node = fc.constantFrom('shop@127.0.0.1', 'b@host')
