@@ -6,14 +6,17 @@ import { type Assignment, failed, type Report } from './report.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 
-/**
- * A worker's heap grows with every file that it loads. By default V8 marks all of it after each 64 MiB of buffers, which
- * makes a test up to ten times slower than in a new process. A larger young generation saves another fifth.
- */
 const V8_OPTIONS = supported([
+  // A worker's heap grows with every file that it loads. By default V8 marks all of it after each 64 MiB of buffers,
+  // which makes some tests ten times slower than in a new process.
   '--external-memory-accounted-in-global-limit',
-  '--initial-old-space-size=512',
-  '--min-semi-space-size=32'
+  '--initial-old-space-size=256',
+  // This saves about a fifth of the CPU time of a simulation.
+  '--min-semi-space-size=32',
+  // Most code runs too briefly to repay early optimisation. These save about a tenth.
+  '--invocation-count-for-maglev=2000',
+  '--invocation-count-for-turbofan=20000',
+  '--invocation-count-for-osr=5000'
 ])
 
 type OnReport = (file: string, report: Report) => void
