@@ -1,13 +1,14 @@
 /** Compiles and runs the example programs of every page. docs/development.md describes the conventions. */
 
 import assert from 'node:assert/strict'
-import { type ChildProcess, fork, spawnSync } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { globSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { ROOT, sourceProject } from '../kit/project.ts'
+import { typeErrors } from '../kit/type-errors.ts'
 import type { ProgramResult } from './program-runner.ts'
 
 const TIMEOUT_MS = 90_000
@@ -72,11 +73,18 @@ describe('the example programs', () => {
     })
   }
 
-  it('compile in strict mode', () => {
-    const strict = ['--strict', '--allowImportingTsExtensions', '--module', 'nodenext', '--target', 'es2024']
-    const lib = ['--lib', 'es2024,esnext.disposable,esnext.iterator', '--types', 'node', '--skipLibCheck', '--noEmit']
-    const args = [join(ROOT, 'node_modules/typescript/bin/tsc'), ...strict, ...lib, ...PROGRAMS.map(({ file }) => file)]
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: project.path, encoding: 'utf8' })
-    assert.equal(status, 0, stdout + stderr)
+  it('compile in strict mode [slow]', async () => {
+    const compilerOptions = {
+      strict: true,
+      allowImportingTsExtensions: true,
+      module: 'nodenext',
+      target: 'es2024',
+      lib: ['es2024', 'esnext.disposable', 'esnext.iterator'],
+      types: ['node'],
+      skipLibCheck: true,
+      noEmit: true
+    }
+    const files = PROGRAMS.map(({ file }) => join(project.path, file))
+    assert.deepEqual(await typeErrors(files, { compilerOptions }), [])
   })
 })
