@@ -1,21 +1,18 @@
 import assert from 'node:assert/strict'
 import { mutants } from '../../scripts/simulate/mutants/index.ts'
 import { patched } from '../../scripts/simulate/mutants/patch.ts'
-import { type MutantResult, runMutant, runMutants } from '../../scripts/simulate/mutants/runner.ts'
+import { runMutant } from '../../scripts/simulate/mutants/runner.ts'
+import type { Invariant } from '../../scripts/simulate/mutants/types.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 
-/** The number of quickly detected mutants to run per invariant. `npm run mutants` runs all of them. */
-const OF_EACH = 1
-const SEEDS = 8
+/** The seeds within which a mutant marked `soon` must be detected. */
+const SOON = 8
 /** Several times the highest seed that any mutant has needed. */
 const ENOUGH = 1_000
+/** The fast tier runs only this invariant's mutant, because each mutant loads the source in a process of its own. */
+const FAST: Invariant = 'the overlay stays connected'
 
 const guarantees = [...new Set(mutants.map(({ guarantee }) => guarantee))]
-const writtenDown = mutants.filter(({ seed }) => seed !== undefined)
-/** The first mutant with a recorded seed for each invariant. */
-const played = guarantees.flatMap((guarantee) =>
-  writtenDown.filter((mutant) => mutant.guarantee === guarantee).slice(0, OF_EACH)
-)
 
 describe('mutants of production code', () => {
   it('number at least five per invariant, and each matches its source once', () => {
@@ -33,26 +30,18 @@ describe('mutants of production code', () => {
     assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length)
   })
 
-  it(`are detected, ${OF_EACH} per invariant within ${SEEDS} seeds`, async function () {
-    this.timeout(600_000)
-    const soon = guarantees.flatMap((guarantee) =>
-      mutants.filter((mutant) => mutant.guarantee === guarantee && mutant.soon === true).slice(0, OF_EACH)
-    )
-    const escaped: string[] = []
-    await runMutants(soon, SEEDS, ({ mutant, caught }: MutantResult) => {
-      if (caught === undefined) escaped.push(mutant.name)
-    })
-    const others = guarantees.filter((guarantee) => !writtenDown.some((mutant) => mutant.guarantee === guarantee))
-    assert.equal(soon.length, OF_EACH * others.length)
-    assert.deepEqual(escaped, [])
-  })
-
-  for (const mutant of played) {
-    it(`are detected: ${mutant.name} (${mutant.seed} seeds)`, async function () {
+  // `npm run mutants` runs all of them.
+  for (const guarantee of guarantees) {
+    it(`are detected for the invariant: ${guarantee}${guarantee === FAST ? '' : ' [slow]'}`, async function () {
       this.timeout(240_000)
-      const caught = await runMutant(mutant, mutant.seed!, 1)
+      const against = mutants.filter((mutant) => mutant.guarantee === guarantee)
+      const mutant = against.find(({ soon }) => soon) ?? against.find(({ seed }) => seed !== undefined)
+      assert.ok(mutant, 'No mutant has `soon` or `seed`.')
+      const seeds = mutant.soon ? SOON : ENOUGH
+      const replayed = mutant.seed === undefined ? undefined : await runMutant(mutant, mutant.seed, 1)
       // The detecting seed changes with the code, so fall back to a search.
-      assert.notEqual(caught ?? (await runMutant(mutant, 1, ENOUGH)), undefined)
+      const caught = replayed ?? (await runMutant(mutant, 1, seeds))
+      assert.ok(caught !== undefined && caught.seed <= seeds, `"${mutant.name}" escaped ${seeds} seeds`)
     })
   }
 })

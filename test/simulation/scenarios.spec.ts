@@ -1,20 +1,23 @@
 import assert from 'node:assert/strict'
-import { campaign } from '../../scripts/simulate/campaign.ts'
+import { runSeed } from '../../scripts/simulate/campaign.ts'
 import { failureText } from '../../scripts/simulate/report.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 
-/** Seeds per scenario. `npm run simulate` runs many more. */
-const SEEDS = 2
+/** `npm run simulate` runs many more. */
+const SEEDS = [1, 2]
+/** The fast tier runs the first seed of each scenario, except for these. */
+const COSTLY = new Set(['consensus', 'control-plane'])
 
-describe(`simulations over ${SEEDS} seeds`, () => {
+describe('the simulation', () => {
   for (const scenario of scenarios) {
-    it(`${scenario.name} holds`, async () => {
-      const failures: string[] = []
-      const { messages, faults } = await campaign(scenario, 1, SEEDS, (outcome) => {
-        if (outcome.violation !== undefined) failures.push(failureText(outcome))
+    for (const seed of SEEDS) {
+      const isFast = seed === SEEDS[0] && !COSTLY.has(scenario.name)
+      it(`${scenario.name} holds with seed ${seed}${isFast ? '' : ' [slow]'}`, async () => {
+        const outcome = await runSeed(scenario, seed)
+        if (outcome.violation !== undefined) assert.fail(failureText(outcome))
+        const { messages, faults } = outcome
+        assert.ok(messages > 1 && faults > 1, `hardly anything happened: ${messages} messages, ${faults} faults`)
       })
-      assert.deepEqual(failures, [], failures.join('\n'))
-      assert.ok(messages > SEEDS && faults > SEEDS, `hardly anything happened: ${messages} messages, ${faults} faults`)
-    })
+    }
   }
 })

@@ -11,6 +11,7 @@ export const deadLetters: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
+    seed: 3,
     // The outbox must still learn which records belong to letters, or it would resend them and hide the loss.
     file: 'src/delivery/sender/delivery-service.ts',
     find: 'const bodies = this.#deadLetterStore.bodies()',

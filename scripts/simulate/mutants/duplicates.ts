@@ -11,6 +11,7 @@ export const duplicates: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
+    seed: 2,
     file: 'src/delivery/receiver/delivery-record.ts',
     find: 'if (young === undefined) return',
     replace: 'if (young === undefined || young.length > 0) return'

@@ -11,6 +11,7 @@ export const gaps: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
+    seed: 4,
     file: 'src/pubsub/log/core/log-cursor.ts',
     find: 'return lowest === undefined ? this.#scanned : lowest.sequence - 1',
     replace: 'return lowest === undefined ? this.#scanned : this.#scanned'

@@ -17,6 +17,7 @@ const wrongFailures: readonly Mutant[] = [
     ...ENGINE,
     name: 'a postponement costs a retry',
     soon: true,
+    seed: 3,
     file: 'src/delivery/core/failure-policy.ts',
     find: "['ERR_POSTPONED', 'postponed']",
     replace: "['ERR_POSTPONED', 'failed']"

@@ -13,6 +13,7 @@ export const overlay: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
+    seed: 3,
     file: hyparview,
     find: 'if (heir !== undefined && heir !== this.#self && !this.#active.has(heir))',
     replace: 'if (heir !== undefined && heir === this.#self)'

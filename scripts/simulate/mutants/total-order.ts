@@ -11,6 +11,7 @@ export const totalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
+    seed: 3,
     file: 'src/consensus/total-order/core/hold-back.ts',
     find: 'else if (item.number === queue.next && queue.running === 0) {',
     replace: 'else if (queue.running === 0) {'

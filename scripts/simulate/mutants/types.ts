@@ -33,9 +33,9 @@ export interface Mutant {
   readonly guarantee: Invariant
   /** The scenario that must detect it. */
   readonly scenario: string
-  /** Detected within a dozen seeds. The test suite runs some of these even without a `seed`. */
+  /** Detected within a dozen seeds. The test suite runs the first such mutant of each invariant. */
   readonly soon?: boolean
-  /** The first seed that detects it, counting from 1. The test suite runs this seed. */
+  /** The first seed that detects it, counting from 1. The test suite tries this seed before it searches. */
   readonly seed?: number
   /** Path relative to the repository root. */
   readonly file: string
