@@ -134,14 +134,16 @@ describe('the documents', () => {
   })
 
   it('have no broken links', () => {
+    const anchorsByPath = new Map<string, Set<string>>()
     for (const document of DOCUMENTS) {
       const text = readRepositoryFile(document)
       for (const [, target] of text.matchAll(/\]\((?!https?:)([^)]+)\)/g)) {
         const [file, anchor] = target!.split('#')
         const path = file === '' ? document : join(dirname(document), file!)
         assert(existsSync(join(ROOT, path)), `${document} links to ${target}`)
-        if (anchor !== undefined)
-          assert(anchors(readRepositoryFile(path)).has(anchor), `${document} links to ${target}`)
+        if (anchor === undefined) continue
+        if (!anchorsByPath.has(path)) anchorsByPath.set(path, anchors(readRepositoryFile(path)))
+        assert(anchorsByPath.get(path)!.has(anchor), `${document} links to ${target}`)
       }
     }
   })

@@ -14,7 +14,7 @@ const LIST_CASES = `
 
 describe('npm run bench -- --short --json', () => {
   // A run fails if the counts or checksums of the sent and received data differ.
-  needs('epmd', 'erl', 'openssl').it('runs every kind of case and loses nothing', async function () {
+  needs('epmd', 'erl', 'openssl').it('runs every kind of case and loses nothing [slow]', async function () {
     this.timeout(600_000)
     const { stdout } = await run(process.execPath, ['scripts/bench/main.ts', '--short', '--json'])
     const rows = stdout

@@ -3,6 +3,7 @@
 import { dirname } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { format, inspect } from 'node:util'
+import '../kit/import-bundles.ts'
 
 export interface ProgramResult {
   lines: string[]

@@ -208,7 +208,7 @@ describe('the recipes under failures', () => {
     assert.equal(new Set(written).size, 4)
   })
 
-  it('keeps the quota and spends no retry while every worker is replaced, and then killed', async () => {
+  it('keeps the quota and spends no retry while every worker is replaced, and then killed [slow]', async () => {
     await using kit = await jobsMesh({ workers: 6 })
     const { mesh, front, jobs, until } = kit
     const [capacity, refillRate] = [2, 2]

@@ -12,7 +12,7 @@ import { until } from '../kit/until.ts'
 
 const SECTION = 'Name the voters by peer ID'
 
-describe('the recipe for three voters', () => {
+describe('the recipe for three voters [slow]', () => {
   needs('bash').it('starts a group, in which members and doctor show the voters that die', async function () {
     this.timeout(400_000)
     const [start, list] = fences(readRepositoryFile('docs/consensus.md')).filter(({ section }) => section === SECTION)

@@ -22,7 +22,7 @@ describe('examples/agent-backend', () => {
     }
   })
 
-  it('loses nothing while every process is replaced under load, and keeps each role to its part', async function () {
+  it('loses nothing while every process is replaced under load, and keeps each role to its part [slow]', async function () {
     this.timeout(TIMEOUT_MS + 60_000)
     await using model = await Model.start()
     await using mesh = await Deployment.create(model)

@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
+const IMPORT_BUNDLES = import.meta.resolve('../kit/import-bundles.ts')
+
 describe('examples/agent-team', () => {
-  it('finishes every job after the planner and the leader are killed, while workers come and go', async function () {
+  it('finishes every job after the planner and the leader are killed, while workers come and go [slow]', async function () {
     this.timeout(360_000)
-    const args = ['--conditions=phoenix-source', 'examples/agent-team/main.ts']
+    const args = ['--conditions=phoenix-source', '--import', IMPORT_BUNDLES, 'examples/agent-team/main.ts']
     const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 320_000 })
 
     assert.match(stdout, /SIGKILL to the planner, which has submitted (\d+) jobs.*All \1 results match the data/s)

@@ -213,7 +213,7 @@ describe('limits.decodedBytes', function () {
 
   for (const commit of [undefined, LATEST_RELEASE]) {
     needs('git', 'tar').it(
-      `is understood by a sender of the ${commit === undefined ? 'first' : 'latest'} release`,
+      `is understood by a sender of the ${commit === undefined ? 'first' : 'latest'} release [slow]`,
       async () => {
         const release: { createNode: typeof createNode } = await import(join(releaseRoot(commit), 'src/index.ts'))
         await using folder = await temporaryFolder()

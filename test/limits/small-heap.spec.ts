@@ -18,7 +18,7 @@ const list = (item: string, count: number): string => `[${`${item},`.repeat(coun
 const keyed = (count: number, value = '1'): string => `{${Array.from({ length: count }, (_, i) => `"k${i}":${value}`)}}`
 const objects = (count: number): object[] => new Array(count).fill({})
 
-describe('a node with a heap of 512 MiB', function () {
+describe('a node with a heap of 512 MiB [slow]', function () {
   this.timeout(180_000)
   const scope = new AsyncDisposableStack()
   const WIDE = list('{}', 5_000_000)

@@ -147,7 +147,7 @@ async function commitCopy(repository: string): Promise<void> {
   await git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'test', '--no-gpg-sign')
 }
 
-needs('git').describe('the packed package in an empty project', function () {
+needs('git').describe('the packed package in an empty project [slow]', function () {
   this.timeout(600_000)
   let project: string
 

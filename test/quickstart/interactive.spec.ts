@@ -4,12 +4,17 @@ import { once } from 'node:events'
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { bundled } from '../kit/bundled.ts'
 import { until } from '../kit/until.ts'
 
-describe('npm start', () => {
+const BUNDLED_MAIN = fileURLToPath(bundled(new URL('../../scripts/quickstart/main.ts', import.meta.url)))
+
+describe('npm start [slow]', () => {
   it('stays up, serves the dashboard, prints example commands and cleans up after Ctrl-C', async function () {
     this.timeout(240_000)
     const folder = await mkdtemp(join(tmpdir(), 'phoenix-test-'))
+    // This is the only test that runs the demo from its source, as `npm start` does.
     const child = spawn(process.execPath, ['scripts/quickstart/main.ts'], {
       env: { ...process.env, TMPDIR: folder },
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -41,7 +46,7 @@ describe('npm start', () => {
 
   it('stops quietly after Ctrl-C before the results', async function () {
     this.timeout(120_000)
-    const child = spawn(process.execPath, ['scripts/quickstart/main.ts'], { detached: true })
+    const child = spawn(process.execPath, [BUNDLED_MAIN], { detached: true })
     const closed = once(child, 'close')
     let errors = ''
     child.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text))

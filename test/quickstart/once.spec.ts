@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { bundled } from '../kit/bundled.ts'
+
+const MAIN = fileURLToPath(bundled(new URL('../../scripts/quickstart/main.ts', import.meta.url)))
 
 const run = promisify(execFile)
 
 describe('npm start -- --once', () => {
   it('loses no record when a host is killed, and no job when its submitter and the leader are', async function () {
     this.timeout(240_000)
-    const { stdout } = await run(process.execPath, ['scripts/quickstart/main.ts', '--once'])
+    const { stdout } = await run(process.execPath, [MAIN, '--once'])
     assert.match(stdout, /portland was killed/)
     assert.match(stdout, /portland is back after/)
     assert.match(stdout, /records in +13,168\n/)

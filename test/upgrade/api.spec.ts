@@ -28,7 +28,7 @@ const CHANGES = [
   ['class J {}', 'type { J }; class J {}', 'value J was removed']
 ] as const
 
-describe('the public API', () => {
+describe('the public API [slow]', () => {
   it('keeps every export of the release, with a compatible type', () => {
     assert.deepEqual(breakingChanges(readFixture('api'), snapshotApi(ROOT)), [])
   })

@@ -9,7 +9,7 @@ import { until } from '../kit/until.ts'
 
 const WAIT = { timeout: 120_000 }
 
-needs('git', 'tar').describe('a rolling upgrade of configured voters', () => {
+needs('git', 'tar').describe('a rolling upgrade of configured voters [slow]', () => {
   it('starts the groups of replicated jobs and topics with a majority, and the last voter joins them', async function () {
     this.timeout(400_000)
     const released = await importFrom(releaseRoot(LATEST_RELEASE))

@@ -19,7 +19,7 @@ async function assertEchoes(nodes: readonly Node[]): Promise<void> {
   }
 }
 
-needs('git', 'tar').describe('connections with released nodes', function () {
+needs('git', 'tar').describe('connections with released nodes [slow]', function () {
   // The first run installs the releases.
   this.timeout(300_000)
 

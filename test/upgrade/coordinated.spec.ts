@@ -9,7 +9,7 @@ import { needs } from '../kit/programs.ts'
 
 const WAIT = { timeout: 60_000 }
 
-needs('git', 'tar').describe('a coordinated agent on two versions', () => {
+needs('git', 'tar').describe('a coordinated agent on two versions [slow]', () => {
   it("recognises a caller's id that a host of the other version has handled", async function () {
     this.timeout(200_000)
     const released = await importFrom(releaseRoot(LATEST_RELEASE))

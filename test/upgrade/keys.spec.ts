@@ -14,7 +14,7 @@ async function first(node: Node, topic: string): Promise<Message> {
   return (await subscription[Symbol.asyncIterator]().next()).value
 }
 
-needs('git', 'tar').describe('publications with expired keys in a mesh with both releases', () => {
+needs('git', 'tar').describe('publications with expired keys in a mesh with both releases [slow]', () => {
   it('are read as before, or reported with ERR_GAP', async function () {
     // The first run installs the releases.
     this.timeout(300_000)

@@ -12,7 +12,7 @@ import { until } from '../kit/until.ts'
 
 const PARTS = [...Array(1_000).keys()]
 
-describe('streams on a long link', () => {
+describe('streams on a long link [slow]', () => {
   for (const commit of [undefined, LATEST_RELEASE]) {
     needs('git', 'tar').it(`cross in both directions with the ${commit ? 'latest' : 'first'} release`, async () => {
       const release: typeof current = await import(pathToFileURL(join(releaseRoot(commit), 'src/index.ts')).href)
@@ -36,7 +36,7 @@ describe('streams on a long link', () => {
   }
 })
 
-describe('a large reply to a request that went by QUIC', () => {
+describe('a large reply to a request that went by QUIC [slow]', () => {
   for (const commit of [undefined, LATEST_RELEASE]) {
     needs('git', 'tar').it(`crosses in both directions with the ${commit ? 'latest' : 'first'} release`, async () => {
       const release: typeof current = await import(pathToFileURL(join(releaseRoot(commit), 'src/index.ts')).href)

@@ -9,7 +9,7 @@ import { readAll } from '../pubsub/loops.ts'
 const limits = { members: 2 }
 const listen = ['/ip4/127.0.0.1/tcp/0']
 
-describe('a released publisher in a mesh that is larger than the view', () => {
+describe('a released publisher in a mesh that is larger than the view [slow]', () => {
   needs('git', 'tar').it('reaches streams and log readers outside its view, once and in order', async function () {
     this.timeout(240_000)
     const release = await importFrom(releaseRoot(LATEST_RELEASE))

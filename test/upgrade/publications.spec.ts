@@ -36,7 +36,7 @@ async function mixedMesh(stack: AsyncDisposableStack, directFanout: number) {
   return { nodes, agents: await Promise.all(nodes.map((node, i) => node.agent(`agent-${i}`))) }
 }
 
-needs('git', 'tar').describe('publications and the releases', function () {
+needs('git', 'tar').describe('publications and the releases [slow]', function () {
   // The first run installs the releases.
   this.timeout(240_000)
 

@@ -26,7 +26,7 @@ async function run(create: typeof createNode, dataDir: string, count: number): P
   await node.stop({ drain: false })
 }
 
-describe('a deployment that is rolled back to the latest release', () => {
+describe('a deployment that is rolled back to the latest release [slow]', () => {
   needs('git', 'tar').it('keeps its data, can restore its backups, and can be upgraded again', async function () {
     this.timeout(240_000)
     const root = releaseRoot(LATEST_RELEASE)

@@ -108,7 +108,7 @@ async function progress(hosts: Host[]): Promise<void> {
   await Promise.all(waits)
 }
 
-needs('git', 'tar').describe('a rolling upgrade from the release', () => {
+needs('git', 'tar').describe('a rolling upgrade from the release [slow]', () => {
   it('loses no acknowledged work and repeats no exactly-once effect', async function () {
     // The first run installs the release.
     this.timeout(300_000)
