@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
+import { TEST_KIT } from '../kit/entry-points.ts'
 
 describe('test kit API', () => {
   it('supports partition, advance and heal', async () => {
@@ -82,7 +83,7 @@ describe('test kit API', () => {
 
   it('lets a program exit with a pending background reader', async () => {
     const program = `
-      import { createMesh } from ${JSON.stringify(import.meta.resolve('../../src/testing/index.ts'))}
+      import { createMesh } from '${TEST_KIT}'
       const mesh = await createMesh({ nodes: 3 })
       const reader = await mesh.nodes[0].agent('reader')
       const read = async (source) => { for await (const one of source); }

@@ -26,9 +26,8 @@ export default async (node) => {
 }
 `
 
-describe('the CLI', function () {
-  // One test starts up to twenty processes, each some seconds on a busy machine.
-  this.timeout(400_000)
+describe('the CLI', () => {
+  const home = process.cwd()
   let folder: string
   let first: Phoenix
   let second: Phoenix
@@ -40,7 +39,8 @@ describe('the CLI', function () {
       { cwd: folder }
     )
   const phoenix = (args: string[], env: NodeJS.ProcessEnv = {}) => new Phoenix(args, { cwd: folder, env })
-  const done = (...args: string[]): Promise<Ended> => phoenix(args).ended
+  /** Runs in this process. Tests of signals, pipes and process exit use `phoenix`. */
+  const done = (...args: string[]): Promise<Ended> => within(args)
 
   async function json(...args: string[]): Promise<unknown> {
     const { code, stdout, stderr } = await done(...args, '--json')
@@ -57,16 +57,22 @@ describe('the CLI', function () {
 
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'phoenix-cli-'))
+    process.chdir(folder)
     await writeFile(join(folder, 'agents.mjs'), AGENTS)
     first = start('first', '--agents', './agents.mjs')
     address = (await first.printed(/listening on (\S+)/))[1]!
     await first.printed(/talk to it/)
     second = start('second', '--bootstrap', address)
     await second.printed(/talk to it/)
-    while (((await json('peers', '--data', 'second')) as unknown[]).length === 0);
+    await until(
+      'the agents of the first node',
+      async () => ((await json('agents', '--data', 'second')) as unknown[]).length === 3
+    )
+    await until('the group', async () => (await done('consensus', '--data', 'first')).stdout.includes('leader'))
   })
 
   after(async () => {
+    process.chdir(home)
     for (const node of [first, second]) {
       const { code, stderr } = await node.stop()
       assert.equal(code, 0, stderr)
@@ -230,7 +236,7 @@ describe('the CLI', function () {
       const send = ['send', 'nobody', '{"job":8}', '--durable', '--delivery', 'exactly-once', '--data', 'second']
       const { status, id } = (await json(...send, '--ttl', '1')) as { status: string; id: string }
       assert.equal(status, 'stored')
-      while ((await letters()).length === 0);
+      await until('a dead letter', async () => (await letters()).length > 0)
       assert.deepEqual(await letters('--agent', 'planner'), [])
       const [letter] = await letters('--agent', 'nobody')
       assert.deepEqual([letter.id, letter.code, letter.data], [id, 'ERR_TTL', { job: 8 }])
@@ -243,7 +249,7 @@ describe('the CLI', function () {
       assert.deepEqual(await letters(), [])
 
       const again = (await json(...send, '--ttl', '1')) as { id: string }
-      while ((await letters()).length === 0);
+      await until('a dead letter', async () => (await letters()).length > 0)
       assert.equal((await done('dead-letters', 'drop', again.id, '--data', 'second')).stdout, `dropped ${again.id}\n`)
       for (const what of ['show', 'replay', 'drop']) {
         const { code, error } = await failure('dead-letters', what, again.id, '--data', 'second')
@@ -257,7 +263,7 @@ describe('the CLI', function () {
 
     it('publishes to a subscription in another process, on another node', async () => {
       const listener = phoenix(['subscribe', 'orders.*.created', '--count', '2', '--json', '--data', 'first'])
-      const wait = ['--wait-for', '1', '--timeout', '20000', '--data', 'second']
+      const wait = ['--wait-for', '1', '--timeout', '60000', '--data', 'second']
       const evidence = (await json('publish', 'orders.eu.created', '{"total":120}', ...wait)) as { subscribers: number }
       assert.equal(evidence.subscribers, 1)
       await json('publish', 'orders.us.created', '{"total":80}', ...wait)
@@ -343,7 +349,8 @@ describe('the CLI', function () {
       assert.equal((await failure('request', 'nobody', '--data', 'second')).error.code, 'ERR_NO_RESPONDERS')
       const failed = await failure('request', 'planner', '--type', 'plan.fail', '--data', 'second')
       assert.deepEqual([failed.code, failed.error.code, failed.error.message], [1, 'ERR_PLAN', 'no such plan'])
-      const late = await done('request', 'planner', '--type', 'plan.never', '--timeout', '100', '--data', 'second')
+      const late = await phoenix(['request', 'planner', '--type', 'plan.never', '--timeout', '100', '--data', 'second'])
+        .ended
       assert.equal(late.code, 1)
       assert.match(late.stderr, /^ERR_TIMEOUT: /)
     })
@@ -362,7 +369,8 @@ describe('the CLI', function () {
     })
 
     it('refuses a second node on one data folder', async () => {
-      const { code, error } = await failure('start', '--data', 'first')
+      const { code, stderr } = await phoenix(['start', '--data', 'first', '--json']).ended
+      const { error } = JSON.parse(stderr)
       assert.deepEqual([code, error.code], [1, 'ERR_CONFIG'])
       assert.match(error.message, /another node is running on this data folder/)
     })
@@ -370,7 +378,8 @@ describe('the CLI', function () {
 
   describe('with a temporary node from --bootstrap', () => {
     it('asks an agent', async () => {
-      assert.equal((await done('request', 'wall-clock', '--type', 'now', '--bootstrap', address)).stdout, 'noon\n')
+      const { code, stdout } = await phoenix(['request', 'wall-clock', '--type', 'now', '--bootstrap', address]).ended
+      assert.deepEqual([code, stdout], [0, 'noon\n'])
     })
 
     it('sends, publishes and lists', async () => {
@@ -384,7 +393,7 @@ describe('the CLI', function () {
     it('accepts an address file and PHOENIX_BOOTSTRAP', async () => {
       await writeFile(join(folder, 'peers.txt'), `# the first\n${address}\n`)
       assert.equal((await done('request', 'watcher', '--type', 'who', '--bootstrap', 'peers.txt')).stdout, 'first\n')
-      const { code } = await phoenix(['agents'], { PHOENIX_BOOTSTRAP: address }).ended
+      const { code } = await within(['agents'], { PHOENIX_BOOTSTRAP: address })
       assert.equal(code, 0)
     })
 
@@ -459,8 +468,8 @@ describe('the CLI', function () {
       await writeFile(join(folder, 'looping.mjs'), loop)
       const looping = start('looping', '--agents', './looping.mjs')
       await looping.printed(/talk to it/)
-      const [agent] = (await json('agents', '--data', 'looping')) as { name: string }[]
-      assert.equal(agent?.name, 'looping')
+      const agents = async () => (await json('agents', '--data', 'looping')) as { name: string }[]
+      await until('the agent', async () => (await agents())[0]?.name === 'looping')
       await done('publish', 'end', 'enough', '--data', 'looping')
       const { code, stderr } = await looping.ended
       assert.equal(code, 1)
@@ -499,12 +508,12 @@ describe('the CLI', function () {
 
     it('encrypts the identity with PHOENIX_PASSPHRASE', async () => {
       const env = { PHOENIX_PASSPHRASE: 'correct horse battery' }
-      const made = await phoenix(['keys', 'generate', '--data', 'locked', '--json'], env).ended
+      const made = await within(['keys', 'generate', '--data', 'locked', '--json'], env)
       assert.equal(made.code, 0, made.stderr)
       const { error } = await failure('keys', 'show', '--data', 'locked')
       assert.match(error.message, /is encrypted; give its passphrase/)
       assert.deepEqual(await phoenix(['keys', 'show', '--data', 'locked', '--json'], env).ended, made)
-      const shown = await phoenix(['start', '--data', 'locked', '--print-config'], env).ended
+      const shown = await within(['start', '--data', 'locked', '--print-config'], env)
       assert.match(shown.stdout, /security\.passphrase +"\(secret\)" +PHOENIX_PASSPHRASE/)
       assert.ok(!shown.stdout.includes(env.PHOENIX_PASSPHRASE))
     })

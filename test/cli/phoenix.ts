@@ -60,7 +60,7 @@ export class Phoenix {
   }
 }
 
-/** Runs a command in process, for tests that need no signals, pipes or node. */
+/** Runs a command in process, for tests that need no signals or pipes. */
 export async function within(args: string[], env: NodeJS.ProcessEnv = {}): Promise<Ended> {
   const stdout = new PassThrough()
   const stderr = new PassThrough()

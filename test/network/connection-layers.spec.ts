@@ -7,6 +7,7 @@ import { createNode } from '../../src/index.ts'
 import type { Implementation } from '../../src/network/connection-layers.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { makeSwarmKey } from '../../src/network/private-network.ts'
+import { LIBRARY } from '../kit/entry-points.ts'
 import { connect, LOOPBACK, Loopback, record, until } from './loopback.ts'
 
 const privateNetwork = makeSwarmKey()
@@ -87,7 +88,7 @@ describe('the built-in and the stock Noise and Yamux', function () {
     await node.agent('echo', { handle: { say: ({ data }) => data } })
     const program = `
       process.dlopen = () => { throw new Error('no native code') }
-      const { createNode } = await import('${import.meta.resolve('../../src/index.ts')}')
+      const { createNode } = await import('${LIBRARY}')
       const node = await createNode(${JSON.stringify({ privateNetwork, bootstrap: node.multiaddrs.map(String) })})
       await node.ready()
       const data = Buffer.alloc(300_001, 'abc')

@@ -5,6 +5,7 @@ import { webSockets } from '@libp2p/websockets'
 import { createNode } from '../../src/index.ts'
 import { makeSwarmKey } from '../../src/network/private-network.ts'
 import { transportOf } from '../../src/network/transports.ts'
+import { LIBRARY } from '../kit/entry-points.ts'
 import { Namespaces } from '../kit/namespaces.ts'
 import { needs } from '../kit/programs.ts'
 import { Loopback } from './loopback.ts'
@@ -137,7 +138,7 @@ describe('additional libp2p modules', function () {
     const program = `
       import assert from 'node:assert/strict'
       import { mdns } from '${import.meta.resolve('@libp2p/mdns')}'
-      import { createNode } from '${import.meta.resolve('../../src/index.ts')}'
+      import { createNode } from '${LIBRARY}'
       const options = { listen: ['10.0.0.1:0'], libp2p: { peerDiscovery: [mdns({ interval: 200 })] } }
       const closed = await createNode({ ...options, security: { connections: { deny: ['10.0.0.0/24'] } } })
       const nodes = [await createNode(options), await createNode(options)]

@@ -7,6 +7,7 @@ import { KAD_PROTOCOL } from '../../protocols/directory/constants.ts'
 import { createNode } from '../../src/index.ts'
 import { guardGossip } from '../../src/network/patches/gossip-guard.ts'
 import { watchStreams } from '../../src/network/patches/stream-guard.ts'
+import { LIBRARY } from '../kit/entry-points.ts'
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
@@ -42,7 +43,7 @@ describe('libp2p patches', function () {
 
   it('release the port if a service fails while the listener is binding', async () => {
     const program = `
-      const { createNode } = await import('${import.meta.resolve('../../src/index.ts')}')
+      const { createNode } = await import('${LIBRARY}')
       const failing = () => ({ start() {}, stop() {}, afterStart: () => Promise.reject(new Error('no')) })
       await createNode({ libp2p: { services: { failing } } }).catch(() => console.log('failed'))`
     // The process exits only if nothing is listening.
@@ -62,7 +63,7 @@ describe('libp2p patches', function () {
   it("need QUIC's native binary only when QUIC is enabled", async () => {
     const program = `
       process.dlopen = () => { throw new Error('no native code') }
-      const { createNode } = await import('${import.meta.resolve('../../src/index.ts')}')
+      const { createNode } = await import('${LIBRARY}')
       await (await createNode()).stop()
       await createNode({ transports: { quic: true } }).catch((error) => console.log(error.code, error.message))`
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program])

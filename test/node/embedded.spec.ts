@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { CertificateAuthority } from '../../src/system/tls/certificate-authority.ts'
+import { bundled } from '../kit/bundled.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import type { Leftovers } from './embedded-script.ts'
 
@@ -14,7 +16,7 @@ describe("a node in an application's process", function () {
     const at = (file: string): string => join(folder.path, file)
     const authority = await CertificateAuthority.create(folder.path, 'phoenix', 2)
     const certificate = { ...(await authority.issue('api', ['api'], 1)), ca: at('ca.crt'), crl: at('ca.crl') }
-    const script = join(import.meta.dirname, 'embedded-script.ts')
+    const script = fileURLToPath(bundled(new URL('./embedded-script.ts', import.meta.url)))
     const { stdout } = await promisify(execFile)(process.execPath, [
       '--stack-trace-limit=20',
       script,

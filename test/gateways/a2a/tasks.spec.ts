@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { z } from 'zod'
 import { LATEST_RELEASE, releaseRoot } from '../../../scripts/release.ts'
 import { createNode, defineAgent, MeshError, type Node, type NodeOptions } from '../../../src/index.ts'
+import { LIBRARY } from '../../kit/entry-points.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 import { needs } from '../../kit/programs.ts'
 import { until } from '../../kit/until.ts'
@@ -51,7 +52,7 @@ const clientOf = (node: Node, token?: string, agent = 'desk') =>
 
 /** Starts a node in a process of its own, and resolves with the first line that `script` prints. */
 async function inProcess(options: NodeOptions, script: string): Promise<{ line: string } & Disposable> {
-  const source = `import { createNode } from '${new URL('../../../src/index.ts', import.meta.url)}'
+  const source = `import { createNode } from '${LIBRARY}'
     const node = await createNode(${JSON.stringify({ ...options, logger: false })})
     await node.ready()
     process.stdin.resume().on('end', () => process.exit())

@@ -10,12 +10,14 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { defineAgent } from '../../../src/index.ts'
+import { bundled } from '../../kit/bundled.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 import { until } from '../../kit/until.ts'
 import { serveFixture } from './fixture-http.ts'
 import { RICH_SCHEMA } from './fixture-server.ts'
 import { FIXTURE, HTTP, officialProgram, Scope, urlOf } from './kit.ts'
 
+const DEADLINES = bundled(new URL('./conformance-deadlines.ts', import.meta.url))
 const SCENARIO_TIMEOUT_MS = 120_000
 
 export interface Check {
@@ -43,7 +45,7 @@ export async function fixtureThroughMesh(scope: Scope, upstream: 'stdio' | 'http
 export async function runSuite(url: string, revision: string, scenario?: string): Promise<Check[]> {
   await using folder = await temporaryFolder()
   const args = [
-    ...['--import', import.meta.resolve('./conformance-deadlines.ts'), officialProgram('conformance'), 'server'],
+    ...['--import', DEADLINES.href, officialProgram('conformance'), 'server'],
     ...['--url', url, '--output-dir', folder.path, '--timeout', String(SCENARIO_TIMEOUT_MS)],
     ...(scenario ? ['--scenario', scenario, '--spec-version', revision, '--force'] : ['--requirements', revision])
   ]

@@ -1,12 +1,19 @@
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { Client, type ClientOptions, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import { createNode, type Node, type NodeOptions } from '../../../src/index.ts'
+import { bundled } from '../../kit/bundled.ts'
 import { ROOT } from '../../kit/project.ts'
 
 export const HTTP = { http2: { listen: '127.0.0.1:0' } }
 export const INFO = { name: 'test-client', version: '1.0.0' }
 export const MODERN = { versionNegotiation: { mode: { pin: '2026-07-28' } } }
-export const FIXTURE = { command: process.execPath, args: [join(import.meta.dirname, 'fixture-server.ts')] }
+export const FIXTURE = stdioServer(new URL('./fixture-server.ts', import.meta.url))
+
+/** The settings that host a module as a stdio server. */
+export function stdioServer(module: URL): { command: string; args: string[] } {
+  return { command: process.execPath, args: [fileURLToPath(bundled(module))] }
+}
 
 export const officialProgram = (name: string): string =>
   join(ROOT, 'node_modules', '@modelcontextprotocol', name, 'dist', 'index.js')

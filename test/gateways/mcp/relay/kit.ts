@@ -1,12 +1,8 @@
-import { fileURLToPath } from 'node:url'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import type { Node, NodeEvent } from '../../../../src/index.ts'
-import { INFO, MODERN, type Scope, urlOf } from '../kit.ts'
+import { INFO, MODERN, type Scope, stdioServer, urlOf } from '../kit.ts'
 
-export const STATEFUL = {
-  command: process.execPath,
-  args: [fileURLToPath(import.meta.resolve('./stateful-server.ts'))]
-}
+export const STATEFUL = stdioServer(new URL('./stateful-server.ts', import.meta.url))
 const tokenOf = (name: string): string => `${name}-0123456789abcdef`
 const tokens = Object.fromEntries(['ada', 'bob', 'eve'].map((name) => [name, tokenOf(name)]))
 export const GATEWAY = { transports: { http2: { listen: '127.0.0.1:0', tokens } }, mcp: { expose: ['*'] } }

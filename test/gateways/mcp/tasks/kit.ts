@@ -1,16 +1,12 @@
-import { fileURLToPath } from 'node:url'
 import { TasksClientExtension } from '@modelcontextprotocol/client/ext/tasks'
 import { Client } from '@modelcontextprotocol/sdk/client/index.js'
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js'
 import type { Transport } from '@modelcontextprotocol/sdk/shared/transport.js'
 import { CallToolResultSchema, CreateTaskResultSchema, ElicitRequestSchema } from '@modelcontextprotocol/sdk/types.js'
 import type { Node } from '../../../../src/index.ts'
-import { INFO, MODERN, type Scope } from '../kit.ts'
+import { INFO, MODERN, type Scope, stdioServer } from '../kit.ts'
 
-export const TASK_FIXTURE = {
-  command: process.execPath,
-  args: [fileURLToPath(import.meta.resolve('./fixture-tasks.ts'))]
-}
+export const TASK_FIXTURE = stdioServer(new URL('./fixture-tasks.ts', import.meta.url))
 const ANSWER = { action: 'accept', content: { name: 'Ada', interpretation: 'snake' } } as const
 
 /** The official 2025 client. It answers every question with `ANSWER`. */

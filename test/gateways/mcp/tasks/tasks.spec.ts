@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
-import { fileURLToPath } from 'node:url'
 import { StdioServerTransport } from '@modelcontextprotocol/sdk/server/stdio.js'
 import { TaskStatusNotificationSchema } from '@modelcontextprotocol/sdk/types.js'
 import { REPLICATED_PREFIX } from '../../../../protocols/http2/replicated-jobs.ts'
@@ -8,7 +7,7 @@ import { run } from '../../../../src/cli/run.ts'
 import type { Node } from '../../../../src/index.ts'
 import { temporaryFolder } from '../../../kit/folder.ts'
 import { until } from '../../../kit/until.ts'
-import { officialProgram, Scope, urlOf } from '../kit.ts'
+import { officialProgram, Scope, stdioServer, urlOf } from '../kit.ts'
 import { legacyClient, modernClient, TASK_FIXTURE } from './kit.ts'
 
 const ALICE = 'alice-0123456789abcdef0123456789abcdef'
@@ -16,7 +15,7 @@ const BOB = 'bob-0123456789abcdef0123456789abcdef'
 const transports = { http2: { listen: '127.0.0.1:0', tokens: { alice: ALICE, bob: BOB } } }
 const servers = {
   modern: TASK_FIXTURE,
-  legacy: { command: process.execPath, args: [fileURLToPath(import.meta.resolve('./fixture-legacy.ts'))] }
+  legacy: stdioServer(new URL('./fixture-legacy.ts', import.meta.url))
 }
 
 for (const storage of ['local', 'replicated'] as const) {
