@@ -3,10 +3,10 @@ import type { Node } from '../../src/index.ts'
 import type { Subscription } from '../../src/pubsub/common/types.ts'
 
 /** Messages per batch, chosen to keep the publisher busy. */
-const TOGETHER = 64
-const PADDING = 'x'.repeat(4_000)
+const TOGETHER = 16
+const PADDING = 'x'.repeat(16_000)
 
-/** Publishes at least `least` messages of 4 KB at full speed for `ms`. Resolves with the count. */
+/** Publishes at least `least` messages of 16 KB at full speed for `ms`. Resolves with the count. */
 export async function flood(node: Node, ms: number, least: number): Promise<number> {
   const agent = await node.agent('source')
   const end = Date.now() + ms

@@ -20,7 +20,7 @@ const CONFIGURED = 64 * MIB
 /** Allowance for garbage that is not yet collected or returned. It measured 100 MiB after both 5 s and a minute. */
 const COLLECTOR = 160 * MIB
 /** Enough messages to exceed both allowances, so that retaining them fails the test. */
-const MIN = 60_000
+const MIN = 15_000
 
 /** Counts a subscription's messages and checks their order. */
 function follow(subscription: Subscription): { count: number; ended: Promise<void> } {

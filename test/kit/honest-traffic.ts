@@ -1,12 +1,15 @@
 /** Checks that legitimate requests keep succeeding during an attack. */
 
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Node } from '../../src/index.ts'
 
 /** Request timeout in ms, allowing for a busy machine. */
 const timeout = 60_000
 /** Minimum requests, however short the attack is. */
 const MIN = 20
+/** The pause between later requests, in ms. Without it, the requests would use a whole core during a long attack. */
+const PAUSE_MS = 20
 
 /**
  * Runs an attack while `honest-client` sends sequential requests to `honest-server`, and fails if any request does.
@@ -24,6 +27,7 @@ export async function withHonestTraffic<T>(from: Node, to: Node, attack: () => P
     for (let i = 0; i < MIN || !over; i++) {
       const { data } = await client.request(target, i, { type: 'add', timeout })
       assert.equal(data, i + 1)
+      if (i >= MIN) await sleep(PAUSE_MS)
     }
   }
   const honest = talk()

@@ -6,9 +6,11 @@ export async function until(
   condition: () => boolean | Promise<boolean>,
   deadline = 60_000
 ): Promise<void> {
-  const end = performance.now() + deadline
+  const start = performance.now()
   while (!(await condition())) {
-    if (performance.now() > end) throw new Error(`timed out after ${deadline} ms waiting for ${what}`)
-    await sleep(5)
+    const waited = performance.now() - start
+    if (waited > deadline) throw new Error(`timed out after ${deadline} ms waiting for ${what}`)
+    // A long wait polls less often, because many conditions call another process.
+    await sleep(Math.min(5 + waited / 20, 50))
   }
 }

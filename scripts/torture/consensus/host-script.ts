@@ -1,5 +1,6 @@
 /** The functions that the consensus torture test calls in each host process. */
 import { appendFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Agent, ConsensusStatus, KeyValueGroup, MeshError, Node } from '../../../src/index.ts'
 import type { Operation } from '../../simulate/linearizability/history.ts'
 
@@ -24,6 +25,7 @@ type Asked = Pick<Operation, 'op' | 'key' | 'value'>
 /** The keys in use. They change regularly, to keep each key's history short. */
 let keys: string[] = []
 let resting = false
+let pauseMs = 0
 let working: Promise<void>[] = []
 let done = 0
 const entries: string[] = []
@@ -38,6 +40,11 @@ export function work(_: Node, clients: string[], file: string, first: string[]):
 
 export function moveOn(_: Node, others: string[]): void {
   keys = others
+}
+
+/** Sets the time that each client waits between its rounds. */
+export function pace(_: Node, ms: number): void {
+  pauseMs = ms
 }
 
 /** Operations that were answered. */
@@ -68,6 +75,7 @@ async function busy(client: string, file: string): Promise<void> {
         appendFileSync(file, `${JSON.stringify({ ...operation, end: null, result: null })}\n`)
     }
     await enter(`entry/${client}/${i}`)
+    if (pauseMs > 0) await sleep(pauseMs)
   }
 }
 

@@ -16,6 +16,8 @@ const PROGRESS = 20
 const TIMEOUT_MS = 90_000
 /** Maximum search configurations per key. */
 const LIMIT = 2_000_000
+/** The pause between a client's rounds while voters restart, in ms. */
+const RESTART_PAUSE_MS = 200
 
 export interface TrialOptions {
   /** Number of faults to inject. */
@@ -89,6 +91,14 @@ export class Trial implements AsyncDisposable {
     await until(`answers, after ${this.#faults.at(-1)}`, async () => (await counts()) >= enough, TIMEOUT_MS)
   }
 
+  /** Slows the clients while the processes load, and restores full speed while the voters catch up. */
+  async restart(which: readonly number[]): Promise<void> {
+    const pace = (ms: number) => Promise.all(this.voters.clients.map((host) => host.call('pace', ms)))
+    await pace(RESTART_PAUSE_MS)
+    await this.voters.restart(...which)
+    await pace(0)
+  }
+
   async leader(): Promise<number> {
     let leader: number | undefined
     await until('a leader', async () => (leader = await this.voters.leader()) !== undefined, TIMEOUT_MS)
@@ -121,7 +131,7 @@ export class Trial implements AsyncDisposable {
 async function killed(trial: Trial, ...which: number[]): Promise<void> {
   await trial.voters.kill(...which)
   if (which.length < VOTERS / 2) await trial.progress()
-  await trial.voters.restart(...which)
+  await trial.restart(which)
 }
 
 const PROCESS_FAULTS: Record<string, Fault> = {
