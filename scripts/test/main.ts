@@ -13,9 +13,11 @@
  * `N passed, N failed, N skipped`. If `CI` is set, a skipped test fails the run, because CI installs everything that the
  * tests need. With `--hide-programs`, skips are expected and only counted.
  */
+import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { PATH_VARIABLES, RestrictedPath } from '../../test/kit/search-path.ts'
+import { findProgram, PATH_VARIABLES, RestrictedPath } from '../../test/kit/search-path.ts'
 import { argumentsOf } from '../arguments.ts'
+import { RELEASES, releaseRoot } from '../release.ts'
 import { bundle } from './bundles.ts'
 import { costTable, spent } from './cost.ts'
 import { FEATURES } from './features.ts'
@@ -23,11 +25,14 @@ import { headlineOf, type Report } from './report.ts'
 import { select, TIERS, type Tier } from './selection.ts'
 import { runFiles } from './worker-pool.ts'
 
+/** Tests often wait, so there are more workers than cores. Each worker takes up to 1 GB. */
+const DEFAULT_JOBS = Math.min(availableParallelism() + 2, 8)
+
 const { values: options, positionals: words } = argumentsOf(import.meta.url, {
   allowPositionals: true,
   options: {
     tier: { type: 'string' },
-    jobs: { type: 'string', default: String(availableParallelism() + 2) },
+    jobs: { type: 'string', default: String(DEFAULT_JOBS) },
     times: { type: 'boolean', default: false },
     'hide-programs': { type: 'boolean', default: false }
   }
@@ -46,6 +51,13 @@ process.env['TEST_BUNDLES'] = await bundle()
 if (hidesPrograms) {
   process.env['PATH'] = new RestrictedPath().path
   for (const variable of Object.values(PATH_VARIABLES)) delete process.env[variable]
+}
+if (tier === 'fast') {
+  // These make a fast test that needs the registry fail on every machine, and not only on one that is offline.
+  process.env['npm_config_offline'] = 'true'
+  process.env['TEST_TIER'] = tier
+} else if (!hidesPrograms) {
+  installReleases()
 }
 
 const reports = new Map<string, Report>()
@@ -74,6 +86,17 @@ for (const headline of failed) console.log(`failed: ${headline}`)
 console.log(`${passed} passed, ${failed.length} failed, ${skipped.length} skipped`)
 if (passed + failed.length + skipped.length === 0) usage(`The selected files have no test in the tier "${tier}".`)
 if (failed.length > 0 || (isForbidden && skipped.length > 0)) process.exitCode = 1
+
+/** An installation blocks its process for as long as the registry takes, which must not count towards a test's timeout. */
+function installReleases(): void {
+  if (findProgram('git') === undefined || findProgram('tar') === undefined) return
+  if (!assignments.some(({ file }) => readFileSync(file, 'utf8').includes('releaseRoot('))) return
+  try {
+    for (const commit of RELEASES) releaseRoot(commit)
+  } catch (error) {
+    console.error(`The tests that run a release will fail: ${(error as Error).message}`)
+  }
+}
 
 function usage(text: string): never {
   console.error(text)
