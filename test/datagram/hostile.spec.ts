@@ -140,7 +140,7 @@ describe('datagrams with an on-path attacker', () => {
     await it.stop()
   })
 
-  it('rekey every hour without loss', async () => {
+  it('rekey every hour without loss [slow]', async () => {
     const { it, asker, handled } = await talking()
     const sessions = new Set<string>()
     it.meddle = (bytes, pass) => {

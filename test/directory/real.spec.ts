@@ -60,7 +60,7 @@ describe('the directory on a real DHT', () => {
     for (const directory of [atA, atB]) directory.stop()
   })
 
-  it('finds every host of a name among twelve nodes', async () => {
+  it('finds every host of a name among twelve nodes [slow]', async () => {
     const nodes = await loopback.startMany(12)
     const directories = await Promise.all(nodes.map((node) => directoryOf(node)))
     for (const index of [3, 7]) directories[index]!.provide('worker')

@@ -30,7 +30,7 @@ describe('an overlay', () => {
     for (const node of mesh.nodes) assert.equal(node.peers().length, 13)
   })
 
-  it('closes idle connections although every node has a map open', async () => {
+  it('closes idle connections although every node has a map open [slow]', async () => {
     const limits = { fullMesh: 8 }
     await using mesh = await createMesh({ nodes: Array.from({ length: 20 }, () => ({ limits })) })
     for (const node of mesh.nodes) node.gossip.map('settings')

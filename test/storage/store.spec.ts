@@ -2,14 +2,13 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import type { Change } from '../../src/base/core/change.ts'
 import { HEADER_BYTES } from '../../src/storage/record.ts'
+import { runTiers } from '../kit/properties.ts'
 import { isEqual, RestartableStore, show } from './restartable-store.ts'
 
 type Step =
   | { do: 'write'; changes: readonly (readonly [key: number, length: number | undefined])[] }
   | { do: 'wait'; ms: number }
   | { do: 'crash' | 'restart' | 'fail' | 'recover' }
-
-const RUNS = 250
 
 const write = fc.record({
   do: fc.constant('write' as const),
@@ -64,11 +63,13 @@ async function live(seed: number, steps: readonly Step[]): Promise<void> {
 const steps = (step: fc.Arbitrary<Step>) => fc.array(step, { minLength: 20, maxLength: 100, size: 'max' })
 
 describe('the store on a disk', () => {
-  it('behaves like a map across crashes and restarts', () =>
-    fc.assert(fc.asyncProperty(fc.nat(), steps(calm), live), { numRuns: RUNS }))
+  for (const { numRuns, label } of runTiers(250)) {
+    it(`behaves like a map across crashes and restarts ${label}`, () =>
+      fc.assert(fc.asyncProperty(fc.nat(), steps(calm), live), { numRuns }))
 
-  it('keeps acknowledged writes and discards rejected ones when writes and syncs fail', () =>
-    fc.assert(fc.asyncProperty(fc.nat(), steps(stormy), live), { numRuns: RUNS }))
+    it(`keeps acknowledged writes and discards rejected ones when writes and syncs fail ${label}`, () =>
+      fc.assert(fc.asyncProperty(fc.nat(), steps(stormy), live), { numRuns }))
+  }
 
   it('merges small concurrent batches into one record and reads their values individually', async () => {
     const lives = new RestartableStore(1)

@@ -7,7 +7,7 @@ const HOSTS = 1_000
 const TOPICS = 100
 const MESSAGES = 5_000
 
-describe('causal order at scale', () => {
+describe('causal order at scale [slow]', () => {
   it(`keeps stamps small and delays short among ${HOSTS} hosts`, () => {
     const seed = Number(process.env.SEED ?? 1)
     const random = seeded(seed)

@@ -199,7 +199,7 @@ describe('membership, at scale', () => {
     )
   })
 
-  it('is quiet when idle, and converges in a few rounds', () => {
+  it('is quiet when idle, and converges in a few rounds [slow]', () => {
     for (const [count, frames, bytes] of [
       [10, 30, 600],
       [50, 120, 4_000]

@@ -1,23 +1,27 @@
 import assert from 'node:assert/strict'
 import { seeded } from '../../base/core/seeded.ts'
+import { seedTiers } from '../../kit/seed-tiers.ts'
 import { Network, type NetworkOptions } from './network.ts'
 
 /** Seeds per scenario. Set SEED to run only one. */
 const SEEDS = 20
+/** Scenarios vary by the seed's remainder after division by at most this number. */
+const FAST_SEEDS = 4
 
 /** A scenario over many seeds. A failure names its seed. */
 export function eachSeed(title: string, scenario: (seed: number, random: () => number) => void): void {
-  it(title, () => {
-    const only = process.env.SEED
-    const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, i) => i + 1) : [Number(only)]
-    for (const seed of seeds) {
-      try {
-        scenario(seed, seeded(seed ^ 0x5eed))
-      } catch (cause) {
-        throw new Error(`seed ${seed} (replay: SEED=${seed}): ${(cause as Error).message}`, { cause })
+  const only = process.env.SEED
+  const all = only === undefined ? Array.from({ length: SEEDS }, (_, i) => i + 1) : [Number(only)]
+  for (const { seeds, label } of seedTiers(all, FAST_SEEDS))
+    it(`${title} ${label}`, () => {
+      for (const seed of seeds) {
+        try {
+          scenario(seed, seeded(seed ^ 0x5eed))
+        } catch (cause) {
+          throw new Error(`seed ${seed} (replay: SEED=${seed}): ${(cause as Error).message}`, { cause })
+        }
       }
-    }
-  })
+    })
 }
 
 export function names(count: number): string[] {

@@ -4,23 +4,25 @@ import fc from 'fast-check'
 import { fromCloudEvent, toCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
 import { createMessage } from '../../../protocols/envelope/create.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
+import { runTiers } from '../../kit/properties.ts'
 import { message } from './arbitraries.ts'
 
 const strict = (event: object) => new CloudEvent(event as never, true)
 const plain = { specversion: '1.0', id: '1', source: '/a', type: 't', time: '2026-01-01T00:00:00Z' }
 
 describe('envelope: CloudEvents', () => {
-  it('passes strict SDK validation and round-trips', () => {
-    fc.assert(
-      fc.property(message, (original) => {
-        const event = toCloudEvent(original)
-        assert.deepStrictEqual(fromCloudEvent(event), original)
-        assert.deepStrictEqual(fromCloudEvent(strict(event)), original)
-        assert.deepStrictEqual(fromCloudEvent(JSON.parse(JSON.stringify(event))), original)
-      }),
-      { numRuns: 1_000 }
-    )
-  })
+  for (const { numRuns, label } of runTiers(1_000))
+    it(`passes strict SDK validation and round-trips ${label}`, () => {
+      fc.assert(
+        fc.property(message, (original) => {
+          const event = toCloudEvent(original)
+          assert.deepStrictEqual(fromCloudEvent(event), original)
+          assert.deepStrictEqual(fromCloudEvent(strict(event)), original)
+          assert.deepStrictEqual(fromCloudEvent(JSON.parse(JSON.stringify(event))), original)
+        }),
+        { numRuns }
+      )
+    })
 
   it('accepts events serialized by the SDK, including bytes', () => {
     for (const data of [new Uint8Array([1, 2, 255]), 'text', { at: new Date(0), big: 2n ** 70n }]) {

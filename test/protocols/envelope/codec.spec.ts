@@ -6,6 +6,7 @@ import { pack as packTerm } from '../../../protocols/envelope/erlang-term/data.t
 import type { Format, Message } from '../../../protocols/envelope/message.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { runTiers } from '../../kit/properties.ts'
 import { message } from './arbitraries.ts'
 import { schema } from './protobuf/schema.ts'
 
@@ -26,24 +27,25 @@ const WRITERS = {
 
 describe('envelope: whole messages', () => {
   for (const format of FORMATS) {
-    it(`${format} round-trips a message`, () => {
-      let refused = 0
-      fc.assert(
-        fc.property(message, (original) => {
-          let bytes: Uint8Array
-          try {
-            bytes = encode(original, format)
-          } catch (error) {
-            assert.equal((error as MeshError).code, 'ERR_UNREPRESENTABLE')
-            refused++
-            return
-          }
-          assert.deepStrictEqual(decode(bytes, format), original)
-        }),
-        { numRuns: 1_000 }
-      )
-      assert.ok(format === 'json' ? refused === 0 : refused < 400, `${refused} refused`)
-    })
+    for (const { numRuns, label } of runTiers(1_000))
+      it(`${format} round-trips a message ${label}`, () => {
+        let refused = 0
+        fc.assert(
+          fc.property(message, (original) => {
+            let bytes: Uint8Array
+            try {
+              bytes = encode(original, format)
+            } catch (error) {
+              assert.equal((error as MeshError).code, 'ERR_UNREPRESENTABLE')
+              refused++
+              return
+            }
+            assert.deepStrictEqual(decode(bytes, format), original)
+          }),
+          { numRuns }
+        )
+        assert.ok(format === 'json' ? refused === 0 : refused < 0.4 * numRuns, `${refused} refused`)
+      })
 
     it(`${format} shares no memory with the bytes that it read`, () => {
       const bytes = encode(createMessage(new Uint8Array([1, 2, 3])), format).slice()

@@ -4,6 +4,7 @@ import { Packr } from 'msgpackr'
 import { decodeData, encodeData, encodeDataInto } from '../../../protocols/envelope/data.ts'
 import { PLAIN_FORM } from '../../../protocols/envelope/plain-form.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { runTiers } from '../../kit/properties.ts'
 import { data } from './arbitraries.ts'
 
 const NAMES = { messagepack: 'MessagePack', json: 'JSON', protobuf: 'Protobuf', 'erlang-term': 'an Erlang term' }
@@ -20,20 +21,20 @@ function encoded(value: unknown, format: (typeof FORMATS)[number]): Uint8Array |
 
 describe('envelope: data formats', () => {
   for (const format of FORMATS) {
-    it(`${format} round-trips every accepted value`, () => {
-      let refused = 0
-      const runs = 4_000
-      fc.assert(
-        fc.property(data, (value) => {
-          const bytes = encoded(value, format)
-          if (bytes === undefined) refused++
-          else assert.deepStrictEqual(decodeData(bytes, format), value)
-        }),
-        { numRuns: runs }
-      )
-      // JSON has a form for everything; MessagePack refuses lone surrogates only
-      assert.ok(format === 'json' ? refused === 0 : refused < runs / 4, `${refused} of ${runs} refused`)
-    })
+    for (const { numRuns: runs, label } of runTiers(4_000))
+      it(`${format} round-trips every accepted value ${label}`, () => {
+        let refused = 0
+        fc.assert(
+          fc.property(data, (value) => {
+            const bytes = encoded(value, format)
+            if (bytes === undefined) refused++
+            else assert.deepStrictEqual(decodeData(bytes, format), value)
+          }),
+          { numRuns: runs }
+        )
+        // JSON has a form for everything; MessagePack refuses lone surrogates only
+        assert.ok(format === 'json' ? refused === 0 : refused < runs / 4, `${refused} of ${runs} refused`)
+      })
 
     it(`${format} encodes a received message as a plain object and still validates its siblings`, () => {
       const plain = { id: '1', data: [1, new Date(5)] }

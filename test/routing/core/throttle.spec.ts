@@ -3,11 +3,22 @@ import * as fc from 'fast-check'
 import { THROTTLE_DEFAULTS, Throttle } from '../../../src/routing/core/throttle.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
+function insertSorted(times: number[], time: number): void {
+  let low = 0
+  for (let high = times.length; low < high; ) {
+    const middle = (low + high) >> 1
+    if (times[middle]! <= time) low = middle + 1
+    else high = middle
+  }
+  times.splice(low, 0, time)
+}
+
 /** A server that runs `workers` calls at a time, each for about `service` ms, and queues the rest. */
 class Server {
   workers: number
   service: number
   readonly #random: () => number
+  /** When each worker becomes free, in ascending order. */
   readonly #freeAt: number[] = []
 
   constructor(workers: number, service: number, random: () => number) {
@@ -18,11 +29,10 @@ class Server {
 
   /** The time at which a call arriving now is answered. */
   answers(now: number): number {
-    while (this.#freeAt.length < this.workers) this.#freeAt.push(now)
-    let first = 0
-    for (let i = 1; i < this.workers; i++) if (this.#freeAt[i]! < this.#freeAt[first]!) first = i
-    const end = Math.max(now, this.#freeAt[first]!) + this.takes()
-    this.#freeAt[first] = end
+    while (this.#freeAt.length < this.workers) this.#freeAt.unshift(Math.min(now, this.#freeAt[0] ?? now))
+    this.#freeAt.length = this.workers
+    const end = Math.max(now, this.#freeAt.shift()!) + this.takes()
+    insertSorted(this.#freeAt, end)
     return end
   }
 
@@ -34,20 +44,18 @@ class Server {
 /** Saturating callers. Returns the mean limit and the replies per second of the second half. */
 function saturate(throttle: Throttle, server: Server, from: number, ms: number): { limit: number; rate: number } {
   const due: number[] = []
+  let next = 0
   let limits = 0
   let ticks = 0
   let answered = 0
   for (let now = from; now < from + ms; now++) {
-    while (due.length > 0 && due[0]! <= now) {
-      due.shift()
+    for (; next < due.length && due[next]! <= now; next++) {
       throttle.ended(now, 'answered')
       if (now >= from + ms / 2) answered++
     }
     while (throttle.open) {
       throttle.began(now)
-      const end = server.answers(now)
-      const place = due.findLastIndex((other) => other <= end)
-      due.splice(place + 1, 0, end)
+      insertSorted(due, server.answers(now))
     }
     if (now < from + ms / 2) continue
     limits += throttle.limit

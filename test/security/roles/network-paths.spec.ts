@@ -70,7 +70,7 @@ describe('roles on each network path', () => {
     await assertGuarded(ledger, { ...options, bootstrap: ledger.multiaddrs }, 'ws')
   })
 
-  it('are checked through a relay that admits everyone', async () => {
+  it('are checked through a relay that admits everyone [slow]', async () => {
     const relay = await start(roles.as('hub', true))
     const ledger = await start({ ...roles.as('ledger'), listen: [], bootstrap: relay.multiaddrs })
     await until('a reservation', () => ledger.multiaddrs.length > 0)
@@ -83,7 +83,7 @@ describe('roles on each network path', () => {
     'Plumtree, beyond the membership view': { overlay: { type: 'hyparview' }, limits: { directFanout: 0, members: 1 } }
   }
   for (const [name, options] of Object.entries(BROADCASTS)) {
-    it(`let a publication reach an unconnected subscriber by ${name}`, async () => {
+    it(`let a publication reach an unconnected subscriber by ${name}${name === 'Plumtree' ? '' : ' [slow]'}`, async () => {
       const hub = await start({ ...roles.as('hub'), ...options, limits: { directFanout: 0 } })
       // Gossipsub forwards only the topics that a node subscribes to.
       record((await hub.agent('relay')).subscribe('orders'))
