@@ -78,10 +78,11 @@ describe('agent API', () => {
     }
     await assert.rejects(planner.request('far', 1, { type: 'echo', durable: true } as never), unsupported)
     await assert.rejects(planner.request('far', 1, { type: 'echo', ordering: 'total' }), unsupported)
-    for (const order of [{ ordering: 'total' }] as const) {
-      await assert.rejects(planner.send('far', 1, order), { code: 'ERR_NO_CONSENSUS' })
-      await assert.rejects(planner.publish('a.topic', 1, order), { code: 'ERR_NO_CONSENSUS' })
-    }
+    const order = { ordering: 'total' } as const
+    await Promise.all([
+      assert.rejects(planner.send('far', 1, order), { code: 'ERR_NO_CONSENSUS' }),
+      assert.rejects(planner.publish('a.topic', 1, order), { code: 'ERR_NO_CONSENSUS' })
+    ])
   })
 
   it('rejects misspelled handler options and handlers that are not functions', async () => {

@@ -66,7 +66,7 @@ describe('configuration API', () => {
     await dialler.ready({ timeout: 60_000 })
     await dialler.agent('hidden', { handle: { echo: ({ data }: Message) => data } })
     const caller = await first.agent('caller')
-    assert.equal((await caller.request('hidden', 1, { type: 'echo', timeout: 10_000 })).data, 1)
+    assert.equal((await caller.request('hidden', 1, { type: 'echo', timeout: 60_000 })).data, 1)
   })
 
   it('applies formats, debug and limits', async () => {

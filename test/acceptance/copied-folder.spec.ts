@@ -8,7 +8,7 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { needs, type Program } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
-describe('a copied data folder', () => {
+describe('a copied data folder [slow]', () => {
   afterEach(() => mock.restoreAll())
 
   for (const version of ['current', 'released']) {

@@ -51,7 +51,7 @@ describe('durable messages over loopback, with data folders', () => {
     await assert.rejects(sender.send('sender', 1, DURABLE), { code: 'ERR_NO_DATA_DIR', message: /'replicated'/ })
   })
 
-  it('resume in key order after a restart, without a registered sender', async () => {
+  it('resume in key order after a restart, without a registered sender [slow]', async () => {
     const first = await life('a')
     const sender = await first.agent('sender')
     const receipts: Receipt[] = []
@@ -303,7 +303,7 @@ describe('durable messages over loopback, with data folders', () => {
       assert.match(reason, /1 attempt failed\. Last error: no such job$/)
   })
 
-  it('arrive in the order of sending, whether they waited in memory or on disk', async () => {
+  it('arrive in the order of sending, whether they waited in memory or on disk [slow]', async () => {
     const a = await life('a')
     const b = await life('b', [a])
     const heard: number[] = []

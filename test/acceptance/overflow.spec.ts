@@ -57,7 +57,7 @@ describe('mailbox overflow', () => {
     assert.deepEqual(handled, numbers(sent))
   })
 
-  it('spill-to-disk keeps the order across a restart, and redirect sends to the named agent', async () => {
+  it('spill-to-disk keeps the order across a restart, and redirect sends to the named agent [slow]', async () => {
     await using folder = await temporaryFolder()
     await using mesh = await meshOf({}, {})
     const [other] = mesh.nodes
@@ -157,7 +157,7 @@ describe('subscription overflow', () => {
 })
 
 describe('a node whose event loop cannot keep up', () => {
-  it('sheds low-priority messages, reports it and recovers', async () => {
+  it('sheds low-priority messages, reports it and recovers [slow]', async () => {
     await using mesh = await meshOf({}, {})
     const [server, client] = mesh.nodes
     // Both nodes and the test share the lagging event loop.

@@ -7,9 +7,7 @@ import { until } from '../kit/until.ts'
 const SMALL = { maxQueue: { messages: 2, bytes: 2 ** 20 }, highWatermark: 2, lowWatermark: 1 }
 const never = (): Promise<void> => new Promise(() => {})
 
-describe('overflow of protected messages', function () {
-  this.timeout(60_000)
-
+describe('overflow of protected messages', () => {
   it('preserves verification results when spilling to disk', async () => {
     await using folder = await temporaryFolder()
     await using mesh = await meshOf({}, { dataDir: folder.path })

@@ -81,7 +81,7 @@ describe('test kit API', () => {
     assert.notDeepEqual(other, first)
   })
 
-  it('lets a program exit with a pending background reader', async () => {
+  it('lets a program exit with a pending background reader [slow]', async () => {
     const program = `
       import { createMesh } from '${TEST_KIT}'
       const mesh = await createMesh({ nodes: 3 })

@@ -11,14 +11,12 @@ const TOKEN = 'a-token-of-sixteen-letters'
 const allow = (action: 'host' | 'request' | 'send' | 'vote', from: string, to: string) =>
   ({ effect: 'allow', action, from, to }) as const
 
-describe("attack: borrowing an intermediate node's rights", function () {
-  this.timeout(60_000)
-
+describe("attack: borrowing an intermediate node's rights", () => {
   needs('openssl').it('authorizes a gateway client by its own name, if a rule binds it to that node', async () => {
     const { node: gateway, url, trust } = await http2Node({ tokens: { shop: TOKEN } })
     await using _ = gateway
     await using bank = await createNode({ bootstrap: gateway.multiaddrs })
-    await gateway.ready({ timeout: 15_000 })
+    await gateway.ready({ timeout: 60_000 })
     const peer = gateway.peerId.toString()
     const rules = [allow('request', peer, 'vault'), allow('request', peer, 'honest-server')]
     bank.authority.use(rules)

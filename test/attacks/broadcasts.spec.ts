@@ -6,7 +6,7 @@ import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { type Recording, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
-describe('a broadcast peer that is not a mesh member', () => {
+describe('a broadcast peer that is not a mesh member [slow]', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let other: Node

@@ -13,8 +13,7 @@ import { type Recording, record } from '../kit/record.ts'
 
 const HOSTS = ['localhost', '127.0.0.1']
 
-describe('attack: the TLS handshake rejects a client that', function () {
-  this.timeout(60_000)
+describe('attack: the TLS handshake rejects a client that [slow]', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority
   let node: Node

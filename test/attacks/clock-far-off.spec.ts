@@ -20,7 +20,7 @@ describe('attack: large clock skew', () => {
     })
   })
 
-  it("cannot extend a message's validity by signing it an hour ahead", async () => {
+  it("cannot extend a message's validity by signing it an hour ahead [slow]", async () => {
     await using victim = await openInternals()
     await using liar = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())

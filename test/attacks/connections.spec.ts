@@ -27,7 +27,7 @@ class Sockets implements Disposable {
   }
 }
 
-describe('attack: unwanted connections', () => {
+describe('attack: unwanted connections [slow]', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let other: Node

@@ -6,7 +6,7 @@ import { record } from '../kit/record.ts'
 import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: protection downgrade', () => {
-  it('sends nothing on a channel whose offer was altered', async () => {
+  it('sends nothing on a channel whose offer was altered [slow]', async () => {
     await using victim = await openInternals()
     await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
     const got: unknown[] = []

@@ -49,7 +49,7 @@ const attacks: Record<string, { says: Uint8Array[]; code: string }> = {
   }
 }
 
-describe('attack: a peer that sends garbage', () => {
+describe('attack: a peer that sends garbage [slow]', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let caller: Agent

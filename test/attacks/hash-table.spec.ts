@@ -12,7 +12,7 @@ import { until } from '../kit/until.ts'
 
 describe('attack: a peer that poisons or floods the DHT', () => {
   for (const [what, type] of Object.entries(Ask)) {
-    it(`loses its streams at the quota, and lookups keep working: ${what}`, async () => {
+    it(`loses its streams at the quota, and lookups keep working: ${what} [slow]`, async () => {
       await using mesh = await meshOf({}, {})
       const [node, other] = mesh.nodes
       const events = record(node.events())

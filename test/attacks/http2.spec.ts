@@ -16,8 +16,7 @@ const ASK = { ':method': 'POST', ':path': '/agents/worker/requests', ...CALLER }
 const RAW = { ':scheme': 'https', ':authority': 'localhost', ...ASK }
 const MAX_MEMORY = 64 * 2 ** 20
 
-needs('openssl').describe('attack: over HTTP/2', function () {
-  this.timeout(60_000)
+needs('openssl').describe('attack: over HTTP/2 [slow]', () => {
   let node: Node
   let url: string
   let ca: string

@@ -168,7 +168,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     await assert.rejects(outcome, { code: 'ERR_MESSAGE_TOO_LARGE' })
   })
 
-  it('bounds batches, names and the number of agents', async () => {
+  it('bounds batches, names and the number of agents [slow]', async () => {
     await assert.rejects(
       call({ op: 'submit' }, submission([attributes('public.a'), attributes('public.b')], MAX_ITEMS)),
       { code: 'ERR_MALFORMED' }

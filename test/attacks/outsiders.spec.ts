@@ -15,8 +15,7 @@ import { until } from '../kit/until.ts'
 const ATTACKER = '127.0.0.9'
 const MAX = 8
 
-needs('epmd', 'openssl').describe('attack: connections to gateways', function () {
-  this.timeout(60_000)
+needs('epmd', 'openssl').describe('attack: connections to gateways', () => {
   let mapper: Awaited<ReturnType<typeof startPortMapper>>
   let node: Node
   let url: string

@@ -12,7 +12,7 @@ import { until } from '../kit/until.ts'
 
 const wide = { limits: { directFanout: 0 } }
 
-describe('attack: replayed publications', () => {
+describe('attack: replayed publications [slow]', () => {
   const { life, end } = restartableNodes()
 
   async function listen(node: Node) {

@@ -12,8 +12,7 @@ const LIFE = 1_000
 /** All nodes share one clock, so rumours can expire without a skew allowance. */
 const exact = { security: { clockSkew: 0 } }
 
-describe('attack: replaying an expired rumour', function () {
-  this.timeout(60_000)
+describe('attack: replaying an expired rumour [slow]', () => {
   const { life, end } = restartableNodes()
 
   it('reaches neither nodes that forgot it nor nodes that never received it', async () => {

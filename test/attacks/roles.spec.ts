@@ -38,7 +38,7 @@ async function assertRefused(node: Node, reason: string): Promise<void> {
   assert.equal('reason' in event && event.reason, reason)
 }
 
-describe('roles from certificates', () => {
+describe('roles from certificates [slow]', () => {
   for (const listen of ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/udp/0/quic-v1']) {
     it(`give rights to a role, and none to an agent of its name, on ${listen}`, async () => {
       await using ca = await newAuthority()

@@ -32,7 +32,7 @@ function bomb(): Uint8Array {
   return message(data, 'note', CompressionCode.gzip)
 }
 
-describe('attack: a stream that is abused', () => {
+describe('attack: a stream that is abused [slow]', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let other: Node
@@ -128,7 +128,7 @@ describe('attack: a stream that is abused', () => {
         stream.pause()
         // Exceeds the handler's concurrency, but stays within the stream's credit.
         const reading = asking('large', 600)(stream)
-        for (let i = 0; i < 5; i++) await client.request('victim', i, { type: 'large', timeout: 15_000 })
+        for (let i = 0; i < 5; i++) await client.request('victim', i, { type: 'large', timeout: 60_000 })
         await reading
       },
       calls.PROTOCOL

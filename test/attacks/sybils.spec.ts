@@ -32,7 +32,7 @@ async function madeUp(): Promise<DeltaItem> {
   return { peer, incarnation, refutation: 0, state: 'alive', accuser: undefined, record: { record: own, blob }, ...log }
 }
 
-describe('attack: fake members announced by one peer', () => {
+describe('attack: fake members announced by one peer [slow]', () => {
   it('closes the stream at the limit and keeps real members in the view', async () => {
     await using mesh = await meshOf({ limits: { members: 16 } }, {})
     const [node, other] = mesh.nodes

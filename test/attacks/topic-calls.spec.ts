@@ -145,7 +145,7 @@ describe('attack: raw calls to the leader of the replicated topics', function ()
     assert.deepEqual((await call<WatchReply>({ op: 'watch' }, encodeWatched(watched))).due, [0, 2])
   })
 
-  it('still answers watches when their patterns are too many to keep parsed', async () => {
+  it('still answers watches when their patterns are too many to keep parsed [slow]', async () => {
     const { after, run } = await call<LocateReply>({ op: 'locate' })
     const patternOf = (n: number): string => `public.${n}${'.a'.repeat(14)}`
     const body = encodeWatched(Array.from({ length: MAX_WATCHED }, (_, n) => ({ pattern: patternOf(n), after, run })))
@@ -216,7 +216,7 @@ describe('attack: raw calls to the leader of the replicated topics', function ()
     const countOf = (assignments: PullReply['assignments']): number =>
       assignments.flatMap(({ publications }) => decodePublications(publications)).length
 
-    it('stops reading for a member that takes publications and never finishes them', async () => {
+    it('stops reading for a member that takes publications and never finishes them [slow]', async () => {
       const { report, pull, leave } = await join('greedy')
       let [taken, round] = [0, 0]
       for (let tries = 0; tries < 2 * COUNT; tries++) {
@@ -229,7 +229,7 @@ describe('attack: raw calls to the leader of the replicated topics', function ()
       assert.ok(taken > 0 && taken * LARGE_BYTES <= 3.25 * 2 ** 20, `${taken} publications`)
     })
 
-    it('stops assigning to a member that returns publications and never pulls', async () => {
+    it('stops assigning to a member that returns publications and never pulls [slow]', async () => {
       const { report, pull, leave } = await join('deaf')
       let assignments = await pull()
       while (countOf(assignments) === 0) assignments = await pull()

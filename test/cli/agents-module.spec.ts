@@ -41,7 +41,7 @@ describe('an agents module', () => {
     })
   }
 
-  it('stops on SIGTERM while an agent waits for the voters, and writes nothing with --no-data', async () => {
+  it('stops on SIGTERM while an agent waits for the voters, and writes nothing with --no-data [slow]', async () => {
     await using folder = await temporaryFolder()
     await using data = await temporaryFolder()
     await using voter = await createNode({ dataDir: data.path, controlPlane: { expect: 3 } })

@@ -81,7 +81,7 @@ describe('the CLI', () => {
   })
 
   describe('with a running node', () => {
-    it('rotates and revokes agent keys across the mesh', async () => {
+    it('rotates and revokes agent keys across the mesh [slow]', async () => {
       assert.match((await done('keys', 'list', '--data', 'second')).stdout, /^no agent has a key yet/)
       const { id } = (await json('keys', 'rotate', 'planner', '--data', 'first')) as { id: string }
       assert.match(
@@ -227,7 +227,7 @@ describe('the CLI', () => {
       assert.equal(all.length, 1)
     })
 
-    it('stores durable messages, and lists, shows, replays and drops dead letters', async () => {
+    it('stores durable messages, and lists, shows, replays and drops dead letters [slow]', async () => {
       const letters = async (...more: string[]) => {
         const { stdout } = await done('dead-letters', 'list', '--json', '--data', 'second', ...more)
         return stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]))
@@ -397,7 +397,7 @@ describe('the CLI', () => {
       assert.equal(code, 0)
     })
 
-    it('names the addresses that did not answer', async () => {
+    it('names the addresses that did not answer [slow]', async () => {
       const { code, error } = await failure('peers', '--bootstrap', '/ip4/127.0.0.1/tcp/1', '--join-timeout', '500')
       assert.deepEqual([code, error.code], [1, 'ERR_BOOTSTRAP'])
       assert.match(error.message, /\/ip4\/127\.0\.0\.1\/tcp\/1/)
@@ -506,7 +506,7 @@ describe('the CLI', () => {
       assert.match((await done('keys', 'export', 'public', '--data', 'own')).stdout, /^-----BEGIN PUBLIC KEY-----\n/)
     })
 
-    it('encrypts the identity with PHOENIX_PASSPHRASE', async () => {
+    it('encrypts the identity with PHOENIX_PASSPHRASE [slow]', async () => {
       const env = { PHOENIX_PASSPHRASE: 'correct horse battery' }
       const made = await within(['keys', 'generate', '--data', 'locked', '--json'], env)
       assert.equal(made.code, 0, made.stderr)
@@ -518,7 +518,7 @@ describe('the CLI', () => {
       assert.ok(!shown.stdout.includes(env.PHOENIX_PASSPHRASE))
     })
 
-    it('measures this machine', async () => {
+    it('measures this machine [slow]', async () => {
       const { results } = (await json('bench', '--duration', '100')) as { results: { value: number }[] }
       assert.equal(results.length, 4)
       assert(results.every(({ value }) => value > 0))

@@ -61,7 +61,7 @@ async function flip(file: string, where: string | number): Promise<void> {
   await writeFile(file, bytes)
 }
 
-describe('phoenix data', () => {
+describe('phoenix data [slow]', () => {
   const home = process.cwd()
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   beforeEach(async () => {

@@ -53,7 +53,7 @@ function commandsOf(parent: Command, path: string[] = []): string[] {
 /** Runs the command under test with these arguments. */
 type Phoenix = (...args: string[]) => Running
 
-describe('every command, against a live node', () => {
+describe('every command, against a live node [slow]', () => {
   const stack = new AsyncDisposableStack()
   const WAIT = { timeout: 60_000 }
   const PATIENT = ['--timeout', '1m']

@@ -8,7 +8,7 @@ import { Phoenix, within } from './phoenix.ts'
 describe('phoenix start --expect-voters', function () {
   this.timeout(200_000)
 
-  it('forms a control plane with a program, which phoenix consensus shows and a plain node uses', async () => {
+  it('forms a control plane with a program, which phoenix consensus shows and a plain node uses [slow]', async () => {
     await using folder = await temporaryFolder()
     await using stack = new AsyncDisposableStack()
     const data = (name: string): string => join(folder.path, name)

@@ -84,7 +84,7 @@ describe('the job commands', () => {
     assert.match((await run('cancel', 'b')).stderr, /^ERR_NO_SUCH_MESSAGE/)
   })
 
-  it('stop draining on a second signal, or at --drain-timeout', async () => {
+  it('stop draining on a second signal, or at --drain-timeout [slow]', async () => {
     const hang = async () => {
       await run('send', 'worker', 'hang', '--delivery', 'at-most-once')
       await node.printed(/started hang/)

@@ -14,7 +14,7 @@ import { Phoenix, within } from './phoenix.ts'
 
 const MAIN = fileURLToPath(bundled(new URL('../../src/cli/main.ts', import.meta.url)))
 
-describe('phoenix mcp', () => {
+describe('phoenix mcp [slow]', () => {
   const scope = new Scope()
   let data: string
   let address: string

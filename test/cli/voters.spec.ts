@@ -8,7 +8,7 @@ import { Phoenix, within } from './phoenix.ts'
 const GROUP = 'control-plane'
 const WAIT = { timeout: 120_000 }
 
-describe('phoenix consensus replace', function () {
+describe('phoenix consensus replace [slow]', function () {
   this.timeout(400_000)
 
   it('replaces two killed voters in turn, and the nodes restart with old or new settings', async () => {

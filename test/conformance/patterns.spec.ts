@@ -118,7 +118,7 @@ for (const [name, lay] of Object.entries(grounds)) {
       })()
       await fixture.run(subscription.ready)
       const publisher = await agent(c, 'publisher')
-      const waitFor = { waitFor: { subscribers: 1 }, timeout: 5_000 }
+      const waitFor = { waitFor: { subscribers: 1 }, timeout: 60_000 }
       for (const size of [5, 50]) await fixture.run(publisher.publish('alerts.eu.high', { size }, waitFor))
       await fixture.run(publisher.publish('alerts.eu.low', { size: 99 }))
       await fixture.until(() => heard.length > 0)

@@ -14,7 +14,7 @@ const MARKUP = '<img src=x onerror=alert(1)>'
 const BACK = `back${MARKUP}`
 
 /** The tests share one browser and one mesh, and run in order: the last ones stop its nodes. */
-needs('chromium').describe('the dashboard in a browser', () => {
+needs('chromium').describe('the dashboard in a browser [slow]', () => {
   const stack = new AsyncDisposableStack()
   const errors: string[] = []
   let front: HostProcess<Script>

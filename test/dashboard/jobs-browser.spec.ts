@@ -14,7 +14,7 @@ const SECRET = `secret ${MARKUP}`
 const WAIT = { timeout: 90_000 }
 
 /** The tests share one browser and one mesh, and run in order: the control plane starts, and later loses its quorum. */
-needs('chromium').describe('the Jobs view in a browser', () => {
+needs('chromium').describe('the Jobs view in a browser [slow]', () => {
   const stack = new AsyncDisposableStack()
   const errors: string[] = []
   const responses: Promise<string>[] = []

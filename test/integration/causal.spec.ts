@@ -54,7 +54,7 @@ describe('causal order over libp2p', () => {
       assert.deepEqual(waited, [undefined, { dependencies: { [first]: 1 } }])
     })
 
-    it(`lets successors overtake it without causal ordering: ${delivery}`, async () => {
+    it(`lets successors overtake it without causal ordering: ${delivery} [slow]`, async () => {
       assert.deepEqual((await run('none')).data, ['after m1', 'm1'])
     })
   }
@@ -79,7 +79,7 @@ describe('causal order over libp2p', () => {
     await Promise.allSettled(sent)
   })
 
-  it('across publications and messages', async () => {
+  it('across publications and messages [slow]', async () => {
     await using hosts = await triangle()
     const { a, b, c } = hosts
     const last = await c.agent('last')

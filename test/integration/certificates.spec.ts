@@ -15,8 +15,7 @@ import { until } from '../kit/until.ts'
 const run = promisify(execFile)
 
 /** Tests as an operator would: files from the CLI, a node that keeps running, and third-party clients. */
-needs('curl', 'openssl', 'sleep').describe('certificates of a running node', function () {
-  this.timeout(60_000)
+needs('curl', 'openssl', 'sleep').describe('certificates of a running node [slow]', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let node: Node
   let url: string

@@ -7,7 +7,7 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
 import { needs } from '../kit/programs.ts'
 
-describe('node:cluster workers', () => {
+describe('node:cluster workers [slow]', () => {
   needs('epmd', 'openssl').it('share neither a data folder nor any listener', async function () {
     this.timeout(120_000)
     await using folder = await temporaryFolder()

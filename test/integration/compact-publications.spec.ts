@@ -13,7 +13,7 @@ async function received(messages: readonly Message[], count: number): Promise<un
   return messages.map(({ data }) => data)
 }
 
-describe('compact publications', () => {
+describe('compact publications [slow]', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let mesh: Mesh
   let source: Agent

@@ -81,9 +81,9 @@ describe('connection rules on outbound connections', () => {
       )
     assert.equal(await outcome(), 'ERR_FORBIDDEN')
     client.gate.use({ allow: LOCAL })
-    await until('an answer', async () => (await outcome()) === 'answered', 15_000)
+    await until('an answer', async () => (await outcome()) === 'answered')
     client.gate.use({ deny: LOCAL })
-    await until('a refusal', async () => (await outcome()) === 'ERR_FORBIDDEN', 15_000)
+    await until('a refusal', async () => (await outcome()) === 'ERR_FORBIDDEN')
   }
 
   const security = { connections: { deny: LOCAL } }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Voters } from '../../scripts/torture/consensus/voters.ts'
 import { until } from '../kit/until.ts'
 
-describe('five voters, three of which are killed', function () {
+describe('five voters, three of which are killed [slow]', function () {
   this.timeout(600_000)
   let voters: Voters
 

@@ -14,7 +14,7 @@ import { until } from '../kit/until.ts'
 const WAIT = { timeout: 60_000 }
 const EVENTUAL = { consistency: 'eventual' } as const
 
-needs('git', 'tar').describe('consensus recovery with real sockets and folders', function () {
+needs('git', 'tar').describe('consensus recovery with real sockets and folders [slow]', function () {
   this.timeout(300_000)
   const nodes = new Map<number, Node>()
   const groups: KeyValueGroup[] = []

@@ -6,7 +6,7 @@ import { needs } from '../kit/programs.ts'
 /** Injects each fault once. `npm run torture:consensus` runs longer. */
 const ROUNDS = 8
 
-needs('ip', 'nft').describe('five voter processes that are killed, suspended and partitioned', function () {
+needs('ip', 'nft').describe('five voter processes that are killed, suspended and partitioned [slow]', function () {
   this.timeout(600_000)
 
   it('lose no acknowledged write and produce a linearizable history', async function () {

@@ -14,8 +14,7 @@ const PHOENIX = 'phoenix@127.0.0.1'
 const VAULT = 'vault@127.0.0.1'
 const SERVER = `register(safe, spawn(fun Loop() -> receive {'$gen_call', From, What} -> gen_server:reply(From, What), Loop() end end))`
 
-needs('erl', 'epmd').describe('a node among Erlang nodes that speak TLS', function () {
-  this.timeout(60_000)
+needs('erl', 'epmd').describe('a node among Erlang nodes that speak TLS [slow]', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority
   let mapper: Awaited<ReturnType<typeof startPortMapper>>

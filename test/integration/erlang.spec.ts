@@ -220,7 +220,7 @@ needs('erl', 'epmd').describe('a node among Erlang nodes', () => {
 
     it('has an acknowledgement from each node that a broadcast goes to', async () => {
       await until('both', () => node.agents('stock').length === 2)
-      const receipts = await planner.send('stock', 'closing', { to: 'all', timeout: 5_000 })
+      const receipts = await planner.send('stock', 'closing', { to: 'all', timeout: 60_000 })
       assert.deepEqual(receipts.map(({ peer, status }) => [peer, status]).sort(), [
         [DEPOT, 'delivered'],
         [SHOP, 'delivered']

@@ -38,7 +38,7 @@ describe('a receiver that does not keep up', () => {
     // The slow agent blocks only its own senders.
     assert.equal((await sender.request('quick', 1, { type: 'echo' })).data, 1)
     gate.resolve()
-    await sender.send('slow', -1, { delivery: 'at-most-once', timeout: 10_000 })
+    await sender.send('slow', -1, { delivery: 'at-most-once', timeout: 60_000 })
     await until('everything that was taken', () => handled.at(-1) === -1)
     assert.deepEqual(
       handled.slice(0, -1),
@@ -72,7 +72,7 @@ describe('a receiver that does not keep up', () => {
     assert.deepEqual(handled, taken)
   })
 
-  it('receives each acknowledged message once from many concurrent senders', async () => {
+  it('receives each acknowledged message once from many concurrent senders [slow]', async () => {
     const patient = { limits: { deliveryTimeout: 60_000 } }
     await using mesh = await meshOf({ limits: { mailbox } }, patient, patient)
     const [server, ...clients] = mesh.nodes

@@ -38,7 +38,7 @@ async function nextFailureStack(node: Node): Promise<string> {
   throw new Error('The node stopped without a handler-failed event.')
 }
 
-describe('long jobs through the gateways', () => {
+describe('long jobs through the gateways [slow]', () => {
   let nodes: Node[]
   let gateway: Node
   let worker: Worker

@@ -33,8 +33,7 @@ async function read(url: string, wanted: RegExp, id?: string) {
 
 const HEAD = 'POST /agents/desk/requests?type=echo HTTP/1.1\r\nhost: localhost\r\n'
 
-describe('ordinary HTTP clients', function () {
-  this.timeout(60_000)
+describe('ordinary HTTP clients', () => {
   let http: Awaited<ReturnType<typeof plainNode>>
   const received: unknown[] = []
   let running = 0
@@ -214,7 +213,7 @@ describe('ordinary HTTP clients', function () {
   })
 
   for (const joined of ['before', 'after']) {
-    it(`are told once of a gap if a publisher has left that joined ${joined} they disconnected`, async () => {
+    it(`are told once of a gap if a publisher has left that joined ${joined} they disconnected [slow]`, async () => {
       await using gateway = await plainNode()
       const url = `${gateway.url}/topics/sales`
       const early = await read(url, /^id:.*\n/m)
@@ -231,7 +230,7 @@ describe('ordinary HTTP clients', function () {
     })
   }
 
-  it('are told once of a gap, and get the new events, if a restored publisher has passed their offset', async () => {
+  it('are told once of a gap, and get the new events, if a restored publisher has passed their offset [slow]', async () => {
     await using folder = await temporaryFolder()
     async function run(name: string, events: string[], last?: string) {
       await using http = await plainNode({}, { dataDir: `${folder.path}/${name}` })

@@ -30,7 +30,7 @@ function submit(gateway: Gateway, agentAndQuery: string, data: unknown, extra: R
 
 const resultOf = (gateway: Gateway, location: string) => call(gateway, `${location}/result`, { headers: PATIENT })
 
-describe('replicated jobs over HTTP', function () {
+describe('replicated jobs over HTTP [slow]', function () {
   this.timeout(120_000)
   const stack = new AsyncDisposableStack()
   let folder: string

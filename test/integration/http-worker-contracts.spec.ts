@@ -41,8 +41,7 @@ function declare(node: Node, declared: AgentContract = contract) {
   return node.agent(declared, { handle: handlers(declared.requests), receive: handlers(declared.messages) } as never)
 }
 
-describe('HTTP workers in a pool with a contract', function () {
-  this.timeout(60_000)
+describe('HTTP workers in a pool with a contract [slow]', () => {
   let stack: AsyncDisposableStack
   beforeEach(() => {
     stack = new AsyncDisposableStack()

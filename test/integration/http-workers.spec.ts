@@ -4,8 +4,7 @@ import { type Agent, createNode, type Node } from '../../src/index.ts'
 import { plainNode } from '../kit/plain-http.ts'
 import { until } from '../kit/until.ts'
 
-describe('HTTP workers', function () {
-  this.timeout(60_000)
+describe('HTTP workers', () => {
   let http: Awaited<ReturnType<typeof plainNode>>
   let other: Node
   let planner: Agent
@@ -88,7 +87,7 @@ describe('HTTP workers', function () {
     await asked
   })
 
-  it('lose a job when they go silent, until it counts as poison', async () => {
+  it('lose a job when they go silent, until it counts as poison [slow]', async () => {
     const sent = assert.rejects(planner.send('worker', 1), { code: 'ERR_POISON' })
     const jobs = [await pull('?lease=20'), await pull('?lease=20'), await pull('?lease=20')]
     await sent

@@ -158,7 +158,7 @@ needs('openssl').describe('agents of any language, over HTTP/2', () => {
     })
   })
 
-  needs('h2load').it('h2load reports no errors', async () => {
+  needs('h2load').it('h2load reports no errors [slow]', async () => {
     await writeFile(join(folder.path, 'body.json'), '{"a":1}')
     // A busy machine sheds lower priorities.
     const urgent = { 'ce-phoenixrouting': '{"priority":"critical"}' }

@@ -55,7 +55,7 @@ describe('the job engine over loopback', () => {
     assert.equal((await job).peer, String(next.peerId))
   })
 
-  it('gives jobs to idle workers beyond the membership view', async () => {
+  it('gives jobs to idle workers beyond the membership view [slow]', async () => {
     for (let count = 0; count < 6; count++) await join({ limits: { members: 3 } })
     const started = new Set<number>()
     const allStarted = Promise.withResolvers<void>()

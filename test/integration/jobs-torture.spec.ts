@@ -4,7 +4,7 @@ import { ProcessCluster } from '../../scripts/torture/jobs/process-cluster.ts'
 import { needs } from '../kit/programs.ts'
 
 /** `npm run torture:jobs` injects every fault several times, with payloads that are large enough for snapshots. */
-needs('ip', 'nft').describe('replicated jobs in six processes', function () {
+needs('ip', 'nft').describe('replicated jobs in six processes [slow]', function () {
   this.timeout(600_000)
 
   it('survive a power loss on all voters and a truncated log on one', async () => {

@@ -20,7 +20,7 @@ describe('joining over libp2p', () => {
     await Promise.all(running.splice(0).map((node) => node.stop({ drain: false })))
   })
 
-  it('forms one mesh from twelve nodes that start concurrently', async () => {
+  it('forms one mesh from twelve nodes that start concurrently [slow]', async () => {
     const seeds = [
       await createNode({ name: 'seed-0', start: false }),
       await createNode({ name: 'seed-1', start: false })
@@ -97,7 +97,7 @@ describe('joining over libp2p', () => {
     assert.equal(seed.peers().length, 1)
   })
 
-  it('reaches agents and subscriptions without waiting for ready', async () => {
+  it('reaches agents and subscriptions without waiting for ready [slow]', async () => {
     const seed = await start({ name: 'seed' })
     const caller = await seed.agent('caller')
     for (let round = 0; round < 5; round++) {

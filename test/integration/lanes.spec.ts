@@ -9,7 +9,7 @@ const script = new URL('./scripts.ts', import.meta.url)
 const PARTS = 800
 const PART = 65_536
 
-describe('a streamed transfer of 50 MB', () => {
+describe('a streamed transfer of 50 MB [slow]', () => {
   it('arrives whole, and every control request sent meanwhile is answered while it runs', async () => {
     await using node = await createNode()
     await using host = await hostProcess<Scripts>(script, { bootstrap: node.multiaddrs.map(String) })

@@ -14,7 +14,7 @@ const limits = NODES > 50 ? {} : { fullMesh: 8 }
 /** Only bounds the duration of a failing run. */
 const TIMEOUT_MS = NODES * 10_000
 
-describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
+describe(`${NODES} nodes in ${PROCESSES} processes [slow]`, function () {
   this.timeout(2 * TIMEOUT_MS)
   let hosts: HostProcess<Scripts>[]
 

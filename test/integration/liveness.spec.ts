@@ -38,7 +38,7 @@ describe('a peer that falls silent', () => {
     assert.deepEqual([node.peers(), node.agents('worker')], [[], []])
   })
 
-  it('is declared dead while suspended with open sockets, and rejoins on resume', async () => {
+  it('is declared dead while suspended with open sockets, and rejoins on resume [slow]', async () => {
     const caller = await node.agent('caller')
     assert.equal((await caller.request('worker', 0, { type: 'who' })).data, 'silent')
     host.freeze()
@@ -57,7 +57,7 @@ describe('a peer that falls silent', () => {
     assert.equal(await host.call('ask', 'worker', 'add', [1, 2]), 3)
   })
 
-  it('stays alive if either event loop stalls for less than the failure timeout', async () => {
+  it('stays alive if either event loop stalls for less than the failure timeout [slow]', async () => {
     const stall = 0.4 * limits.failureTimeout
     const caller = await node.agent('caller')
     await host.call('watch')
@@ -75,7 +75,7 @@ describe('a peer that falls silent', () => {
     )
   })
 
-  it("does not delay another node's shutdown", async () => {
+  it("does not delay another node's shutdown [slow]", async () => {
     const sender = await node.agent('sender')
     host.freeze()
     const unfinished = sender.send('worker', 1, { delivery: 'at-least-once', maxRetries: 100 })

@@ -31,7 +31,7 @@ const SCENARIOS: Record<string, Scenario> = {
 const TABLE = rows(readRepositoryFile('docs/networking.md'), /^\*[^*]+\*$/)
 const transportIn = (cell: string | undefined): string | undefined => cell?.match(/^`(\w+)`/)?.[1]
 
-needs('erl', 'epmd', 'openssl').describe('the selection matrix', () => {
+needs('erl', 'epmd', 'openssl').describe('the selection matrix [slow]', () => {
   let mapper: Awaited<ReturnType<typeof startPortMapper>>
   let shop: Beam
   let abroad: Node

@@ -22,7 +22,7 @@ const values = {
 const SCHEMA = 'https://example.com/schema'
 
 describe('messages between nodes', () => {
-  it('arrive unchanged with every combination of format and compression', async () => {
+  it('arrive unchanged with every combination of format and compression [slow]', async () => {
     const protobuf = { formats: ['protobuf', 'messagepack', 'json'], compression: false } as const
     const large = { ...values, records: Array.from({ length: 500 }, (_, id) => ({ id, text: 'a record like others' })) }
     await using mesh = await meshOf({}, { formats: ['json'] }, { formats: ['messagepack'] }, protobuf)

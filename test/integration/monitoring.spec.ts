@@ -49,7 +49,7 @@ describe('monitoring over real sockets', () => {
     assert.equal((await phoenix('trace', 'nonsense')).code, 2)
   })
 
-  it('phoenix request --trace also draws a failure', async () => {
+  it('phoenix request --trace also draws a failure [slow]', async () => {
     const { code, stderr } = await phoenix('request', 'gate', 'fail', '--type', 'ask', '--trace', '--timeout', '60000')
     assert.equal(code, 1)
     assert.match(stderr, /process store .*failed: EBROKEN\\u001b/)
@@ -65,7 +65,7 @@ describe('monitoring over real sockets', () => {
     }
   })
 
-  needs('git', 'tar').it('shows a node of the release as too old, with its agents', async function () {
+  needs('git', 'tar').it('shows a node of the release as too old, with its agents [slow]', async function () {
     this.timeout(600_000)
     const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(), 'src/index.ts')
     await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })
@@ -80,7 +80,7 @@ describe('monitoring over real sockets', () => {
   })
 
   needs('git', 'tar').it(
-    'lists jobs beside a node of the latest release, which cannot list its own',
+    'lists jobs beside a node of the latest release, which cannot list its own [slow]',
     async function () {
       this.timeout(600_000)
       const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(LATEST_RELEASE), 'src/index.ts')

@@ -57,7 +57,7 @@ class Neighbours implements AsyncDisposable {
   }
 }
 
-needs('ip', 'nft').describe('hosts behind NAT', function () {
+needs('ip', 'nft').describe('hosts behind NAT [slow]', function () {
   this.timeout(300_000)
 
   before(async function () {

@@ -32,7 +32,7 @@ async function stranger(address: string): Promise<Libp2pNetwork> {
   return network
 }
 
-describe('twenty nodes with views of five members', () => {
+describe('twenty nodes with views of five members [slow]', () => {
   let hosts: HostProcess<Scripts>[]
   let mesh: Resident[]
 

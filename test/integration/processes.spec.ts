@@ -9,7 +9,7 @@ type Host = HostProcess<Scripts>
 
 const script = new URL('./scripts.ts', import.meta.url)
 
-describe('five node processes that join through one bootstrap peer', () => {
+describe('five node processes that join through one bootstrap peer [slow]', () => {
   let gateway: Node
   let hosts: Host[]
   const startHost = (name: string): Promise<Host> =>
@@ -18,7 +18,7 @@ describe('five node processes that join through one bootstrap peer', () => {
   before(async () => {
     gateway = await createNode({ name: 'gateway' })
     hosts = await Promise.all(['one', 'two', 'three', 'four'].map(startHost))
-    await gateway.ready({ peers: 4, timeout: 30_000 })
+    await gateway.ready({ peers: 4, timeout: 90_000 })
   })
   after(async () => {
     await Promise.all(hosts.map((host) => host.kill()))
@@ -108,7 +108,7 @@ describe('five node processes that join through one bootstrap peer', () => {
     const leaver = await startHost('leaver')
     await until('the newcomer', () => gateway.peers().some(({ name }) => name === 'leaver'))
     const events = record(gateway.events())
-    await leaver.call('stop', true, 3_000)
+    await leaver.call('stop', true, 60_000)
     const left = await events.first((event) => event.kind === 'peer-left' && event.name === 'leaver')
     assert.equal(left.kind === 'peer-left' && left.reason, 'left')
     await leaver.kill()

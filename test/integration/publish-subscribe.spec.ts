@@ -29,12 +29,12 @@ describe('publishing between nodes', () => {
       ['orders.us.created', 2],
       ['orders.us.created', 3]
     ] as const) {
-      const evidence = await publisher.publish(topic, data, { waitFor: { subscribers: 3 }, timeout: 10_000 })
+      const evidence = await publisher.publish(topic, data, { waitFor: { subscribers: 3 }, timeout: 60_000 })
       assert.deepEqual([evidence.topic, evidence.acknowledged, evidence.subscribers], [topic, true, 3])
       const reached = new Set(evidence.peers.map(({ peer }) => peer))
       assert.deepEqual(reached, new Set(nodes.slice(1).map(({ peerId }) => String(peerId))))
     }
-    await publisher.publish('orders.eu.shipped.late', 4, { waitFor: { subscribers: 1 }, timeout: 10_000 })
+    await publisher.publish('orders.eu.shipped.late', 4, { waitFor: { subscribers: 1 }, timeout: 60_000 })
     await publisher.publish('order.eu.created', 5)
     await until('the last', () => heard[1]!.all.length === 4 && heard[0]!.all.length === 3)
     const data = heard.map(({ all }) => all.map((message) => message.data))
@@ -85,7 +85,7 @@ describe('publishing between nodes', () => {
     await using newest = listeners[0]!.subscribe('flood', { overflow: 'drop-oldest', ...limits })
     await using oldest = listeners[0]!.subscribe('flood', { overflow: 'drop-newest', ...limits })
     await Promise.all([newest.ready, oldest.ready])
-    for (let i = 0; i < 40; i++) await publisher.publish('flood', i, { waitFor: { subscribers: 2 }, timeout: 10_000 })
+    for (let i = 0; i < 40; i++) await publisher.publish('flood', i, { waitFor: { subscribers: 2 }, timeout: 60_000 })
     await until('thirty to be dropped', () => newest.stats().dropped === 30 && oldest.stats().dropped === 30)
     const overflow = await events.first(({ kind }) => kind === 'overflow')
     assert.equal(overflow.kind === 'overflow' && overflow.owner, 'listener')

@@ -60,7 +60,7 @@ describe('queue groups over TCP', () => {
     assert.equal(finished.size, 100)
   })
 
-  needs('git', 'tar').it('share the publications of a released node, whose log stays readable', async () => {
+  needs('git', 'tar').it('share the publications of a released node, whose log stays readable [slow]', async () => {
     const released: typeof import('../../src/index.ts') = await import(join(releaseRoot(), 'src/index.ts'))
     await using mesh = await meshOf({}, {})
     await using old = await released.createNode({

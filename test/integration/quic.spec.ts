@@ -60,7 +60,7 @@ describe('nodes that speak QUIC', () => {
     assert.ok(udp > 0)
   })
 
-  needs('ip').it('are found again when their address has changed', async function () {
+  needs('ip').it('are found again when their address has changed [slow]', async function () {
     if (!(await Namespaces.allowed())) this.skip()
     await using spaces = new Namespaces()
     await spaces.addSwitch('switch')

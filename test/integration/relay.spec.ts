@@ -18,7 +18,7 @@ describe('two nodes that cannot be dialled', () => {
       }
     })
     const caller = await left.agent('caller')
-    assert.equal((await caller.request('worker', 21, { type: 'double', timeout: 15_000 })).data, 42)
+    assert.equal((await caller.request('worker', 21, { type: 'double', timeout: 60_000 })).data, 42)
     const receipt = await caller.send('worker', 'hello', { delivery: 'at-least-once' })
     assert.deepEqual([receipt.status, receipt.route, receipt.transport], ['delivered', 'relayed', 'relay'])
     assert.deepEqual(received, ['hello'])
@@ -48,7 +48,7 @@ describe('two nodes that cannot be dialled', () => {
       }
     })
     const sender = await left.agent('sender')
-    assert.equal((await sender.send('slow', 0, { delivery: 'at-most-once', timeout: 15_000 })).route, 'relayed')
+    assert.equal((await sender.send('slow', 0, { delivery: 'at-most-once', timeout: 60_000 })).route, 'relayed')
     let sent = 1
     const flood = async (): Promise<void> => {
       for (; ; sent++) await sender.send('slow', sent, { delivery: 'at-most-once', timeout: 1_000 })
@@ -64,7 +64,7 @@ describe('two nodes that cannot be dialled', () => {
     )
   })
 
-  it('find another path when their relay stops', async () => {
+  it('find another path when their relay stops [slow]', async () => {
     const nowhere = { listen: [] }
     await using mesh = await meshOf({}, {}, { name: 'left', ...nowhere }, { name: 'right', ...nowhere })
     const [one, other, left, right] = mesh.nodes

@@ -11,7 +11,7 @@ const JOB = { durable: 'replicated', type: 'work', timeout: 60_000 } as const
 const WAIT = { timeout: 60_000 }
 
 describe('replicated jobs on real sockets and disks', () => {
-  it('keeps jobs of the largest size through a restart of all voters', async () => {
+  async function restartVotersWithJobOf(bytes: number): Promise<void> {
     await using folder = await temporaryFolder()
     await using seed = await createNode()
     const bootstrap = seed.multiaddrs
@@ -21,7 +21,7 @@ describe('replicated jobs on real sockets and disks', () => {
       )
     let voters = await startVoters()
     try {
-      const data = Buffer.alloc(16 * 2 ** 20, 'payload')
+      const data = Buffer.alloc(bytes, 'payload')
       {
         await using submitter = await createNode({ bootstrap })
         const front = await submitter.agent('front')
@@ -37,13 +37,18 @@ describe('replicated jobs on real sockets and disks', () => {
     } finally {
       await Promise.all(voters.map((voter) => voter.stop()))
     }
-  })
+  }
+
+  it('keeps jobs through a restart of all voters', () => restartVotersWithJobOf(100_000))
+
+  it('keeps jobs of the largest size through a restart of all voters [slow]', () =>
+    restartVotersWithJobOf(16 * 2 ** 20))
 
   for (const [name, revision] of [
     ['first', undefined],
     ['latest', LATEST_RELEASE]
   ] as const) {
-    needs('git', 'tar').it(`gives a worker of the ${name} release at-least-once jobs only`, async function () {
+    needs('git', 'tar').it(`gives a worker of the ${name} release at-least-once jobs only [slow]`, async function () {
       this.timeout(240_000)
       const release = await importFrom(releaseRoot(revision))
       await using folder = await temporaryFolder()

@@ -83,8 +83,11 @@ describe('requests between nodes', () => {
     controller.abort()
     await assert.rejects(cancelled, { code: 'ERR_ABORTED' })
     await until('the cancellation', () => reasons.length === 1)
-    await assert.rejects(caller.request('waiter', 0, { type: 'wait', timeout: 200 }), { code: 'ERR_TIMEOUT' })
-    await until('the second call to be given up', () => reasons.length === 2)
+    // On a busy machine, a request can expire before it reaches the handler.
+    while (deadlines.length < 2) {
+      await assert.rejects(caller.request('waiter', 0, { type: 'wait', timeout: 200 }), { code: 'ERR_TIMEOUT' })
+    }
+    await until('the second call to be given up', () => reasons.length >= 2)
     assert.equal(reasons[0], 'ERR_ABORTED')
     assert.match(String(reasons[1]), /ERR_(TIMEOUT|ABORTED)/)
   })

@@ -41,7 +41,7 @@ async function audit(node: Node): Promise<() => number[]> {
   return () => all.map(({ data }) => data)
 }
 
-describe('durable subscriptions and a data folder restored from a copy', () => {
+describe('durable subscriptions and a data folder restored from a copy [slow]', () => {
   for (const [count, lostTopic] of [
     [5, 'orders'],
     [40, 'orders'],

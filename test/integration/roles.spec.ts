@@ -42,7 +42,7 @@ async function setUpRoles() {
 describe('a mesh with roles', () => {
   const handle = { read: () => 120 }
 
-  it('learns the role of a node that it cannot connect to', async () => {
+  it('learns the role of a node that it cannot connect to [slow]', async () => {
     await using roles = await setUpRoles()
     await using api = await createNode(roles.as('api'))
     const bootstrap = api.multiaddrs
@@ -171,7 +171,7 @@ describe('a mesh with roles', () => {
 
   for (const release of [undefined, LATEST_RELEASE])
     needs('git', 'tar').it(
-      `admits the ${release ? 'latest' : 'first'} release without a role in transitional mode, and a command with one`,
+      `admits the ${release ? 'latest' : 'first'} release without a role in transitional mode, and a command with one [slow]`,
       async () => {
         await using roles = await setUpRoles()
         const released = await import(pathToFileURL(join(releaseRoot(release), 'src/index.ts')).href)

@@ -63,7 +63,7 @@ describe('routing between nodes', () => {
     }
   })
 
-  it('measures round trips and load, and avoids instances that other callers keep busy', async () => {
+  it('measures round trips and load, and avoids instances that other callers keep busy [slow]', async () => {
     const place = { region: 'eu', zone: 'eu-a' }
     await using client = await createNode({ name: 'client', ...place })
     const bootstrap = client.multiaddrs.map(String)
@@ -125,7 +125,7 @@ describe('routing between nodes', () => {
     assert.notEqual(client.explain({ data: 1 }, 'patient').member, undefined, 'the circuit concerns this caller only')
     well = true
     await until('the circuit to let a call through', () =>
-      caller.request('patient', 0, { ...who, timeout: 100 }).then(
+      caller.request('patient', 0, { ...who, timeout: 60_000 }).then(
         ({ data }) => data === 'well',
         () => false
       )

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHook } from 'node:async_hooks'
 import { createNode } from '../../src/index.ts'
 
-describe('scheduled sends on a real clock', () => {
+describe('scheduled sends on a real clock [slow]', () => {
   it('use one timer for 100,000 messages, and do not fire early beyond 2 ** 31 ms', async () => {
     await using node = await createNode()
     const received: unknown[] = []

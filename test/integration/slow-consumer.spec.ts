@@ -34,7 +34,7 @@ function follow(subscription: Subscription): { count: number; ended: Promise<voi
   return progress
 }
 
-describe('subscriptions that never read, beside a publisher at full speed', function () {
+describe('subscriptions that never read, beside a publisher at full speed [slow]', function () {
   this.timeout((SECONDS + 240) * 1_000)
 
   it('use bounded memory at both ends, do not affect other subscriptions, and catch up if durable', async () => {

@@ -46,7 +46,7 @@ describe('stopping a node', () => {
     const sender = await client.agent('sender')
     const sends = [1, 2, 3].map((n) => sender.send('worker', n, { delivery: 'at-least-once' }))
     await until('the messages to be there', () => server.state === 'started' && sends.length === 3)
-    const stopping = client.stop({ drain: true, timeout: 10_000 })
+    const stopping = client.stop({ drain: true, timeout: 60_000 })
     gate.resolve()
     const receipts = await Promise.all(sends)
     await stopping

@@ -18,7 +18,7 @@ const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 60)
 const TRANSPORTS = ['chosen', 'tcp', 'quic'] as const
 const WORSE = 1.1
 
-needs('ip', 'nft', 'vde_switch', 'wirefilter').describe('the transport between two hosts', function () {
+needs('ip', 'nft', 'vde_switch', 'wirefilter').describe('the transport between two hosts [slow]', function () {
   this.timeout(120_000 + ROUNDS * (10_000 + REQUESTS * 500))
   const stack = new AsyncDisposableStack()
   let link: ShapedLink

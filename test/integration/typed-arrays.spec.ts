@@ -30,7 +30,7 @@ describe('typed arrays between nodes', () => {
     }
   })
 
-  needs('git', 'tar').it('are refused while the reader runs the first release', async function () {
+  needs('git', 'tar').it('are refused while the reader runs the first release [slow]', async function () {
     this.timeout(120_000)
     const release = await importFrom(releaseRoot())
     await using old: Node = await release.createNode()

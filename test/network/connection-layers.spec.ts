@@ -83,7 +83,7 @@ describe('the built-in and the stock Noise and Yamux', function () {
     })
   }
 
-  it('fall back to @libp2p/pnet without the native cipher, and still reach other nodes', async () => {
+  it('fall back to @libp2p/pnet without the native cipher, and still reach other nodes [slow]', async () => {
     await using node = await createNode({ privateNetwork })
     await node.agent('echo', { handle: { say: ({ data }) => data } })
     const program = `

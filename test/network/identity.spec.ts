@@ -78,7 +78,7 @@ describe('the identity', () => {
   describe('with a passphrase', () => {
     const passphrase = 'correct horse battery'
 
-    needs('openssl').it('is encrypted in a form that openssl reads', async () => {
+    needs('openssl').it('is encrypted in a form that openssl reads [slow]', async () => {
       const { peer, privateKey } = await loadIdentity(dir, passphrase)
       assert.equal((await stat(file())).mode & 0o777, 0o600)
       assert.equal((await loadIdentity(dir, passphrase)).peer, peer)
@@ -104,7 +104,7 @@ describe('the identity', () => {
       assert.equal((await loadIdentity(dir, passphrase)).peer, peer)
     })
 
-    it('refuses a wrong or missing passphrase, and a damaged file', async () => {
+    it('refuses a wrong or missing passphrase, and a damaged file [slow]', async () => {
       await loadIdentity(dir, passphrase)
       await assert.rejects(loadIdentity(dir, 'another passphrase'), refused(/cannot be decrypted: the passphrase/))
       await assert.rejects(loadIdentity(dir), refused(/is encrypted; give its passphrase .*PHOENIX_PASSPHRASE/))
@@ -114,7 +114,7 @@ describe('the identity', () => {
       await assert.rejects(loadIdentity(dir, passphrase), refused(/cannot be decrypted|is corrupt/))
     })
 
-    it('refuses a key that does not match the recorded PeerId', async () => {
+    it('refuses a key that does not match the recorded PeerId [slow]', async () => {
       await loadIdentity(dir, passphrase)
       const { peer } = await loadIdentity()
       const kept = await readFile(file(), 'latin1')

@@ -48,8 +48,7 @@ async function explanation(node: Node, peers = 1): Promise<string> {
   return message
 }
 
-describe('joining a mesh', function () {
-  this.timeout(60_000)
+describe('joining a mesh', () => {
   const loopback = new Loopback()
   afterEach(async () => {
     await loopback.stop()

@@ -12,8 +12,7 @@ import { Loopback } from './loopback.ts'
 
 const WS = ['/ip4/127.0.0.1/tcp/0/ws']
 
-describe('additional libp2p modules', function () {
-  this.timeout(90_000)
+describe('additional libp2p modules', () => {
   const modules = { transports: [webSockets()] }
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
@@ -127,7 +126,7 @@ describe('additional libp2p modules', function () {
     assert.equal(node.peers().length, 1)
   })
 
-  needs('ip').it('form a mesh by mDNS', async function () {
+  needs('ip').it('form a mesh by mDNS [slow]', async function () {
     if (!(await Namespaces.allowed())) this.skip()
     // The namespaces have no link to the machine's network, so multicast stays inside them.
     await using spaces = new Namespaces()

@@ -11,9 +11,7 @@ import { LIBRARY } from '../kit/entry-points.ts'
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
-describe('libp2p patches', function () {
-  this.timeout(60_000)
-
+describe('libp2p patches', () => {
   it('apply to packages that are pinned to the installed version', () => {
     const { dependencies } = JSON.parse(read('package.json'))
     const names = read('src/network/patches/README.md').match(/(?<=`)(libp2p|@[\w/-]+)(?=`)/g)
@@ -41,7 +39,7 @@ describe('libp2p patches', function () {
     })
   })
 
-  it('release the port if a service fails while the listener is binding', async () => {
+  it('release the port if a service fails while the listener is binding [slow]', async () => {
     const program = `
       const { createNode } = await import('${LIBRARY}')
       const failing = () => ({ start() {}, stop() {}, afterStart: () => Promise.reject(new Error('no')) })
@@ -60,7 +58,7 @@ describe('libp2p patches', function () {
     assert.match(String(refused.mock.calls[0]?.arguments[1]), /stream rate limit/)
   })
 
-  it("need QUIC's native binary only when QUIC is enabled", async () => {
+  it("need QUIC's native binary only when QUIC is enabled [slow]", async () => {
     const program = `
       process.dlopen = () => { throw new Error('no native code') }
       const { createNode } = await import('${LIBRARY}')

@@ -12,7 +12,7 @@ describe('QUIC under the host', () => {
     loopback.start(['/ip4/127.0.0.1/udp/0/quic-v1'], limits, { tcp: false, quic: true })
   afterEach(() => loopback.stop())
 
-  it('can open and close a stream per request repeatedly', async () => {
+  it('can open and close a stream per request repeatedly [slow]', async () => {
     const [a, b] = [await start(), await start()]
     b.host.handle('/echo', (channel) => {
       channel.onBytes = (bytes) => {

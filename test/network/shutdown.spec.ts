@@ -17,7 +17,7 @@ const CASES: Record<Scenario, string> = {
   failedStop: 'if a service fails in stop()'
 }
 
-describe('a host that has stopped', () => {
+describe('a host that has stopped [slow]', () => {
   for (const [scenario, condition] of Object.entries(CASES)) {
     it(`does not keep the process alive ${condition}`, async () => {
       const args = [fileURLToPath(bundled(SCRIPT)), scenario]

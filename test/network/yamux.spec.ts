@@ -265,8 +265,7 @@ describe('Yamux', () => {
   })
 })
 
-describe("a connection with libp2p's own Noise and Yamux", function () {
-  this.timeout(60_000)
+describe("a connection with libp2p's own Noise and Yamux", () => {
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
 

@@ -11,7 +11,7 @@ import type { Leftovers } from './embedded-script.ts'
 describe("a node in an application's process", function () {
   this.timeout(120_000)
 
-  it('changes no shared state, and leaves nothing running after the last stop()', async () => {
+  it('changes no shared state, and leaves nothing running after the last stop() [slow]', async () => {
     await using folder = await temporaryFolder()
     const at = (file: string): string => join(folder.path, file)
     const authority = await CertificateAuthority.create(folder.path, 'phoenix', 2)

@@ -29,7 +29,7 @@ describe('a node restored from a snapshot', () => {
     ['an hour behind', HOUR]
   ] as const) {
     for (const downtime of [0, 90_000]) {
-      it(`is heard on every path with its clock ${clock} after ${downtime} ms`, async () => {
+      it(`is heard on every path with its clock ${clock} after ${downtime} ms [slow]`, async () => {
         await using mesh = await createMesh({ nodes: 3, disks: true, controlPlane: { voters: [2] } })
         const heard: string[] = []
         const worker = await mesh.nodes[1]!.agent('worker', { receive: ({ data }) => void heard.push(data) })
@@ -204,7 +204,7 @@ describe('copies of one node', () => {
     assert.equal(await mesh.run(sendOnce(mesh, 'after'), { limit: 2_000 }), 'delivered')
   })
 
-  it('are not seen in a crash loop whose clock keeps going back', async () => {
+  it('are not seen in a crash loop whose clock keeps going back [slow]', async () => {
     await using mesh = await createMesh({ nodes: 4 })
     const events: string[][] = []
     for (let i = 0; i < 30; i++) {

@@ -50,7 +50,7 @@ describe('a burst of requests beyond the capacity of an agent', () => {
     })
   })
 
-  it('does not block other message types', async () => {
+  it('does not block other message types [slow]', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
       let done = 0

@@ -156,7 +156,7 @@ describe('a remote A2A agent behind the mesh', () => {
     })
   }
 
-  it('passes random parts, metadata and extra fields', async () => {
+  it('passes random parts, metadata and extra fields [slow]', async () => {
     let seed = 30
     const below = (limit: number): number => (seed = (seed * 48_271) % 2_147_483_647) % limit
     const pick = <T>(values: readonly T[]): T => values[below(values.length)]!

@@ -63,7 +63,7 @@ async function inProcess(options: NodeOptions, script: string): Promise<{ line: 
 }
 
 for (const mode of ['local', 'replicated'] as const) {
-  describe(`${mode} A2A tasks`, function () {
+  describe(`${mode} A2A tasks${mode === 'replicated' ? ' [slow]' : ''}`, function () {
     this.timeout(120_000)
     const nodes: Node[] = []
     let folder: Awaited<ReturnType<typeof temporaryFolder>>
@@ -150,7 +150,7 @@ for (const mode of ['local', 'replicated'] as const) {
       await until('the abort', () => signal.aborted)
     })
 
-    needs('git', 'tar').it('include those that the latest release has stored', async () => {
+    needs('git', 'tar').it('include those that the latest release has stored [slow]', async () => {
       const dataDir = join(folder.path, 'release')
       const release = await import(join(releaseRoot(LATEST_RELEASE), 'src/index.ts'))
       const old: Node = await release.createNode(gatewayOptions(undefined, { dataDir }))

@@ -50,9 +50,7 @@ async function openExpiring(issuer: MockIssuer, open: (token: string) => Promise
   }
 }
 
-describe('OAuth on the HTTP listener', function () {
-  this.timeout(60_000)
-
+describe('OAuth on the HTTP listener', () => {
   it('accepts valid tokens beside static ones, and refuses all others', async () => {
     await using scope = new Scope()
     const { issuer, call, statusOf } = await setUp(scope, { audience: ['a', AUDIENCE] }, { tokens: { shop: STATIC } })
@@ -97,7 +95,7 @@ describe('OAuth on the HTTP listener', function () {
     }
   })
 
-  it('follows key rotation, with and without key ids', async () => {
+  it('follows key rotation, with and without key ids [slow]', async () => {
     await using scope = new Scope()
     const { issuer, call, statusOf } = await setUp(scope)
     const old = await issuer.sign()

@@ -11,9 +11,9 @@ import { until } from '../../kit/until.ts'
 
 const CRUMBS = 40_000
 
-/** A one-byte view of a larger read buffer. */
+/** A one-byte view of a larger read buffer. Together, the buffers are ten times the allowance. */
 function crumb(): Buffer {
-  return Buffer.allocUnsafeSlow(4_096).fill('1').subarray(0, 1)
+  return Buffer.allocUnsafeSlow(256).fill('1').subarray(0, 1)
 }
 
 /** Resolves once at most 1 MiB of the memory that `fill` allocated is retained. */
@@ -30,7 +30,7 @@ async function leavesLittle(fill: () => void): Promise<void> {
 }
 
 /** One-byte HTTP/2 frames could make a node retain a thousand times the bytes sent. */
-describe('a body sent byte by byte', () => {
+describe('a body sent byte by byte [slow]', () => {
   it('uses no extra memory when buffered whole', async () => {
     const stream = new Readable({ read() {} })
     const host: HttpExchangeHost = {

@@ -51,7 +51,7 @@ describe("an agent's schemas and files over MCP", () => {
     return { node, client, tools }
   }
 
-  it('let both clients accept exactly the replies that the validator allows', async () => {
+  it('let both clients accept exactly the replies that the validator allows [slow]', async () => {
     const requests = Object.fromEntries(Object.entries(REPLIES).map(([name, [output]]) => [name, { output }]))
     const { node, client } = await serve(
       { requests },
@@ -68,7 +68,7 @@ describe("an agent's schemas and files over MCP", () => {
     }
   })
 
-  it('keep the shape of the results that 2025 clients get from released nodes', async () => {
+  it('keep the shape of the results that 2025 clients get from released nodes [slow]', async () => {
     const user = { name: 'Ada' }
     const plain = z.object({ name: z.string() })
     const Chain: z.ZodType = z.object({ name: z.string(), next: z.lazy(() => Chain) }).optional()

@@ -14,7 +14,7 @@ async function documentedExceptions(revision: string): Promise<string[]> {
 
 const matches = (pattern: string, id: string): boolean => new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(id)
 
-describe('the official MCP conformance suite', function () {
+describe('the official MCP conformance suite [slow]', function () {
   this.timeout(300_000)
 
   for (const [revision, upstream, minimum] of [

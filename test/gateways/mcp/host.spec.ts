@@ -112,7 +112,7 @@ describe('a hosted MCP server', () => {
     assert.notEqual((await state()).pid, pid)
   })
 
-  it('repeats an idempotent call on another host, here one that speaks only the 2026 revision', async () => {
+  it('repeats an idempotent call on another host, here one that speaks only the 2026 revision [slow]', async () => {
     const { pid } = await state()
     await using scope = new Scope()
     await scope.node({
@@ -127,7 +127,7 @@ describe('a hosted MCP server', () => {
     })
   })
 
-  it('loses no call when one of two hosts of the reference filesystem server stops', async () => {
+  it('loses no call when one of two hosts of the reference filesystem server stops [slow]', async () => {
     await using scope = new Scope()
     const folder = scope.use(await temporaryFolder())
     const path = join(folder.path, 'note.txt')
@@ -165,7 +165,7 @@ describe('a hosted MCP server', () => {
     assert.equal(gateway.agents('files').length, 1)
   })
 
-  it('routes resources and prompts among several servers', async () => {
+  it('routes resources and prompts among several servers [slow]', async () => {
     await using scope = new Scope()
     const demo = { command: process.execPath, args: [officialProgram('server-everything'), 'stdio'] }
     await scope.node({ bootstrap: gateway.multiaddrs, mcp: { servers: { demo } } })
@@ -182,7 +182,7 @@ describe('a hosted MCP server', () => {
     assert.deepEqual(completion.values, ['Paris'])
   })
 
-  it('connects to a URL with headers, and reconnects after an outage', async () => {
+  it('connects to a URL with headers, and reconnects after an outage [slow]', async () => {
     await using scope = new Scope()
     const handle = toNodeHandler(createMcpHandler(fixtureServer))
     let up = true

@@ -109,7 +109,7 @@ describe('the processes of a hosted command', () => {
       if (id !== undefined) console.log(JSON.stringify({ jsonrpc: '2.0', id, result }))
     })`
 
-  it('end when the launcher crashes, and when the node stops', async () => {
+  it('end when the launcher crashes, and when the node stops [slow]', async () => {
     await using scope = new Scope()
     const db = { command: 'sh', args: ['-c', '"$@"; exit $?', 'launcher', process.execPath, '-e', program] }
     const node = await scope.node({ mcp: { servers: { db } } })

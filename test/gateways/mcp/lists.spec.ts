@@ -45,7 +45,7 @@ describe('the lists of a hosted MCP server', () => {
   })
   afterEach(() => scope.disposeAsync())
 
-  it('may have 5,000 tools, which any gateway lists, calls and updates', async () => {
+  it('may have 5,000 tools, which any gateway lists, calls and updates [slow]', async () => {
     server.tools = Array.from({ length: 5_000 }, apiTool)
     const host = await hostWith()
     const [one, other] = [await gatewayTo(host), await gatewayTo(host)]
@@ -80,7 +80,7 @@ describe('the lists of a hosted MCP server', () => {
     )
   })
 
-  it('may have any number of pages, exceed a message, or run in a circle', async () => {
+  it('may have any number of pages, exceed a message, or run in a circle [slow]', async () => {
     server.capabilities = { resources: {}, prompts: {} }
     server.on['resources/list'] = ({ params, reply }) => {
       const page = Number(params.cursor ?? 0)

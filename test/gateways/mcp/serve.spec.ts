@@ -235,7 +235,7 @@ describe('the mesh as an MCP server', () => {
     }
   })
 
-  it('waits for a handler that takes ten minutes, and reports progress meanwhile', async () => {
+  it('waits for a handler that takes ten minutes, and reports progress meanwhile [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 1 })
     await mesh.nodes[1]!.agent('slow', { handle: { run: () => mesh.sleep(605_000).then(() => 'done') } })
     const caller = await mesh.nodes[0]!.agent('caller')

@@ -101,7 +101,7 @@ needs('promtool').describe('promtool', () => {
     assert.deepEqual(missing, [])
   })
 
-  it('fires each alert for its incident, and none for a healthy node', async () => {
+  it('fires each alert for its incident, and none for a healthy node [slow]', async () => {
     assert.deepEqual(
       Object.keys(INCIDENTS),
       (await alerts()).map(({ alert }) => alert)

@@ -140,7 +140,7 @@ describe('replicated tasks', () => {
 
   for (const kind of ['handle', 'receive'] as const) {
     for (const fault of ['dies', 'stops', 'dies with the leader'] as const) {
-      it(`do not repeat a turn whose ${kind} worker ${fault}`, async () => {
+      it(`do not repeat a turn whose ${kind} worker ${fault} [slow]`, async () => {
         await using kit = await jobsMesh({ workers: 2 })
         const { mesh, until } = kit
         const leader = await kit.leader()

@@ -150,7 +150,7 @@ describe('changing a single input changes the choice', () => {
     }
   })
 
-  it('mesh size, which selects the overlay', async () => {
+  it('mesh size, which selects the overlay [slow]', async () => {
     const limits = { fullMesh: 3 }
     for (const [size, type] of [
       [3, 'full-mesh'],

@@ -20,9 +20,7 @@ async function scrape(url: string, headers: Record<string, string> = {}): Promis
   return new Map(lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), Number(line.slice(line.lastIndexOf(' ')))]))
 }
 
-describe('node metrics', function () {
-  this.timeout(60_000)
-
+describe('node metrics', () => {
   it('expose counts, failures, durations and transports to Prometheus', async () => {
     await using mesh = await meshOf({ observability: { listen } }, { observability: { listen } })
     const [client, server] = mesh.nodes
@@ -117,9 +115,7 @@ describe('node metrics', function () {
   })
 })
 
-describe('the Prometheus endpoint', function () {
-  this.timeout(60_000)
-
+describe('the Prometheus endpoint', () => {
   it('requires the configured token and counts rejections', async () => {
     await using folder = await temporaryFolder()
     const tokenFile = join(folder.path, 'token')

@@ -191,7 +191,7 @@ describe('control socket', () => {
       })
     }
 
-    it('rejects an endless line with bounded memory', async () => {
+    it('rejects an endless line with bounded memory [slow]', async () => {
       const reader = new LineReader(1_000, () => {})
       reader.push(new Uint8Array(900))
       assert.throws(() => reader.push(new Uint8Array(200)), withCode('ERR_LIMIT'))

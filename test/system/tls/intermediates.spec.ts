@@ -52,7 +52,7 @@ async function hierarchy() {
   return { ...folder, at, read, revoke, lists, judge }
 }
 
-needs('openssl').describe('revocation under intermediate authorities', () => {
+needs('openssl').describe('revocation under intermediate authorities [slow]', () => {
   it('covers the nodes below a revoked intermediate, also if ca holds it', async () => {
     await using pki = await hierarchy()
     const verdicts = (): string[] => [

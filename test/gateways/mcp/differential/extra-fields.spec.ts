@@ -12,7 +12,7 @@ const RUNS = Number(process.env['RUNS'] ?? 15)
 const OPTIONS = { capabilities: { sampling: {}, elicitation: {}, roots: {} }, logLevel: 'debug' }
 
 for (const [serverIndex, upstream] of CLIENTS.entries()) {
-  describe(`random extra fields of a ${upstream.revision} server over ${upstream.transport}`, () => {
+  describe(`random extra fields of a ${upstream.revision} server over ${upstream.transport} [slow]`, () => {
     const shared = new Scope()
     const listed = fc.sample(lists, serverIndex + 2).at(-1)!
     const server = new ScriptedServer(upstream.revision, listed)

@@ -24,7 +24,7 @@ interface Subject {
 /** What the host declares. A server may list some tools only for a client with these capabilities. */
 const ALL_CAPABILITIES = { sampling: {}, elicitation: { form: {}, url: {} }, roots: {} }
 
-describe('the reference filesystem server, directly and through the mesh', () => {
+describe('the reference filesystem server, directly and through the mesh [slow]', () => {
   compare(async (scope) => {
     const folder = await realpath(scope.use(await temporaryFolder()).path)
     await writeFile(join(folder, 'logo.png'), Uint8Array.of(137, 80, 0, 255))
@@ -33,7 +33,7 @@ describe('the reference filesystem server, directly and through the mesh', () =>
   })
 })
 
-describe('the reference server with every feature, directly and through the mesh', () => {
+describe('the reference server with every feature, directly and through the mesh [slow]', () => {
   const server = { command: process.execPath, args: [officialProgram('server-everything'), 'stdio'] }
   compare(async () => ({
     server,
@@ -44,7 +44,7 @@ describe('the reference server with every feature, directly and through the mesh
   }))
 })
 
-needs('mcp-python').describe('a Python server, directly and through the mesh', () => {
+needs('mcp-python').describe('a Python server, directly and through the mesh [slow]', () => {
   compare(async () => {
     const server = { command: findProgram('mcp-python')!, args: [join(import.meta.dirname, 'python-server.py')] }
     return { server, steps: PYTHON, capabilities: ALL_CAPABILITIES, logLevel: 'debug' }

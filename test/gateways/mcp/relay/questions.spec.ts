@@ -10,7 +10,7 @@ import { until } from '../../../kit/until.ts'
 import { Scope } from '../kit.ts'
 import { connect, eventsOf, GATEWAY, STATEFUL, type User } from './kit.ts'
 
-describe('a shared session of a hosted MCP server', () => {
+describe('a shared session of a hosted MCP server [slow]', () => {
   let scope: Scope
   let gateway: Node
   let host: Node

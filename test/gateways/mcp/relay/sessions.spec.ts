@@ -5,7 +5,7 @@ import { until } from '../../../kit/until.ts'
 import { Scope } from '../kit.ts'
 import { connect, eventsOf, GATEWAY, STATEFUL } from './kit.ts'
 
-describe("a hosted MCP server with sessions: 'per-caller'", () => {
+describe("a hosted MCP server with sessions: 'per-caller' [slow]", () => {
   let scope: Scope
   let gateway: Node
   async function startHost(session: McpSessionOptions = {}, options: NodeOptions = {}): Promise<Node> {

@@ -38,7 +38,7 @@ async function prefixingProxy(scope: Scope, target: URL, prefix: string): Promis
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/mcp`
 }
 
-describe("the conformance suite's task scenarios, through the mesh", function () {
+describe("the conformance suite's task scenarios, through the mesh [slow]", function () {
   this.timeout(120_000)
   const scope = new Scope()
   let url: string
