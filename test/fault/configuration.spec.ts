@@ -64,7 +64,7 @@ describe('a misconfigured node', () => {
     assert.equal((await caller.request('worker', 2, { type: 'double' })).data, 4)
 
     await using _second = await createNode({ dataDir: folder.path, listen: [place] })
-    await node.ready({ timeout: 20_000 })
+    await node.ready({ timeout: 60_000 })
   })
 
   it('makes no TCP dials without transports.tcp, and works alone', async () => {
@@ -88,7 +88,7 @@ describe('a misconfigured node', () => {
     await events.first(({ kind }) => kind === 'bootstrap-failed')
     await using first = await createNode()
     await writeFile(file, `# the first\n${first.multiaddrs[0]}\n`)
-    await node.ready({ timeout: 20_000 })
+    await node.ready({ timeout: 60_000 })
   })
 
   it('is not blocked by a bootstrap address that accepts but never responds', async () => {

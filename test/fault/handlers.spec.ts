@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import type { Agent, MeshError, Node } from '../../src/index.ts'
+import type { Agent, AgentHandlers, MeshError, Node } from '../../src/index.ts'
+import { createMesh, type Mesh as SimulatedMesh } from '../../src/testing/index.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { collect, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
 const KIB = 1_024
-/** The timeout of one delivery attempt, which also limits the handler. */
-const limits = { deliveryTimeout: 300, maxRetries: 1 }
+const limits = { deliveryTimeout: 60_000, requestTimeout: 60_000, maxRetries: 1 }
+const HEALTHY: AgentHandlers = { receive: () => {}, handle: { echo: ({ data }) => data } }
 
 const failure = (promise: Promise<unknown>): Promise<MeshError> =>
   promise.then(
@@ -15,18 +16,18 @@ const failure = (promise: Promise<unknown>): Promise<MeshError> =>
     (error) => error
   )
 
+/** Checks that the node still serves a healthy agent. */
+async function assertServes(caller: Agent): Promise<void> {
+  assert.equal((await caller.request('healthy', 7, { type: 'echo' })).data, 7)
+  const { status } = await caller.send('healthy', 7, { delivery: 'at-least-once' })
+  assert.equal(status, 'delivered')
+}
+
 describe('faulty agents', () => {
   let mesh: Mesh<[object, object]>
   let client: Node
   let server: Node
   let caller: Agent
-
-  /** Checks that the node still serves a healthy agent. */
-  const well = async (): Promise<void> => {
-    assert.equal((await caller.request('healthy', 7, { type: 'echo', timeout: 10_000 })).data, 7)
-    const { status } = await caller.send('healthy', 7, { delivery: 'at-least-once' })
-    assert.equal(status, 'delivered')
-  }
 
   before(async () => {
     mesh = await meshOf(
@@ -34,11 +35,11 @@ describe('faulty agents', () => {
       { limits: { ...limits, messageBytes: 64 * KIB } }
     )
     ;[client, server] = mesh.nodes
-    await server.agent('healthy', { receive: () => {}, handle: { echo: ({ data }) => data } })
+    await server.agent('healthy', HEALTHY)
     caller = await client.agent('caller')
   })
   after(() => mesh[Symbol.asyncDispose]())
-  afterEach(() => well())
+  afterEach(() => assertServes(caller))
 
   it('reports a throwing receiver to the sender after retries, or by event for unacknowledged sends', async () => {
     let calls = 0
@@ -61,50 +62,6 @@ describe('faulty agents', () => {
     ])
   })
 
-  it('aborts a hanging receiver on timeout and handles the next message', async () => {
-    const reasons: unknown[] = []
-    const handled: unknown[] = []
-    await server.agent('sleeper', {
-      receive: ({ data }, ctx) => {
-        if (data !== 'sleep') return void handled.push(data)
-        ctx.signal.addEventListener('abort', () => reasons.push((ctx.signal.reason as MeshError).code))
-        return once(ctx.signal, 'abort')
-      }
-    })
-    const stuck = failure(caller.send('sleeper', 'sleep', { delivery: 'at-least-once', maxRetries: 0 }))
-    const next = caller.send('sleeper', 'next', { delivery: 'at-least-once', maxRetries: 20 })
-    assert.equal((await stuck).code, 'ERR_MAX_RETRIES')
-    assert.equal((await next).status, 'delivered')
-    assert.deepEqual([handled, reasons], [['next'], ['ERR_TIMEOUT']])
-  })
-
-  it('times out only the callers of a hanging responder', async () => {
-    let entered = 0
-    const rescue = Promise.withResolvers<void>()
-    await server.agent('abyss', {
-      handle: {
-        fall: () => {
-          entered++
-          return rescue.promise
-        },
-        echo: ({ data }) => data
-      }
-    })
-    // More than the default concurrency of 256. A run that ignores its signal keeps its slot.
-    for (let round = 0; round < 2; round++) {
-      const agents = await Promise.all(Array.from({ length: 2 }, () => client.agent('crowd')))
-      const calls = Array.from({ length: 300 }, (_, i) =>
-        agents[i % 2]!.request('abyss', i, { type: 'fall', timeout: 500 })
-      )
-      const ends = await Promise.allSettled(calls)
-      assert.ok(ends.every(({ status }) => status === 'rejected'))
-      await Promise.all(agents.map((agent) => agent.close()))
-    }
-    assert.equal(entered, 256)
-    await well()
-    rescue.resolve()
-  })
-
   it('rejects an oversized message in either direction and keeps the link', async () => {
     const connection = client.libp2p.getConnections(server.peerId)[0]
     await server.agent('giant', {
@@ -116,7 +73,7 @@ describe('faulty agents', () => {
         }
       }
     })
-    await well()
+    await assertServes(caller)
     const large = Buffer.alloc(2_048 * KIB)
     const refused = { name: 'LimitError', code: 'ERR_MESSAGE_TOO_LARGE' }
     for (const delivery of ['at-most-once', 'at-least-once'] as const) {
@@ -127,7 +84,7 @@ describe('faulty agents', () => {
     await assert.rejects(collect(caller.stream('healthy', large, { type: 'echo' })), refused)
     await assert.rejects(caller.request('giant', 0, { type: 'grow' }), refused)
     await assert.rejects(collect(caller.stream('giant', 0, { type: 'pour' })), refused)
-    await well()
+    await assertServes(caller)
     assert.equal(client.libp2p.getConnections(server.peerId)[0], connection)
   })
 
@@ -140,7 +97,7 @@ describe('faulty agents', () => {
     const refused = { code: 'ERR_MESSAGE_TOO_LARGE' }
     await assert.rejects(sender.send('modest', data, { delivery: 'at-least-once' }), refused)
     await assert.rejects(sender.request('modest', data, { type: 'echo' }), refused)
-    assert.equal((await sender.request('modest', 1, { type: 'echo', timeout: 10_000 })).data, 1)
+    assert.equal((await sender.request('modest', 1, { type: 'echo' })).data, 1)
   })
 
   it('rejects unserialisable data and names its path', async () => {
@@ -184,5 +141,70 @@ describe('faulty agents', () => {
     )
     assert.equal(subscription.stats().filterErrors, 1)
     await subscription.close()
+  })
+})
+
+describe('hanging agents', () => {
+  let mesh: SimulatedMesh
+  let client: Node
+  let server: Node
+  let caller: Agent
+
+  beforeEach(async () => {
+    // The timeout of one delivery attempt also limits the handler.
+    const options = { limits: { deliveryTimeout: 300, maxRetries: 1 } }
+    mesh = await createMesh({ nodes: [options, options] })
+    client = mesh.nodes[0]!
+    server = mesh.nodes[1]!
+    await server.agent('healthy', HEALTHY)
+    caller = await client.agent('caller')
+  })
+  afterEach(async () => {
+    await using _ = mesh
+    await assertServes(caller)
+  })
+
+  it('are aborted on timeout if they are receivers, and handle the next message', async () => {
+    const reasons: unknown[] = []
+    const handled: unknown[] = []
+    await server.agent('sleeper', {
+      receive: ({ data }, ctx) => {
+        if (data !== 'sleep') return void handled.push(data)
+        ctx.signal.addEventListener('abort', () => reasons.push((ctx.signal.reason as MeshError).code))
+        return once(ctx.signal, 'abort')
+      }
+    })
+    const stuck = failure(caller.send('sleeper', 'sleep', { delivery: 'at-least-once', maxRetries: 0 }))
+    const next = caller.send('sleeper', 'next', { delivery: 'at-least-once', maxRetries: 20 })
+    assert.equal((await stuck).code, 'ERR_MAX_RETRIES')
+    assert.equal((await next).status, 'delivered')
+    assert.deepEqual([handled, reasons], [['next'], ['ERR_TIMEOUT']])
+  })
+
+  it('time out only their own callers if they are responders', async () => {
+    let entered = 0
+    const rescue = Promise.withResolvers<void>()
+    await server.agent('abyss', {
+      handle: {
+        fall: () => {
+          entered++
+          return rescue.promise
+        },
+        echo: ({ data }) => data
+      }
+    })
+    // More than the default concurrency of 256. A run that ignores its signal keeps its slot.
+    for (let round = 0; round < 2; round++) {
+      const agents = await Promise.all(Array.from({ length: 2 }, () => client.agent('crowd')))
+      const calls = Array.from({ length: 300 }, (_, i) =>
+        agents[i % 2]!.request('abyss', i, { type: 'fall', timeout: 500 })
+      )
+      const ends = await Promise.allSettled(calls)
+      assert.ok(ends.every(({ status }) => status === 'rejected'))
+      await Promise.all(agents.map((agent) => agent.close()))
+    }
+    assert.equal(entered, 256)
+    await assertServes(caller)
+    rescue.resolve()
   })
 })

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { constants } from 'node:http2'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'node:tls'
 import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
 import { type Authority, authority, LOOPBACK } from '../kit/certificates.ts'
@@ -21,10 +20,7 @@ needs('openssl').describe('a node that serves HTTP/2', () => {
   const events: NodeEvent[] = []
 
   before(async () => {
-    ;({ node, url, trust } = await http2Node(
-      { timeout: 1_000, tokens: { shop: TOKEN } },
-      { limits: { messageBytes: MAX } }
-    ))
+    ;({ node, url, trust } = await http2Node({ tokens: { shop: TOKEN } }, { limits: { messageBytes: MAX } }))
     await node.agent('worker', {
       handle: {
         '*': ({ data }, { sender }) => ({ data, from: sender.agent }),
@@ -144,9 +140,9 @@ needs('openssl').describe('a node that serves HTTP/2', () => {
   })
 
   it("cancels a disconnected client's requests", async () => {
-    let aborted = false
+    const entered = Promise.withResolvers<AbortSignal>()
     await using _ = await node.agent('patient', {
-      handle: { '*': (__, { signal }) => new Promise(() => signal.addEventListener('abort', () => (aborted = true))) }
+      handle: { '*': (__, { signal }) => new Promise(() => entered.resolve(signal)) }
     })
     using client = new Client(url, trust.ca)
     const stream = client.session.request({
@@ -156,16 +152,21 @@ needs('openssl').describe('a node that serves HTTP/2', () => {
       ...KNOWN
     })
     stream.end()
-    await until('the request to be in flight', () => client.session.state.lastProcStreamID !== undefined)
-    await sleep(100)
+    const signal = await entered.promise
     stream.close(constants.NGHTTP2_CANCEL)
-    await until('the handler to hear of it', () => aborted)
+    await until('the handler to hear of it', () => signal.aborted)
   })
 
   it('closes an idle session', async () => {
-    using client = new Client(url, trust.ca)
-    await once(client.session, 'remoteSettings')
-    await over(client.session)
+    const hasty = await http2Node({ timeout: 1_000 })
+    await using _ = hasty.node
+    using client = new Client(hasty.url, hasty.trust.ca)
+    await Promise.all([once(client.session, 'remoteSettings'), over(client.session)])
+    // A stall of the machine can close this session too.
+    await until('another client to be served', async () => {
+      using other = new Client(hasty.url, hasty.trust.ca)
+      return (await other.get('/healthz').catch(() => undefined))?.status === 200
+    })
   })
 
   it('survives and reports invalid HTTP/2 input', async () => {

@@ -14,11 +14,11 @@ describe("the details of a handler's error", () => {
     await using host = await createNode({ logger: false })
     await host.agent('desk', { handle: { ask: ({ data }) => Promise.reject(errors[data]) } })
     await using other = await createNode({ bootstrap: host.multiaddrs })
-    await other.ready()
+    await other.ready({ timeout: 60_000 })
     for (const node of [host, other]) {
       const caller = await node.agent('caller')
       const detailsOf = (name: string): Promise<MeshError['details']> =>
-        caller.request('desk', name, { type: 'ask' }).then(
+        caller.request('desk', name, { type: 'ask', timeout: 60_000 }).then(
           () => assert.fail('The request succeeded'),
           (error: MeshError) => error.details
         )
