@@ -265,7 +265,7 @@ describe('a mailbox that spills', () => {
 })
 
 describe('a synchronous burst between two agents of one node', () => {
-  it('loses nothing, slows senders that await and eventually rejects those that do not', async () => {
+  it('loses nothing, slows senders that await and eventually rejects those that do not [slow]', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const closed = gate()
       const handled: number[] = []

@@ -188,7 +188,7 @@ describe('scheduled sends', () => {
     assert.deepEqual(t.received, [1, 2])
   })
 
-  it('arrive once, unless cancelled, when the sender crashes around the due time', async () => {
+  it('arrive once, unless cancelled, when the sender crashes around the due time [slow]', async () => {
     for (let seed = 1; seed <= Number(process.env.SEEDS ?? 12); seed++) {
       await using t = await setUp({ seed, latency: [1, 10], disks: { syncLatency: [1, 15] } })
       const send = (i: number) =>

@@ -71,7 +71,7 @@ describe('restored voters', () => {
     })
   }
 
-  it('continue again when a majority is restored from before the last epoch', async () => {
+  it('continue again when a majority is restored from before the last epoch [slow]', async () => {
     await using site = await started(3)
     const backups = [await site.backup(0), await site.backup(1)]
     for (const value of ['first', 'second']) {
@@ -82,7 +82,7 @@ describe('restored voters', () => {
     }
   })
 
-  it('continue when a majority has copies with other store ids', async () => {
+  it('continue when a majority has copies with other store ids [slow]', async () => {
     await using site = await started(3)
     site.crash(0, 1)
     for (const i of [0, 1]) {
@@ -93,7 +93,7 @@ describe('restored voters', () => {
     assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
   })
 
-  it('continue with a voter that has not heard of its promotion', async () => {
+  it('continue with a voter that has not heard of its promotion [slow]', async () => {
     await using site = await started(3)
     await site.groups[0]!.changeVoters(site.peers([0, 1]), { learners: site.peers([2]), ...WAIT })
     await write(site, 'new')
@@ -133,7 +133,7 @@ describe('restored voters', () => {
   }
 
   for (const count of [1, 2, 3]) {
-    it(`found a new group when ${count} of 3 were once restored`, async () => {
+    it(`found a new group when ${count} of 3 were once restored [slow]`, async () => {
       await using site = await started(3)
       for (let i = 0; i < count; i++) await site.offline(i, (_, marks) => markRestored(marks))
       await site.restart(0, 1, 2)
@@ -144,7 +144,7 @@ describe('restored voters', () => {
     })
   }
 
-  it('rejoin a group that had one voter at the time of the backup and has grown since', async () => {
+  it('rejoin a group that had one voter at the time of the backup and has grown since [slow]', async () => {
     await using site = await started(1, 2)
     const backup = await site.backup(0)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
@@ -157,7 +157,7 @@ describe('restored voters', () => {
     assert.equal(await site.groups[0]!.read('key', EVENTUAL), 'new')
   })
 
-  it('do not apply a replaced entry that a copied folder brings back', async () => {
+  it('do not apply a replaced entry that a copied folder brings back [slow]', async () => {
     await using site = await started(3)
     const leader = await leaderOf(site.mesh, site.groups)
     await site.groups[leader]!.propose('key', 'old')
@@ -179,7 +179,7 @@ describe('restored voters', () => {
     assert.equal(await site.groups[leader]!.read('key', EVENTUAL), 'new')
   })
 
-  it("do not take a client's write for a repeat when copied-back folders reuse session ids", async () => {
+  it("do not take a client's write for a repeat when copied-back folders reuse session ids [slow]", async () => {
     await using site = await started(3, 3)
     const backups = [await site.backup(0), await site.backup(1), await site.backup(2)]
     const [first, second] = [site.groups[3]!, site.groups[4]!]
@@ -236,7 +236,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 2, 'new')
   })
 
-  it('are accepted by a voter that was down while they caught up', async () => {
+  it('are accepted by a voter that was down while they caught up [slow]', async () => {
     await using site = await started(5)
     site.crash(4)
     for (const value of ['first', 'second']) {
@@ -250,7 +250,7 @@ describe('voters with an empty disk', () => {
     assert.deepEqual(phases(site, 0), ['restored', 'rejoined'])
   })
 
-  it('abstain again if the previous disk comes back', async () => {
+  it('abstain again if the previous disk comes back [slow]', async () => {
     await using site = await started(3)
     const previous = await site.backup(2)
     await erase(site, 2)
@@ -265,7 +265,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 2, 'new')
   })
 
-  it('continue when a majority started on the wrong volumes and gets the right ones back', async () => {
+  it('continue when a majority started on the wrong volumes and gets the right ones back [slow]', async () => {
     await using site = await started(3)
     site.crash(0, 1)
     const volumes = [site.mesh.snapshot(0), site.mesh.snapshot(1)]
@@ -277,7 +277,7 @@ describe('voters with an empty disk', () => {
     assert.ok(site.groups[0]!.status().commit < 100, 'no new epoch')
   })
 
-  it('wait for an operator if they are a majority, and are added again after the recovery', async () => {
+  it('wait for an operator if they are a majority, and are added again after the recovery [slow]', async () => {
     await using site = await started(3)
     await erase(site, 0, 1)
     await assert.rejects(site.groups[0]!.read('key', WAIT), { code: 'ERR_NO_QUORUM', message: /consensus recover/ })
@@ -291,7 +291,7 @@ describe('voters with an empty disk', () => {
     assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
   })
 
-  it('do not count as present when another voter was restored', async () => {
+  it('do not count as present when another voter was restored [slow]', async () => {
     await using site = await started(3)
     await site.restore(0, await site.backup(0))
     await erase(site, 1)
@@ -306,7 +306,7 @@ describe('voters with an empty disk', () => {
     await write(site, 'new')
   })
 
-  it('do not take a group that two voters founded for a pair', async () => {
+  it('do not take a group that two voters founded for a pair [slow]', async () => {
     await using site = await started(2, 2)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
     await site.mesh.advance(1_000)
@@ -320,7 +320,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 1, 'new')
   })
 
-  it('never mix the entries of a second founding with those of the group', async () => {
+  it('never mix the entries of a second founding with those of the group [slow]', async () => {
     await using site = await started(3, 2)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2, 3, 4]), WAIT)
     await site.mesh.advance(1_000)
@@ -336,7 +336,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 0, 'old')
   })
 
-  it('become clients if they had been removed', async () => {
+  it('become clients if they had been removed [slow]', async () => {
     await using site = await started(3, 2)
     await site.groups[2]!.changeVoters(site.peers([2, 3, 4]), WAIT)
     await write(site, 'new')
@@ -349,7 +349,7 @@ describe('voters with an empty disk', () => {
     assert.equal(site.groups[0]!.status().role, 'client')
   })
 
-  it('do not found a second group that had a single founder and has grown', async () => {
+  it('do not found a second group that had a single founder and has grown [slow]', async () => {
     await using site = await started(1, 2)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
     await write(site, 'new')
@@ -415,7 +415,7 @@ describe('a recovered group', () => {
     assert.deepEqual(received, [1, 2, 3])
   })
 
-  it('yields to a later recovery of another survivor', async () => {
+  it('yields to a later recovery of another survivor [slow]', async () => {
     await using site = await started(3)
     site.crash(0, 1, 2)
     for (const i of [0, 1]) {

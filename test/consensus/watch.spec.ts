@@ -199,7 +199,7 @@ describe('consensus: watch', () => {
     assert.deepEqual(await stopped, { done: true, value: undefined })
   })
 
-  it('limits read-ahead for a slow reader', async () => {
+  it('limits read-ahead for a slow reader [slow]', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1 })
     const groups = await openGroups(mesh, 3)
     const watched = groups[3]!.watch({ from: 0 })

@@ -63,7 +63,7 @@ describe('a full disk', () => {
     { size: 20_000, named: false, restart: false, receiver: 1 }
   ]
   for (const [seed, { size, named, restart, receiver }] of cases.entries()) {
-    it(`drains while the producer goes on, then accepts messages again: ${JSON.stringify(cases[seed])}`, async () => {
+    it(`drains while the producer goes on, then accepts messages again: ${JSON.stringify(cases[seed])}${size !== 2_000 ? ' [slow]' : ''}`, async () => {
       await using mesh = await createMesh({ nodes: 2, seed, disks: { capacity: CAPACITY } })
       const ledger = new Ledger(size, named)
       await ledger.fill(await mesh.nodes[0]!.agent('shop'))
@@ -103,7 +103,7 @@ describe('a full disk', () => {
   })
 
   for (const { size, named, restart, receiver } of cases) {
-    it(`sends a scheduled backlog: ${JSON.stringify({ size, named, restart })}`, async () => {
+    it(`sends a scheduled backlog: ${JSON.stringify({ size, named, restart })}${size < 100 ? ' [slow]' : ''}`, async () => {
       await using mesh = await createMesh({ nodes: 2, disks: { capacity: CAPACITY / (size < 100 ? 2 : 1) } })
       const ledger = new Ledger(size, named)
       await ledger.fill(await mesh.nodes[0]!.agent('shop'), { delay: 20_000 })

@@ -24,7 +24,7 @@ needs('openssl').describe('an HTTP/2 server with a stalled client', () => {
   })
   after(() => node.stop())
 
-  it('frees the slot of a client that stops reading', async () => {
+  it('frees the slot of a client that stops reading [slow]', async () => {
     const sockets: Socket[] = []
     const wire: Server = createServer((near) => {
       const far = connect(Number(new URL(url).port), '127.0.0.1')

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
+import { PageRepair } from '../../src/consensus/paged/page-repair.ts'
 import type { Receiver } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { collect, jobsMesh, progressOf, REPLICATED } from './kit.ts'
@@ -7,7 +9,7 @@ const EXACTLY_ONCE = { ...REPLICATED, delivery: 'exactly-once' } as const
 
 describe('replicated jobs under failures', () => {
   for (const fault of ['crash', 'silent crash', 'partition', 'stop'] as const) {
-    it(`does not repeat running or queued jobs after a ${fault} of the leader`, async () => {
+    it(`does not repeat running or queued jobs after a ${fault} of the leader${fault !== 'crash' ? ' [slow]' : ''}`, async () => {
       await using kit = await jobsMesh({ workers: 2 })
       const { mesh, front, jobs, until } = kit
       const starts: string[] = []
@@ -80,7 +82,7 @@ describe('replicated jobs under failures', () => {
     assert.deepEqual([await jobs.result('worker', id), starts], [4, [4]])
   })
 
-  it('ignores the result of a superseded attempt', async () => {
+  it('ignores the result of a superseded attempt [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
     const starts: number[] = []
@@ -98,7 +100,7 @@ describe('replicated jobs under failures', () => {
     assert.partialDeepStrictEqual(await jobs.get('worker', id), { result: 5, attempts: 2 })
   })
 
-  it('dispatches later jobs while it waits for a worker that died with the leader', async () => {
+  it('dispatches later jobs while it waits for a worker that died with the leader [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     const leader = await kit.leader()
@@ -154,7 +156,7 @@ describe('replicated jobs under failures', () => {
     assert.equal(kills, 3)
   })
 
-  it('commits an exactly-once job once, although its worker restarts before it can report', async () => {
+  it('commits an exactly-once job once, although its worker restarts before it can report [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
     const commits: number[] = []
@@ -200,7 +202,7 @@ describe('replicated jobs under failures', () => {
     assert.equal(commits, 1)
   })
 
-  it('moves an exactly-once job whose handler threw or whose worker stopped', async () => {
+  it('moves an exactly-once job whose handler threw or whose worker stopped [slow]', async () => {
     await using kit = await jobsMesh({ workers: 3 })
     const { mesh, front, jobs, until } = kit
     const starts: number[] = []
@@ -258,26 +260,30 @@ describe('replicated jobs under failures', () => {
     assert.deepEqual([await node!.jobs.result('worker', 'a'), await node!.jobs.result('worker', 'b')], [6, 1])
   })
 
-  it('brings a voter up to date from a snapshot and the pages of the others', async () => {
+  it('brings a voter up to date from a snapshot and the pages of the others [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     const leader = await kit.leader()
     const [behind, other] = [0, 1, 2].filter((i) => i !== leader) as [number, number]
     mesh.crash(behind)
-    for (let i = 0; i < 70; i++)
+    // In MiB, more than the log keeps.
+    const count = 32
+    for (let i = 0; i < count; i++)
       await front.send('worker', new Uint8Array(2 ** 20).fill(i), { ...REPLICATED, id: `${i}` })
+    const fetch = mock.method(PageRepair.prototype, 'fetch')
+    using _ = { [Symbol.dispose]: () => fetch.mock.restore() }
     await mesh.restart(behind)
-    const stored = () =>
-      [...mesh.snapshot(behind)]
-        .filter(([name]) => name.endsWith('.log'))
-        .reduce((sum, [, bytes]) => sum + bytes.length, 0)
     await mesh.advance(30_000)
-    assert.ok(stored() > 70 * 2 ** 20, `the voter has ${stored()} bytes`)
+    const stored = [...mesh.snapshot(behind)]
+      .filter(([name]) => name.endsWith('.log'))
+      .reduce((sum, [, bytes]) => sum + bytes.length, 0)
+    assert.ok(fetch.mock.callCount() > 0, 'the log alone brought the voter up to date')
+    assert.ok(stored > count * 2 ** 20, `the voter has ${stored} bytes`)
     mesh.crash(other)
-    await front.send('worker', Uint8Array.of(70), { ...REPLICATED, id: '70' })
+    await front.send('worker', Uint8Array.of(count), { ...REPLICATED, id: `${count}` })
     mesh.crash(leader)
     await mesh.restart(other)
     await mesh.nodes[4]!.agent('worker', { receive: ({ data }) => data.at(-1) })
-    for (let i = 0; i <= 70; i++) assert.equal(await jobs.result('worker', `${i}`), i)
+    for (let i = 0; i <= count; i++) assert.equal(await jobs.result('worker', `${i}`), i)
   })
 })

@@ -5,7 +5,7 @@ import type { Receiver } from '../../src/index.ts'
 import { jobsMesh, REPLICATED } from './kit.ts'
 
 describe('replicated jobs under combined faults', () => {
-  it('runs a job again if the leader aborted it for a cancellation that was never committed', async () => {
+  it('runs a job again if the leader aborted it for a cancellation that was never committed [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     const signals: AbortSignal[] = []

@@ -5,17 +5,17 @@ import { collect, jobsMesh, progressOf, REPLICATED } from './kit.ts'
 
 describe('replicated jobs', () => {
   it('keeps a job and its result after the submitter has died', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front } = kit
+    await using mesh = await createMesh({ nodes: 3, disks: true, controlPlane: { voters: [0] } })
+    const front = await mesh.nodes[1]!.agent('front')
     const receipt = await front.send('worker', { n: 20 }, { ...REPLICATED, id: 'order-7' })
     assert.deepEqual([receipt.id, receipt.status], ['order-7', 'stored'])
-    const submitter = mesh.nodes[3]!.peerId.toString()
-    mesh.crash(3)
+    const submitter = mesh.nodes[1]!.peerId.toString()
+    mesh.crash(1)
     const { jobs } = mesh.nodes[0]!
     await mesh.advance(600_000)
     assert.equal((await jobs.get('worker', 'order-7'))?.state, 'waiting')
     const seen: unknown[] = []
-    await mesh.nodes[4]!.agent('worker', {
+    await mesh.nodes[2]!.agent('worker', {
       receive: ({ data, source }, ctx) => {
         seen.push(source, ctx.sender)
         return data.n + 1
@@ -26,7 +26,7 @@ describe('replicated jobs', () => {
     const job = (await jobs.get('worker', 'order-7', { data: true }))!
     assert.deepEqual(
       [job.state, job.attempts, job.result, job.data, job.owner, job.worker],
-      ['succeeded', 1, 21, { n: 20 }, submitter, mesh.nodes[4]!.peerId.toString()]
+      ['succeeded', 1, 21, { n: 20 }, submitter, mesh.nodes[2]!.peerId.toString()]
     )
     assert.equal(await jobs.get('worker', 'other'), undefined)
     await assert.rejects(jobs.result('worker', 'other'), { code: 'ERR_NO_JOB' })
@@ -197,7 +197,7 @@ describe('replicated jobs', () => {
     })
   }
 
-  it('keeps a backlog for a slow handle handler at the leader, so that requests still get through', async () => {
+  it('keeps a backlog for a slow handle handler at the leader, so that requests still get through [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     const work: Receiver = (_, ctx) => mesh.sleep(200).then(() => ctx.attempt)
@@ -241,7 +241,7 @@ describe('replicated jobs', () => {
     ])
   })
 
-  it('carries data and results of limits.messageBytes', async () => {
+  it('carries data and results of limits.messageBytes [slow]', async () => {
     await using kit = await jobsMesh({ limits: { messageBytes: 3 * 2 ** 20 } })
     const { mesh, front, jobs } = kit
     await mesh.nodes[4]!.agent('worker', { receive: ({ data }) => data.reverse() })
@@ -266,7 +266,7 @@ describe('replicated jobs', () => {
     assert.equal(events.filter(({ kind }) => kind === 'job-result-dropped').length, 1)
   })
 
-  it('refuses new jobs at the backlog limit, and evicts finished ones by size and age', async () => {
+  it('refuses new jobs at the backlog limit, and evicts finished ones by size and age [slow]', async () => {
     await using kit = await jobsMesh({ limits: { jobBacklog: 3, finishedJobBytes: 2_500, jobRetention: 60_000 } })
     const { mesh, front, jobs } = kit
     const send = (id: string) => front.send('worker', 1, { ...REPLICATED, id })

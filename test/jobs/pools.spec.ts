@@ -16,7 +16,7 @@ describe('replicated jobs in a pool', () => {
     assert.ok(failures > 0)
   })
 
-  it('keeps a backlog for a healthy worker that starts a minute after a broken one', async () => {
+  it('keeps a backlog for a healthy worker that starts a minute after a broken one [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs } = kit
     const ids = [...'abcde']

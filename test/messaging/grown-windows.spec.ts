@@ -52,14 +52,14 @@ describe('a long link under load', () => {
     assert.deepEqual(gaps, [])
   })
 
-  it("does not overflow a handler's request queue", async () => {
+  it("does not overflow a handler's request queue [slow]", async () => {
     await using mesh = await distant({}, {})
     await mesh.run(mesh.nodes[1]!.agent('worker', { handle: { work: () => mesh.sleep(10) } }))
     const caller = await settledAgent(mesh, 0, 'caller')
     await assert.doesNotReject(flood(mesh, 12_000, 6_000, () => caller.request('worker', 0, { type: 'work' })))
   })
 
-  it('leaves few messages behind a stalled worker of a pool', async () => {
+  it('leaves few messages behind a stalled worker of a pool [slow]', async () => {
     await using mesh = await distant({}, {}, {})
     const runs = { stalling: 0, steady: 0 }
     const stall = (): Promise<void> | undefined => (++runs.stalling === 3_500 ? mesh.sleep(10_000) : undefined)
@@ -73,7 +73,7 @@ describe('a long link under load', () => {
     for (const i of mesh.nodes.keys()) mesh.crash(i)
   })
 
-  it('returns its budget once it has become quiet', async () => {
+  it('returns its budget once it has become quiet [slow]', async () => {
     await using mesh = await distant({ limits: { ...SMALL, windowBudgetBytes: '2MiB' } }, {}, {})
     let received = 0
     await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => void received++ }))

@@ -90,7 +90,7 @@ describe('windows on a long link', () => {
     for (let i = 0; i < 3; i++) assert.ok((await link.roundTrips(readSome())) < 10)
   })
 
-  it('grow for a link and its concurrency limit, unless the credit is set', async () => {
+  it('grow for a link and its concurrency limit, unless the credit is set [slow]', async () => {
     const send = async (options: NodeOptions): Promise<number> => {
       await using link = await distant(options)
       let left = 20_000

@@ -71,7 +71,7 @@ describe('node.observe()', () => {
     assert.equal(mesh.now, began)
   })
 
-  it('keeps receiving from every node of a sparse overlay', async () => {
+  it('keeps receiving from every node of a sparse overlay [slow]', async () => {
     await using mesh = await createMesh({ nodes: Array.from({ length: 16 }, () => ({ limits: { fullMesh: 4 } })) })
     await using observer = await mesh.nodes[0]!.observe()
     const states = new Set<NodeState>()
@@ -340,7 +340,7 @@ describe('node.observe()', () => {
     assert.deepEqual(await waits(), ['request parse 0 s', 'request embed 3 s'])
   })
 
-  it('bounds the reports of a node with thousands of agents, and keeps the active ones', async () => {
+  it('bounds the reports of a node with thousands of agents, and keeps the active ones [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const nameOf = (i: number): string => `${'long-name-'.repeat(20)}${i}`
     const register = (i: number) => mesh.nodes[1]!.agent(nameOf(i), { receive: () => mesh.sleep(60_000) })

@@ -12,7 +12,7 @@ async function standing(observer: MeshObserver, traceId = TRACE_ID) {
 
 describe('monitoring of replicated jobs', () => {
   for (const kind of ['receive', 'handle'] as const) {
-    it(`keeps the attempts of a ${kind} handler in the submitter's trace, after the submitter and the leader die`, async () => {
+    it(`keeps the attempts of a ${kind} handler in the submitter's trace, after the submitter and the leader die [slow]`, async () => {
       await using kit = await jobsMesh()
       const { mesh, front } = kit
       const node = mesh.nodes[4]!

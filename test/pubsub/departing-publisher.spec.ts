@@ -119,7 +119,7 @@ describe('a publisher that stops gracefully', () => {
 })
 
 describe('a durable subscriber behind a publisher that is gone', () => {
-  it('reads what a peer holds, is told of the rest, and gets that if the publisher returns', async () => {
+  it('reads what a peer holds, is told of the rest, and gets that if the publisher returns [slow]', async () => {
     await using mesh = await createMesh({ nodes: 3, disks: true })
     for (const i of [0, 1]) (await subscribe(mesh, i, DURABLE))()
     await mesh.nodes[1]!.stop()

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { seededRng } from '../../src/testing/random.ts'
+import { seedTiers } from '../kit/seed-tiers.ts'
 import { collect, createTestMesh, message, type TestMeshOptions } from './mesh.ts'
 
 const SEEDS =
@@ -70,17 +71,19 @@ async function scenario(seed: number, options: TestMeshOptions): Promise<{ fence
 }
 
 describe('the first message after ready', () => {
-  it('is never missed over links', async () => {
-    for (const seed of SEEDS) await scenario(seed, { loss: 0.02 })
-  })
+  for (const { seeds, label } of seedTiers(SEEDS, 3)) {
+    it(`is never missed over links ${label}`, async () => {
+      for (const seed of seeds) await scenario(seed, { loss: 0.02 })
+    })
 
-  it('is never missed on lossy broadcast channels or during path changes', async () => {
-    const sum = { fences: 0, gossip: 0 }
-    for (const seed of SEEDS) {
-      const { fences, gossip } = await scenario(seed, { loss: 0.05, limits: { directFanout: 2, settle: 500 } })
-      sum.fences += fences
-      sum.gossip += gossip
-    }
-    assert.ok(sum.fences > 0 && sum.gossip > 100, `the scenario never went wide: ${JSON.stringify(sum)}`)
-  })
+    it(`is never missed on lossy broadcast channels or during path changes ${label}`, async () => {
+      const sum = { fences: 0, gossip: 0 }
+      for (const seed of seeds) {
+        const { fences, gossip } = await scenario(seed, { loss: 0.05, limits: { directFanout: 2, settle: 500 } })
+        sum.fences += fences
+        sum.gossip += gossip
+      }
+      assert.ok(sum.fences > 0 && sum.gossip > 100, `the scenario never went wide: ${JSON.stringify(sum)}`)
+    })
+  }
 })

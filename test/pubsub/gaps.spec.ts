@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import type { SubscribeOptions } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { numbers } from '../kit/numbers.ts'
@@ -84,7 +85,7 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     const shop = await mesh.nodes[1]!.agent('shop')
     await assert.rejects(
       async () => {
-        for (;;) await shop.publish('bulk', new Uint8Array(60_000), { timeout: 500 })
+        for (;;) await shop.publish('bulk', randomBytes(60_000), { timeout: 500 })
       },
       { code: 'ERR_TIMEOUT' }
     )
@@ -136,7 +137,7 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     for (const one of seen) assert.deepEqual(one, { data: [0, 1], gaps: ['too-large'] })
   })
 
-  it('when a publisher has overwritten its log before the two nodes meet', async () => {
+  it('when a publisher has overwritten its log before the two nodes meet [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     mesh.partition([0], [1])
     await mesh.advance(10_000)

@@ -42,7 +42,7 @@ async function subscribe(mesh: Mesh, node: number, pattern: string, kinds = KIND
 
 describe('subscriptions in a mesh that is larger than the view', () => {
   for (const pattern of ['orders.new', '*.new']) {
-    it(`get everything from a stranger that stops right after publishing: ${pattern}`, async () => {
+    it(`get everything from a stranger that stops right after publishing: ${pattern}${pattern.startsWith('*') ? ' [slow]' : ''}`, async () => {
       await using mesh = await crowdedMesh()
       const [publisher, subscriber] = strangers(mesh)
       const shop = await mesh.nodes[publisher]!.agent('shop')
@@ -54,7 +54,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     })
   }
 
-  it('return to a publisher that never noticed that it was declared dead', async () => {
+  it('return to a publisher that never noticed that it was declared dead [slow]', async () => {
     await using mesh = await crowdedMesh()
     const [publisher, subscriber] = strangers(mesh)
     const shop = await mesh.nodes[publisher]!.agent('shop')
@@ -70,7 +70,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     assert.deepEqual(seen, { data: [0, 1], gaps: [] })
   })
 
-  it('count for waitFor and for at-least-once publishing, and share a queue', async () => {
+  it('count for waitFor and for at-least-once publishing, and share a queue [slow]', async () => {
     await using mesh = await crowdedMesh()
     const kinds = [{ delivery }, { queue: 'pool', delivery }] as const
     const seen = await Promise.all(numbers(NODES - 2).map((i) => subscribe(mesh, i + 2, 'orders', [...kinds])))
@@ -88,7 +88,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     assert.deepEqual(seen.flatMap(([, member]) => member!.data).sort(), [0, 1, 2])
   })
 
-  it('get what a publisher published before it could hear of them', async () => {
+  it('get what a publisher published before it could hear of them [slow]', async () => {
     await using mesh = await crowdedMesh()
     const [publisher, subscriber] = strangers(mesh)
     const shop = await mesh.nodes[publisher]!.agent('shop')
@@ -108,7 +108,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
     )
   })
 
-  it('enlarge only the views of their publishers, and only while they are open', async () => {
+  it('enlarge only the views of their publishers, and only while they are open [slow]', async () => {
     await using mesh = await crowdedMesh()
     const [publisher, subscriber] = strangers(mesh)
     const subscription = (await mesh.nodes[subscriber]!.agent('reader')).subscribe('orders', { delivery })
@@ -139,7 +139,7 @@ describe('subscriptions in a mesh that is larger than the view', () => {
 })
 
 describe('a node without a voter in its view', () => {
-  it('publishes and reads replicated publications, and sends replicated jobs', async () => {
+  it('publishes and reads replicated publications, and sends replicated jobs [slow]', async () => {
     const nodes = numbers(NODES + 2).map(() => ({ limits: { members: MEMBERS } }))
     await using mesh = await createMesh({ nodes, disks: true, ready: false, controlPlane: { voters: [0] } })
     await mesh.advance(5_000)

@@ -266,7 +266,7 @@ describe('encrypted publications whose publisher is gone', () => {
     })
   })
 
-  it('do not block a total order forever', async () => {
+  it('do not block a total order forever [slow]', async () => {
     await withMesh({ nodes: 2, disks: true, controlPlane: { voters: [1] } }, async (mesh) => {
       const subscription = await subscribe(mesh, 1, DURABLE)
       const total = { ...SIGNED, ordering: 'total' }

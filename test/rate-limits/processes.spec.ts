@@ -36,7 +36,7 @@ describe('rate limits shared between processes', () => {
     await removed
   })
 
-  it('apply the lower quota until its node has stopped', async () => {
+  it('apply the lower quota until its node has stopped [slow]', async () => {
     await using node = await createNode()
     await using lower = await createNode({ bootstrap: node.multiaddrs })
     await lower.ready()

@@ -37,7 +37,7 @@ describe('a shared rate limit', () => {
     [0, 1],
     [1, 0]
   ] as const) {
-    it(`leaves an idle survivor its half of capacity 1 when node ${first} crashes`, async () => {
+    it(`leaves an idle survivor its half of capacity 1 when node ${first} crashes${first === 1 ? ' [slow]' : ''}`, async () => {
       await using mesh = await createMesh({ nodes: 2 })
       await join(mesh, [0, 1], tiny)
       mesh.crash(first, { silent: true })
@@ -98,7 +98,7 @@ describe('a shared rate limit', () => {
     for (const i of [0, 1, 2, 3]) await assertRate(mesh, [i], 1)
   })
 
-  it("keeps a survivor's rate while its peer crashes and is replaced again and again", async () => {
+  it("keeps a survivor's rate while its peer crashes and is replaced again and again [slow]", async () => {
     await using mesh = await createMesh({ nodes: 7 })
     await join(mesh, [0, 1], tiny)
     for (let i = 1; i < 6; i++) {
@@ -110,7 +110,7 @@ describe('a shared rate limit', () => {
     await assertRate(mesh, [0, 6], 2)
   })
 
-  it('keeps half of the rate when every node is killed and replaced, and all of it when they stop', async () => {
+  it('keeps half of the rate when every node is killed and replaced, and all of it when they stop [slow]', async () => {
     for (const [how, rate] of [
       ['crash', 2],
       ['stop', 4]
@@ -127,7 +127,7 @@ describe('a shared rate limit', () => {
     }
   })
 
-  it('keeps its bound when a node that is only cut off is replaced', async () => {
+  it('keeps its bound when a node that is only cut off is replaced [slow]', async () => {
     for (const seed of [1, 2, 3, 4]) {
       await using mesh = await createMesh({ nodes: 3, seed })
       await join(mesh, [0, 1], { capacity: 10, refillRate: 10 })
@@ -138,7 +138,7 @@ describe('a shared rate limit', () => {
     }
   })
 
-  it('grants a large request once a dead node is forgotten', async () => {
+  it('grants a large request once a dead node is forgotten [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     await join(mesh, [0, 1], { capacity: 10, refillRate: 10 })
     mesh.crash(1, { silent: true })

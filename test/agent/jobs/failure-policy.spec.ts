@@ -113,7 +113,7 @@ describe('routing by type', () => {
     assert.deepEqual([codes(outcomes), handled], [['ok'], 40])
   })
 
-  it('keeps a durable backlog for a late handler, and gives up after five minutes', async () => {
+  it('keeps a durable backlog for a late handler, and gives up after five minutes [slow]', async () => {
     await using t = await setUp(1)
     const [late, never] = ['late', 'never'].map((type) =>
       range(20).map((n) => watch(t.app.send('worker', n, { type, durable: true, key: type })))
@@ -209,7 +209,7 @@ describe('a deployment', () => {
 
 describe('an outage of the sender', () => {
   for (const [path, options] of Object.entries({ plain: JOB, durable: DURABLE })) {
-    it(`neither charges nor repeats a ${path} job`, async () => {
+    it(`neither charges nor repeats a ${path} job [slow]`, async () => {
       await using t = await setUp(3, { limits: { maxCrashes: 1 } })
       let runs = 0
       for (const node of t.nodes.slice(1))
@@ -282,7 +282,7 @@ describe('an exactly-once job', () => {
 })
 
 describe('isolation', () => {
-  it('lets new jobs pass postponed ones, which cost no retry', async () => {
+  it('lets new jobs pass postponed ones, which cost no retry [slow]', async () => {
     await using t = await setUp(1)
     await t.nodes[1]!.agent('worker', {
       receive: ({ data }, ctx) => void (data === 'later' && ctx.attempt < 4 && ctx.postpone(60_000))
@@ -295,7 +295,7 @@ describe('isolation', () => {
     assert.deepEqual(codes(later), ['ok'])
   })
 
-  it('keeps a backlog of large jobs from delaying large jobs of another type', async () => {
+  it('keeps a backlog of large jobs from delaying large jobs of another type [slow]', async () => {
     await using t = await setUp(1)
     await t.nodes[1]!.agent('worker', { receive: { slow: () => t.mesh.sleep(10_000), quick: () => {} } })
     const send = (type: string) =>

@@ -55,7 +55,7 @@ describe('late binding', () => {
       }))
   }
 
-  it('keeps causal order at every worker, also for a message to all that follows the jobs', async () => {
+  it('keeps causal order at every worker, also for a message to all that follows the jobs [slow]', async () => {
     for (const seed of numbers(8)) {
       await withMesh({ nodes: 4, seed, latency: [0.2, 4] }, async (mesh) => {
         const planner = await mesh.nodes[0]!.agent('planner')

@@ -65,7 +65,7 @@ async function storm(seed: number): Promise<unknown[]> {
   return booked
 }
 
-describe('placement under random faults', () => {
+describe('placement under random faults [slow]', () => {
   for (const seed of SEEDS) {
     it(`applies each effect once: PLACEMENT_SEEDS=${seed}`, async () => {
       const booked = await storm(seed)

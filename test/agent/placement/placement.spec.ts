@@ -80,7 +80,7 @@ describe('placement', () => {
     await assert.rejects(sender.send('ledger', 2, EXACTLY_ONCE), { code: 'ERR_NO_RESPONDERS' })
   })
 
-  it('does not reassign an agent to a node that the rules forbid', async () => {
+  it('does not reassign an agent to a node that the rules forbid [slow]', async () => {
     const { mesh } = await fixture()
     await using _ = mesh
     // This node is the least loaded, and announces itself as a candidate.
@@ -165,7 +165,7 @@ describe('placement', () => {
     assert.deepEqual(await booked(ledgers[4]!), onceEach(1))
   })
 
-  it('is taken over by the new host when the old one dies in the middle of a move', async () => {
+  it('is taken over by the new host when the old one dies in the middle of a move [slow]', async () => {
     const begun: number[] = []
     const never = new Promise(() => {})
     const { mesh, ledgers, placement, sender } = await fixture(
@@ -223,7 +223,7 @@ describe('placement', () => {
     assert.deepEqual(found(mesh), [peer(mesh, 4)])
   })
 
-  it('survives a restart of its node, and waits if there is no candidate', async () => {
+  it('survives a restart of its node, and waits if there is no candidate [slow]', async () => {
     const { mesh, ledgers, placement } = await fixture()
     await using _ = mesh
     await mesh.nodes[3]!.stop()

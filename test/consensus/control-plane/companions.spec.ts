@@ -122,7 +122,7 @@ describe('a companion group', () => {
     assert.deepEqual(voter.notes.list, ['first', 'b', 'c', 'a'])
   })
 
-  it('follows changeVoters, and drops no voter while the new one lacks data', async () => {
+  it('follows changeVoters, and drops no voter while the new one lacks data [slow]', async () => {
     await using cluster = new Cluster()
     const options = await configured(cluster, ['a', 'b', 'c'])
     await cluster.note('first')

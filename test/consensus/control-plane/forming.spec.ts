@@ -139,7 +139,7 @@ describe('controlPlane.expect', () => {
     await assert.rejects(cluster.run(node.placement.hosts()), { message: /restart this node/ })
   })
 
-  it('replaces a dead voter in both groups, and the old voter returns as a standby', async () => {
+  it('replaces a dead voter in both groups, and the old voter returns as a standby [slow]', async () => {
     await using cluster = new Cluster()
     const [a, b, c] = await startAll(cluster, 'abc')
     await cluster.note('first')

@@ -330,7 +330,7 @@ describe('a replica and its disk', () => {
   })
 
   for (let seed = 1; seed <= 6; seed++) {
-    it(`has either the old or the new snapshot after a crash during the write (seed ${seed})`, async () => {
+    it(`has either the old or the new snapshot after a crash during the write (seed ${seed})${seed > 2 ? ' [slow]' : ''}`, async () => {
       await using cluster = await Cluster.of(1, { seed, disks: { syncLatency: [5, 5] } })
       await cluster.propose(...'abcd'.split('').map((letter) => letter.repeat(700_000)))
       await cluster.run(cluster.hosts[0]!.replica.snapshot())
@@ -388,7 +388,7 @@ describe('a replica and its disk', () => {
     assert.ok(parts.length < 12, `${parts.length} parts`)
   })
 
-  it('waits for a new voter that writes a large snapshot to its disk', async () => {
+  it('waits for a new voter that writes a large snapshot to its disk [slow]', async () => {
     await using cluster = await Cluster.of(4, { disks: {}, voters: 3, options: { trailingEntries: 0 } })
     for (let n = 0; n < 20; n++) await cluster.propose(`${n}`.padEnd(500_000))
     const leader = await cluster.leader()

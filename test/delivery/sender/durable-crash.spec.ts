@@ -2,31 +2,35 @@ import assert from 'node:assert/strict'
 import type { Agent, Receiver } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 import { seededRng } from '../../../src/testing/random.ts'
+import { seedTiers } from '../../kit/seed-tiers.ts'
 
 const [SENDER, RECEIVER] = [0, 1]
 const MESSAGES = 40
 
 describe('durable messages across sender and receiver crashes that lose unsynced writes', () => {
   const only = process.env['SEED']
-  const seeds = only === undefined ? Array.from({ length: 8 }, (_, i) => i + 1) : [Number(only)]
-  const over = async (conditions: Conditions): Promise<void> => {
-    for (const seed of seeds) {
-      try {
-        await play(seed, conditions)
-      } catch (error) {
-        throw new Error(`SEED=${seed}`, { cause: error })
+  const all = only === undefined ? Array.from({ length: 8 }, (_, i) => i + 1) : [Number(only)]
+  for (const { seeds, label } of seedTiers(all, 2)) {
+    const over = async (conditions: Conditions): Promise<void> => {
+      for (const seed of seeds) {
+        try {
+          await play(seed, conditions)
+        } catch (error) {
+          throw new Error(`SEED=${seed}`, { cause: error })
+        }
       }
     }
+
+    it(`are all handled once accepted, in key order ${label}`, () => over({ failing: 0, receiverDies: true }))
+
+    it(`are all handled despite intermittent fsync failures ${label}`, () =>
+      over({ failing: 0.05, receiverDies: true }))
+
+    it(`take effect once in a committing handler under any fault ${label}`, () =>
+      over({ failing: 0.05, receiverDies: true, commits: true }))
+
+    it(`are handled once if only the sender crashes ${label}`, () => over({ failing: 0, receiverDies: false }))
   }
-
-  it('are all handled once accepted, in key order', () => over({ failing: 0, receiverDies: true }))
-
-  it('are all handled despite intermittent fsync failures', () => over({ failing: 0.05, receiverDies: true }))
-
-  it('take effect once in a committing handler under any fault', () =>
-    over({ failing: 0.05, receiverDies: true, commits: true }))
-
-  it('are handled once if only the sender crashes', () => over({ failing: 0, receiverDies: false }))
 })
 
 interface Conditions {

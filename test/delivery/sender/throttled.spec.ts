@@ -12,7 +12,7 @@ describe('throttled messages', () => {
     ['in memory', false],
     ['on disk', true]
   ] as const) {
-    it(`stay in order while the concurrency limit changes: ${what}`, async () => {
+    it(`stay in order while the concurrency limit changes: ${what}${what === 'on disk' ? ' [slow]' : ''}`, async () => {
       const random = seeded(SEED)
       await using mesh = await createMesh({ nodes: 2, disks: true, seed: SEED })
       const heard: number[] = []

@@ -94,7 +94,7 @@ describe('a publication log that is restored while its subscriber is down', () =
     assert.deepEqual((await read(mesh, 1, { from })).orders, ['a', 'b', 'd'])
   })
 
-  it('is not suspected after more restarts than a history holds', async () => {
+  it('is not suspected after more restarts than a history holds [slow]', async () => {
     await read(mesh)
     for (const node of [1, 2]) mesh.crash(node)
     const orders = Array.from({ length: 34 }, (_, i) => `order ${i}`)

@@ -8,6 +8,7 @@ import { readVacancies } from '../../../src/pubsub/core/queue-vacancies.ts'
 import { QueueWorker } from '../../../src/pubsub/queue/core/queue-worker.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { record } from '../../kit/record.ts'
+import { seedTiers } from '../../kit/seed-tiers.ts'
 
 const POOL = { queue: 'pool', delivery: 'at-least-once' } as const
 const MIB = 2 ** 20
@@ -92,7 +93,7 @@ describe('a queue group without a member', () => {
     })
   }
 
-  it('collects at a publisher that starts during the gap, until the original deadline', async () => {
+  it('collects at a publisher that starts during the gap, until the original deadline [slow]', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     const first = await join(mesh, 1)
     mesh.crash(0)
@@ -115,7 +116,7 @@ describe('a queue group without a member', () => {
     assert.deepEqual(late.started, [])
   })
 
-  it('never blocks its publisher, and reports all that it drops', async () => {
+  it('never blocks its publisher, and reports all that it drops [slow]', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const events = eventsOf(mesh.nodes[0]!)
     await (await join(mesh, 0)).subscription.close()
@@ -134,7 +135,7 @@ describe('a queue group without a member', () => {
 })
 
 describe('a queue group that nobody reads', () => {
-  it('reports the wait, and blocks a publication for a bounded time', async () => {
+  it('reports the wait, and blocks a publication for a bounded time [slow]', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const events = eventsOf(mesh.nodes[0]!)
     const agent = await mesh.nodes[0]!.agent('both')
@@ -196,7 +197,7 @@ describe('the dead letters of a queue group', () => {
     ['an encrypted', { sign: true, encrypt: true }, 'text'],
     ['a large', {}, large]
   ] as const) {
-    it(`replay ${name} publication after a restart, to that group only`, async () => {
+    it(`replay ${name} publication after a restart, to that group only${data === large ? ' [slow]' : ''}`, async () => {
       await using mesh = await createMesh({ nodes: 2, disks: true })
       let isBroken = true
       let security: Message['security']
@@ -342,28 +343,30 @@ describe('an interrupted run of a queue group', () => {
     [21_000, 3],
     [35_000, 3]
   ] as const) {
-    it(`is adopted after outages of the publisher (${duration} ms, maxCrashes ${maxCrashes})`, async () => {
-      for (const seed of range(4, 1)) {
-        await using mesh = await createMesh({ nodes: [{ limits: { maxCrashes } }, {}, {}, {}], seed })
-        const members: Member[] = []
-        for (const node of range(3, 1)) members.push(await join(mesh, node, () => mesh.sleep(duration)))
-        await publish(mesh, range(2))
-        for (let outage = 0; outage < 4; outage++) {
-          await mesh.advance(20_000)
-          mesh.partition([0], range(3, 1))
-          await mesh.advance(20_000)
-          mesh.heal()
+    for (const { seeds, label } of seedTiers(range(4, 1), maxCrashes === 1 ? 1 : 0)) {
+      it(`is adopted after outages of the publisher with runs of ${duration} ms and maxCrashes ${maxCrashes} ${label}`, async () => {
+        for (const seed of seeds) {
+          await using mesh = await createMesh({ nodes: [{ limits: { maxCrashes } }, {}, {}, {}], seed })
+          const members: Member[] = []
+          for (const node of range(3, 1)) members.push(await join(mesh, node, () => mesh.sleep(duration)))
+          await publish(mesh, range(2))
+          for (let outage = 0; outage < 4; outage++) {
+            await mesh.advance(20_000)
+            mesh.partition([0], range(3, 1))
+            await mesh.advance(20_000)
+            mesh.heal()
+          }
+          await mesh.advance(120_000)
+          assert.deepEqual(members.flatMap(({ started }) => started).sort(), range(2), `seed ${seed}`)
+          assert.deepEqual(await lettersOf(mesh), [])
         }
-        await mesh.advance(120_000)
-        assert.deepEqual(members.flatMap(({ started }) => started).sort(), range(2), `seed ${seed}`)
-        assert.deepEqual(await lettersOf(mesh), [])
-      }
-    })
+      })
+    }
   }
 })
 
 describe('large publications of a queue group', () => {
-  it('wait for room on the link to several members', async () => {
+  it('wait for room on the link to several members [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const events = eventsOf(mesh.nodes[0]!)
     const members: Member[] = []

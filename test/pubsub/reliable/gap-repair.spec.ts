@@ -183,7 +183,7 @@ describe('repair of gaps for at-least-once subscriptions', () => {
     assert.equal(late.data.length + (late.errors[0]!.details as { messages: number }).messages, MANY + 1)
   })
 
-  it('reports the count of unrecoverable publications before delivering later ones', async () => {
+  it('reports the count of unrecoverable publications before delivering later ones [slow]', async () => {
     const MANY = 20_000
     await using mesh = await createMesh({ nodes: 2, seed: 9 })
     const shop = await mesh.nodes[0]!.agent('shop')

@@ -70,7 +70,7 @@ async function startWithoutTopics(cluster: Cluster, label: string): Promise<Clus
 }
 
 describe('replicated publications and positions', () => {
-  it('survive the replacement of every voter', async () => {
+  it('survive the replacement of every voter [slow]', async () => {
     await using cluster = await prepared()
     for (const [dead, standby] of ['ad', 'be', 'cf']) {
       const { node, peer } = await cluster.start(standby!, VOTER)

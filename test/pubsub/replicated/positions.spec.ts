@@ -52,7 +52,7 @@ describe("subscriptions with durable: 'replicated'", () => {
     )
   })
 
-  it('continue after a pause, unless another process has taken over', async () => {
+  it('continue after a pause, unless another process has taken over [slow]', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const { mesh } = kit
     const pause = async (): Promise<void> => {

@@ -144,7 +144,7 @@ describe('replicated publications', () => {
     assert.deepEqual(gaps(reader.errors), [['ERR_GAP', 'replaced', 2]])
   })
 
-  it('survive snapshots, and a voter that was away copies them', async () => {
+  it('survive snapshots, and a voter that was away copies them [slow]', async () => {
     await using kit = await topicsMesh()
     const { mesh } = kit
     const away = ((await kit.leader()) + 1) % 3
@@ -154,7 +154,7 @@ describe('replicated publications', () => {
     // More than the log keeps.
     for (const n of range(0, 9)) await kit.publish([{ n, bytes }])
     await mesh.restart(away)
-    const hasPage = (file: Uint8Array): boolean => Buffer.from(file).includes('topics/page/')
+    const hasPage = (file: Uint8Array): boolean => Buffer.from(file.buffer).includes('topics/page/')
     await kit.until(() => mesh.now % 500 < 20 && mesh.snapshot(away).values().some(hasPage))
     for (const i of [0, 1, 2]) mesh.crash(i)
     for (const i of [0, 1, 2]) await mesh.restart(i)

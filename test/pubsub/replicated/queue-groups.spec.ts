@@ -42,7 +42,7 @@ describe('queue groups on replicated publications', () => {
   })
 
   for (const how of ['stops', 'crashes'] as const) {
-    it(`repeat no running message when the leader ${how}`, async () => {
+    it(`repeat no running message when the leader ${how}${how === 'stops' ? ' [slow]' : ''}`, async () => {
       await using kit = await topicsMesh({ others: 3 })
       const members = []
       for (const i of [4, 5, 6])

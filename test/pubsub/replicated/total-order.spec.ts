@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { DEFAULT_OPTIONS } from '../../../src/consensus/replica/types.ts'
 import type { KeyValueGroup, Message, NodeEvent, Subscription } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { leaderOf, openGroups } from '../../consensus/fixtures.ts'
@@ -250,7 +251,7 @@ describe('total order of publications', () => {
     assert.deepEqual(got.get('news'), ['1 a', '2 b', '3 c'])
   })
 
-  it('reports the compacted numbers that a subscription missed', async () => {
+  it('reports the compacted numbers that a subscription missed [slow]', async () => {
     await start({ nodes: 4, seed: 37 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const told: NodeEvent[] = []
@@ -270,8 +271,8 @@ describe('total order of publications', () => {
     await mesh.advance(1_000)
     for (let i = 0; i < 3; i++) await publish('news', 'lost')
     // Every replica has compacted them, after a snapshot and a restart.
-    const large = 'x'.repeat(1_000_000)
-    for (let i = 0; i < 36; i++) await groups[0]!.propose('large', `${large}${i}`, { timeout: 30_000 })
+    for (let i = 0; i <= DEFAULT_OPTIONS.trailingEntries; i += 500)
+      await Promise.all(upTo(500).map((n) => groups[0]!.propose('filler', n, { timeout: 30_000 })))
     for (const i of [0, 1, 2]) await groups[i]!.snapshot()
     mesh.heal()
     await mesh.advance(20_000)
@@ -291,7 +292,7 @@ describe('total order of publications', () => {
         { at: 0, ...gap, owner: 'agent-3', pattern: 'news' }
       ]
     )
-  }).timeout(60_000)
+  })
 
   it('resumes a durable subscription', async () => {
     await start({ nodes: 5, seed: 38, disks: {} })
@@ -375,7 +376,7 @@ describe('total order of publications', () => {
     for (const { got } of early) assert.deepEqual(got.get('news'), ['1 a'])
   })
 
-  it('paces a slow subscription without delaying others', async () => {
+  it('paces a slow subscription without delaying others [slow]', async () => {
     await start({ nodes: 4, seed: 39 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const slow = agents[3]!.subscribe('news', { delivery: 'at-least-once', highWatermark: 4, lowWatermark: 1 })

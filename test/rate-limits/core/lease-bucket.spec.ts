@@ -3,11 +3,12 @@ import { TERM } from '../../../protocols/rate-limits/constants.ts'
 import { LeaseBucket } from '../../../src/rate-limits/core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from '../../../src/rate-limits/core/lease-types.ts'
 import { seeded } from '../../base/core/seeded.ts'
+import { seedTiers } from '../../kit/seed-tiers.ts'
 import { DRIFT, excess, LeaseWorld, type Node } from './lease-world.ts'
 
 /** SEED=n replays one seed. */
 const only = process.env.SEED === undefined ? undefined : Number(process.env.SEED)
-const seeds = only === undefined ? Array.from({ length: 200 }, (_, i) => i + 1) : [only]
+const SEEDS = only === undefined ? Array.from({ length: 200 }, (_, i) => i + 1) : [only]
 const KEYS = ['', 'a', 'b']
 
 /** Runs one seed: idle periods and demand spikes, with `trouble` in between. */
@@ -62,39 +63,41 @@ function anyGroups(world: LeaseWorld): Map<string, number> {
 }
 
 describe('core/flow/lease-bucket', () => {
-  it(`never grants more than the bound through loss, delay and partitions, over ${seeds.length} seeds`, () => {
-    let granted = 0
-    for (const seed of seeds) {
-      granted += play(seed, 1, (world) => (world.below(3) === 0 ? world.heal() : world.part(anyGroups(world))))
-    }
-    assert.ok(granted > seeds.length * 50, `hardly anything was granted: ${granted}`)
-  })
+  for (const { seeds, label } of seedTiers(SEEDS, 30)) {
+    it(`never grants more than the bound through loss, delay and partitions ${label}`, () => {
+      let granted = 0
+      for (const seed of seeds) {
+        granted += play(seed, 1, (world) => (world.below(3) === 0 ? world.heal() : world.part(anyGroups(world))))
+      }
+      assert.ok(granted > seeds.length * 50, `hardly anything was granted: ${granted}`)
+    })
 
-  it(`stays within the bound through crashes and restarts without partitions, over ${seeds.length} seeds`, () => {
-    for (const seed of seeds) {
-      play(seed, 1, (world) => {
-        const node = world.nodes[world.below(world.nodes.length)]!
-        // The limit resets if no node survives.
-        const survives = world.nodes.some((other) => other !== node && other.up && other.settled)
-        if (!node.up) world.restart(node)
-        else if (survives && world.below(2) === 0) world.crash(node)
-        else if (survives) world.leave(node)
-      })
-    }
-  })
+    it(`stays within the bound through crashes and restarts without partitions ${label}`, () => {
+      for (const seed of seeds) {
+        play(seed, 1, (world) => {
+          const node = world.nodes[world.below(world.nodes.length)]!
+          // The limit resets if no node survives.
+          const survives = world.nodes.some((other) => other !== node && other.up && other.settled)
+          if (!node.up) world.restart(node)
+          else if (survives && world.below(2) === 0) world.crash(node)
+          else if (survives) world.leave(node)
+        })
+      }
+    })
 
-  it(`stays within the bound per side when nodes restart during a partition, over ${seeds.length} seeds`, () => {
-    for (const seed of seeds) {
-      let parted = false
-      play(seed, 2, (world) => {
-        if (!parted) world.part(new Map(world.nodes.map(({ peer }, i) => [peer, i % 2])))
-        parted = true
-        const node = world.nodes[world.below(world.nodes.length)]!
-        if (node.up) world.crash(node)
-        else world.restart(node)
-      })
-    }
-  })
+    it(`stays within the bound per side when nodes restart during a partition ${label}`, () => {
+      for (const seed of seeds) {
+        let parted = false
+        play(seed, 2, (world) => {
+          if (!parted) world.part(new Map(world.nodes.map(({ peer }, i) => [peer, i % 2])))
+          parted = true
+          const node = world.nodes[world.below(world.nodes.length)]!
+          if (node.up) world.crash(node)
+          else world.restart(node)
+        })
+      }
+    })
+  }
 
   describe('of three nodes', () => {
     const definition = { capacity: 30, refillRate: 30, burst: 0 }
@@ -140,7 +143,7 @@ describe('core/flow/lease-bucket', () => {
     })
 
     it('starts with full capacity when the nodes join together', () => {
-      for (const seed of seeds) {
+      for (const seed of SEEDS) {
         const world = new LeaseWorld(seeded(seed), { ...definition, refillRate: 1e-6 }, 3)
         world.late = 0
         world.run(5_000)

@@ -17,6 +17,8 @@ export interface Node {
   announced: Pick<Participation, 'reserved' | 'reach'>
   /** The peers that it considers alive. */
   view: Set<string>
+  /** The time on its own clock for which a tick is scheduled. */
+  timerAt: number | undefined
 }
 
 export interface Ended {
@@ -38,7 +40,7 @@ export class LeaseWorld {
   readonly #random: () => number
   readonly #definition: RateDefinition
   readonly #events = new DeadlineHeap<Due & { run: () => void }>()
-  readonly #requests = new Map<string, { key: string; tokens: number }>()
+  readonly #requests = new Map<number, { key: string; tokens: number }>()
   readonly #parted = new Map<string, number>()
   #ticket = 0
   loss = 0
@@ -87,13 +89,13 @@ export class LeaseWorld {
 
   acquire(node: Node, key: string, tokens: number, wait: boolean): number {
     const ticket = ++this.#ticket
-    this.#requests.set(`${node.peer} ${ticket}`, { key, tokens })
+    this.#requests.set(ticket, { key, tokens })
     this.#handle(node, { kind: 'acquire', ticket, key, tokens, wait })
     return ticket
   }
 
   cancel(node: Node, ticket: number): void {
-    const { key } = this.#requests.get(`${node.peer} ${ticket}`)!
+    const { key } = this.#requests.get(ticket)!
     this.#handle(node, { kind: 'cancel', ticket, key })
   }
 
@@ -162,7 +164,8 @@ export class LeaseWorld {
       settled: false,
       among: undefined,
       announced: {},
-      view: new Set()
+      view: new Set(),
+      timerAt: undefined
     }
   }
 
@@ -195,9 +198,12 @@ export class LeaseWorld {
     const { machine, life } = node
     machine.handle(input, node.offset + this.now * (1 + node.drift), effects)
     for (const effect of effects) this.#apply(node, effect)
-    const at = (machine.wakeAt - node.offset) / (1 + node.drift)
-    if (at === Number.POSITIVE_INFINITY) return
+    const { wakeAt } = machine
+    if (wakeAt === Number.POSITIVE_INFINITY || wakeAt === node.timerAt) return
+    node.timerAt = wakeAt
+    const at = (wakeAt - node.offset) / (1 + node.drift)
     this.after(Math.max(0.01, at - this.now), () => {
+      if (node.timerAt === wakeAt) node.timerAt = undefined
       const due = node.life === life && machine.wakeAt <= node.offset + this.now * (1 + node.drift)
       if (due) this.#handle(node, { kind: 'tick' })
     })
@@ -211,7 +217,7 @@ export class LeaseWorld {
       for (const other of this.nodes) if (other.view.has(node.peer)) this.#meet(other, node, 100)
     }
     if (effect.kind === 'end') {
-      const { key, tokens } = this.#requests.get(`${node.peer} ${effect.ticket}`)!
+      const { key, tokens } = this.#requests.get(effect.ticket)!
       this.ended.push({ at: this.now, peer: node.peer, key, tokens, granted: effect.granted })
     }
     if (effect.kind !== 'send' || this.#random() < this.loss) return
@@ -231,8 +237,8 @@ export function excess(ended: readonly Ended[], key: string, rate: number): numb
   let level = 0
   let most = 0
   let last = 0
-  for (const { at, tokens, granted, ...one } of ended) {
-    if (!granted || one.key !== key) continue
+  for (const { at, tokens, granted, key: own } of ended) {
+    if (!granted || own !== key) continue
     level = Math.max(0, level - ((at - last) * rate) / 1_000) + tokens
     last = at
     most = Math.max(most, level)
