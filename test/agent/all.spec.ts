@@ -24,7 +24,7 @@ describe("send with to: 'all'", () => {
     })
   })
 
-  it('reaches one instance on each node known only through the directory', async () => {
+  it('reaches one instance on each node known only through the directory [slow]', async () => {
     const limits = { members: 2, fullMesh: 2 }
     await withMesh({ nodes: Array.from({ length: 6 }, () => ({ limits })) }, async (mesh) => {
       const handled: unknown[] = []

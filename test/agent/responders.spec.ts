@@ -188,7 +188,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('returns large replies to many requests in bounded memory', async () => {
+    it('returns large replies to many requests in bounded memory [slow]', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const handle = { fetch: () => new Uint8Array(2 ** 16) }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))

@@ -52,7 +52,7 @@ describe('consensus: faults', () => {
     assert.equal(groups[leader]!.status().leader, String(mesh.nodes[leader]!.peerId))
   })
 
-  it('applies a retried proposal once despite lost replies', async () => {
+  it('applies a retried proposal once despite lost replies [slow]', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 11, latency: [1, 40] })
     const voters = mesh.nodes.slice(0, 3).map(({ peerId }) => peerId)
     const groups: MachineGroup[] = await Promise.all(

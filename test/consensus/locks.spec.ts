@@ -174,7 +174,7 @@ describe('consensus: elections', () => {
     assert.deepEqual(await changes.next(), { done: true, value: undefined })
   })
 
-  it('notify a partitioned leader before another leads, and let it campaign again', async () => {
+  it('notify a partitioned leader before another leads, and let it campaign again [slow]', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 9 })
     const groups = await openGroups(mesh, 3)
     const agents = await Promise.all(mesh.nodes.map((node) => node.agent('planner')))

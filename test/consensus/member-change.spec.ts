@@ -120,7 +120,7 @@ describe('changing one member of a group', () => {
   })
 
   for (const start of ['old', 'new'] as const) {
-    it(`reopens with any past voters after two replacements by nodes started with the ${start} list`, async () => {
+    it(`reopens with any past voters after two replacements by nodes started with the ${start} list [slow]`, async () => {
       await using mesh = await createMesh({ nodes: 6, seed: 4, disks: true })
       const ids = mesh.nodes.map(({ peerId }) => String(peerId))
       const lists = ['012', '013', '034'].map((nodes) => [...nodes].map((i) => ids[Number(i)]!))

@@ -103,7 +103,7 @@ describe('consensus: members', () => {
     }
   })
 
-  it('is found by a client whose known members are gone or outdated', async () => {
+  it('is found by a client whose known members are gone or outdated [slow]', async () => {
     await using mesh = await createMesh({ nodes: 8, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const voters = ids.slice(0, 3)
@@ -118,7 +118,7 @@ describe('consensus: members', () => {
       assert.equal(await late.read('x', { consistency, timeout: 30_000 }), 2)
   })
 
-  it('is found by a voter that missed a change, and by its clients', async () => {
+  it('is found by a voter that missed a change, and by its clients [slow]', async () => {
     await using mesh = await createMesh({ nodes: 7, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)

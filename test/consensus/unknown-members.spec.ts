@@ -5,7 +5,7 @@ import { openGroups } from './fixtures.ts'
 const LONG_WAIT = { timeout: 30_000 }
 
 describe('consensus: members unknown to a host', () => {
-  it('are accepted by a voter that missed the change once a known member vouches for them', async () => {
+  it('are accepted by a voter that missed the change once a known member vouches for them [slow]', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 4 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)

@@ -88,7 +88,7 @@ describe('consensus: watch', () => {
     for (const items of watches) assert.deepEqual(valuesOf(items), [2, 3])
   })
 
-  it('has no gaps or duplicates across partitions and leader failures', async () => {
+  it('has no gaps or duplicates across partitions and leader failures [slow]', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 17, latency: [1, 30] })
     const groups = await openGroups(mesh, 5)
     const watches = groups.map((group) => collect(group.watch({ from: 0 })))

@@ -197,7 +197,7 @@ describe('a full disk', () => {
 
 describe('a draining backlog', () => {
   for (const size of [0, 5_000]) {
-    it(`of ${size}-byte messages stays under 1.3 times its size on disk`, async () => {
+    it(`of ${size}-byte messages stays under 1.3 times its size on disk${size === 0 ? ' [slow]' : ''}`, async () => {
       await using folder = await temporaryFolder()
       const store = join(folder.path, 'store')
       const used = (): number => readdirSync(store).reduce((sum, name) => sum + statSync(join(store, name)).size, 0)

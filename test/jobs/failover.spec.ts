@@ -45,7 +45,7 @@ describe('replicated jobs under failures', () => {
     })
   }
 
-  it('keeps outcomes on the worker while all voters are down', async () => {
+  it('keeps outcomes on the worker while all voters are down [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     let starts = 0
@@ -65,7 +65,7 @@ describe('replicated jobs under failures', () => {
     assert.equal(starts, 2)
   })
 
-  it('adopts the job of a worker that is draining', async () => {
+  it('adopts the job of a worker that is draining [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
     const starts: number[] = []
@@ -131,7 +131,7 @@ describe('replicated jobs under failures', () => {
     assert.equal(await jobs.result('worker', 'before'), 'done')
   })
 
-  it('gives up a job that kills its workers, also when they lead', async () => {
+  it('gives up a job that kills its workers, also when they lead [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     let down: number | undefined
@@ -231,7 +231,7 @@ describe('replicated jobs under failures', () => {
     assert.equal((await jobs.get('worker', 'a'))?.state, 'waiting')
   })
 
-  it('lets ordinary messages pass an exactly-once job that cannot be claimed', async () => {
+  it('lets ordinary messages pass an exactly-once job that cannot be claimed [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     const ran: string[] = []

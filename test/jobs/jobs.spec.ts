@@ -154,7 +154,7 @@ describe('replicated jobs', () => {
     assert.deepEqual(order, [0, 1, 2, 3, 4, 5, 6, 8, 9, 10, 11])
   })
 
-  it('honours delay, at, ttl and postpone', async () => {
+  it('honours delay, at, ttl and postpone [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     const start = mesh.now
@@ -314,7 +314,7 @@ describe('replicated jobs', () => {
     })
   })
 
-  it('says why jobs wait, without the advice for ordinary messages', async () => {
+  it('says why jobs wait, without the advice for ordinary messages [slow]', async () => {
     await using kit = await jobsMesh()
     await kit.mesh.nodes[4]!.agent('worker', { handle: { other: () => 1 } })
     for (const agent of ['worker', 'nobody']) await kit.front.send(agent, 1, REPLICATED)

@@ -45,7 +45,7 @@ describe('replicated jobs in a pool', () => {
     }
   })
 
-  it('retries exactly-once jobs with a key on another instance of a coordinated agent', async () => {
+  it('retries exactly-once jobs with a key on another instance of a coordinated agent [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs } = kit
     let failures = 0
@@ -90,7 +90,7 @@ describe('replicated jobs in a pool', () => {
     assert.equal(workers.size, 1)
   })
 
-  it('leaves an adopted job with its worker while the voters are cut off from the pool', async () => {
+  it('leaves an adopted job with its worker while the voters are cut off from the pool [slow]', async () => {
     await using kit = await jobsMesh({ workers: 3, limits: { maxCrashes: 1 } })
     const { mesh, front, jobs, until } = kit
     const starts: number[] = []
@@ -114,7 +114,7 @@ describe('replicated jobs in a pool', () => {
     assert.equal(starts.length, 1)
   })
 
-  it('does not hold up a type with large exactly-once jobs that wait for a lost worker', async () => {
+  it('does not hold up a type with large exactly-once jobs that wait for a lost worker [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
     const options = { ...REPLICATED, delivery: 'exactly-once' } as const

@@ -116,7 +116,7 @@ describe('delivery under random faults', () => {
   const only = process.env['SEED']
   const seeds = only === undefined ? Array.from({ length: 12 }, (_, i) => `${i + 1}`) : [only]
   for (const [i, seed] of seeds.entries()) {
-    it(`settles every send and request of a surviving node (SEED=${seed})${i < 3 ? '' : ' [slow]'}`, async () => {
+    it(`settles every send and request of a surviving node (SEED=${seed})${i > 0 ? ' [slow]' : ''}`, async () => {
       const conditions = { latency: [1, 30], loss: 0.02, timeout: 1_500 } as const
       const mesh = await createMesh({ nodes: NODES, seed: Number(seed), ...conditions })
       await new Chaos(mesh, seed).run()

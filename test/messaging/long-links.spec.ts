@@ -103,7 +103,7 @@ describe('windows on a long link', () => {
     assert.ok(trips[0]! < 12 && trips[1]! > 12, `${trips} round trips`)
   })
 
-  it('grow for keyed messages', async () => {
+  it('grow for keyed messages [slow]', async () => {
     await using link = await distant()
     const sends = Array.from({ length: 8_000 }, (_, i) => link.caller.send('worker', i, { key: `${i}` }))
     const trips = await link.roundTrips(Promise.all(sends))

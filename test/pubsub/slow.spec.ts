@@ -110,7 +110,7 @@ describe('a slow subscriber', () => {
   })
 
   for (const where of ['on another node', 'on the publishing node']) {
-    it(`at least once ${where} blocks for a limited time if unread, then reports the gap`, async () => {
+    it(`at least once ${where} blocks for a limited time if unread, then reports the gap [slow]`, async () => {
       const mesh = await createTestMesh(2, { window, limits: { retention: 2_000, windowBytes: 20_000 } })
       const [a, b] = mesh.nodes
       const home = where === 'on another node' ? b! : a!

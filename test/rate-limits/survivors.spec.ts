@@ -147,7 +147,7 @@ describe('a shared rate limit', () => {
     assert.equal((await mesh.run(large, { limit: FORGET_MS + RECOVERY_MS })).granted, true)
   })
 
-  it('rejects a request that a lower quota never covers', async () => {
+  it('rejects a request that a lower quota never covers [slow]', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     await join(mesh, [0], { capacity: 10, refillRate: 10 })
     await join(mesh, [1], { capacity: 4, refillRate: 10 })

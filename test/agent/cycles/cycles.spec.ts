@@ -53,6 +53,9 @@ for (const [where, nodes] of [
       })
     )
 
+  // The fast tier runs the variants on one node only.
+  const variant = nodes > 1 ? ' [slow]' : ''
+
   describe(`a cycle of awaited sends on ${where}`, () => {
     test('of two agents is reported once', async ({ add, start, onlyReports }) => {
       await add(0, 'a', async (a, { data }) => data === 'goal' && (await a.send('b', 'task')))
@@ -96,7 +99,7 @@ for (const [where, nodes] of [
       'a stream': (a) => Array.fromAsync(a.stream('b', 1)),
       'gather()': (a) => Array.fromAsync(a.gather('b', 1, LONG))
     })) {
-      test(`through ${name} is reported`, async ({ mesh, add, start, reports }) => {
+      test(`through ${name} is reported${variant}`, async ({ mesh, add, start, reports }) => {
         await add(0, 'a', (a, { data }) => data === 0 && call(a))
         const b = await mesh.nodes[1 % nodes]!.agent('b')
         b.handle('*', async () => void (await b.send('a', 1)))
@@ -120,7 +123,7 @@ for (const [where, nodes] of [
       'a wrapped promise': (a) => new Promise((resolve, reject) => void a.send('b', 1).then(resolve, reject)),
       'a chained promise': async (a) => await a.send('b', 1).then(ignore).catch(ignore).finally(ignore)
     })) {
-      test(`through ${name} is reported`, async ({ add, start, reports }) => {
+      test(`through ${name} is reported${variant}`, async ({ add, start, reports }) => {
         await add(0, 'a', call)
         await add(1, 'b', (b) => b.send('a', 1))
         start('a', 0)
@@ -201,7 +204,7 @@ for (const [where, nodes] of [
         settled.then(ignore, ignore)
       }
     })) {
-      test(`with slow ping-pong of ${name}`, async ({ mesh, add, start, onlyReports }) => {
+      test(`with slow ping-pong of ${name}${variant}`, async ({ mesh, add, start, onlyReports }) => {
         let runs = 0
         for (const [i, name] of ['a', 'b'].entries()) {
           await add(i, name, async (self, { data }) => {

@@ -22,7 +22,7 @@ describe('late binding', () => {
         }))
     }
 
-    it(`${path}: three senders and four workers are as fast as one shared queue`, () =>
+    it(`${path}: three senders and four workers are as fast as one shared queue [slow]`, () =>
       withMesh({ nodes: 7, disks: true }, async (mesh) => {
         const senders = await Promise.all([0, 1, 2].map((i) => mesh.nodes[i]!.agent('planner')))
         const workers = await Promise.all([3, 4, 5, 6].map((i) => addWorker(mesh, i)))

@@ -101,7 +101,7 @@ describe('placement', () => {
     assert.equal((await mesh.nodes[0]!.placement.of('ledger'))?.peer, peer(mesh, 4))
   })
 
-  it('moves an agent and its state under load, applying each effect exactly once', async () => {
+  it('moves an agent and its state under load, applying each effect exactly once [slow]', async () => {
     const hosts = new Map<number, number>()
     const { mesh, ledgers, placement, sender } = await fixture((host, mesh) => async (message, ctx) => {
       hosts.set(host, (hosts.get(host) ?? 0) + 1)
@@ -297,7 +297,7 @@ describe('placement', () => {
 })
 
 describe("the control plane's member registry", () => {
-  it('records joins and departures, survives a minority failure and is reported once per node', async () => {
+  it('records joins and departures, survives a minority failure and is reported once per node [slow]', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 3, controlPlane: { voters: [0, 1, 2] } })
     const told: string[] = []
     const names = new Map(mesh.nodes.map(({ peerId, name }) => [String(peerId), name]))

@@ -93,7 +93,7 @@ describe('a companion group', () => {
     for (const { notes } of others) assert.deepEqual(notes.list, ['first', 'second'])
   })
 
-  it('continues after all voters are restored from backups', async () => {
+  it('continues after all voters are restored from backups [slow]', async () => {
     await using cluster = new Cluster()
     const options = { controlPlane: { expect: 3 } }
     for (const label of 'abc') await cluster.start(label, options)

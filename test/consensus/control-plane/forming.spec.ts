@@ -183,7 +183,7 @@ describe('controlPlane.expect', () => {
     assert.deepEqual(a.node.controlPlane().standbys, [])
   })
 
-  it('forms and is found in a mesh that is larger than the view', async () => {
+  it('forms and is found in a mesh that is larger than the view [slow]', async () => {
     await using cluster = new Cluster()
     const limits = { members: 3 }
     for (const label of 'pqrstu') await cluster.start(label, { ...CLIENT, limits })
@@ -213,7 +213,7 @@ describe('a node without a controlPlane setting', () => {
     assert.equal((await cluster.run(node.placement.place('ledger', peer))).peer, peer)
   })
 
-  it('waits at start-up for as long as voters are missing, but not if there are none', async () => {
+  it('waits at start-up for as long as voters are missing, but not if there are none [slow]', async () => {
     await using cluster = new Cluster()
     const { node, events } = await cluster.start('client', CLIENT)
     const nightly = { cron: '@daily', agent: 'counter' }

@@ -13,7 +13,7 @@ import { Ledger } from './ledger.ts'
 const nothing = (): void => {}
 
 describe('many groups', () => {
-  it('batch their heartbeats and heartbeat replies into shared frames', async () => {
+  it('batch their heartbeats and heartbeat replies into shared frames [slow]', async () => {
     await using cluster = await Cluster.of(3)
     const groups = Array.from({ length: 60 }, (_, i) => `group ${i}`)
     for (const group of groups) await cluster.openAll(group)

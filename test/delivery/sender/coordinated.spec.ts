@@ -26,7 +26,7 @@ function others(host: number): number[] {
 }
 
 describe('the coordinated exactly-once mode', () => {
-  it('fails over and takes effect once if a node is isolated before it acknowledges', async () => {
+  it('fails over and takes effect once if a node is isolated before it acknowledges [slow]', async () => {
     const handled: number[] = []
     const { mesh, counters, sender } = await fixture((host, mesh) => async (message, ctx) => {
       await add(message, ctx)
@@ -66,7 +66,7 @@ describe('the coordinated exactly-once mode', () => {
     assert.deepEqual(why('nobody', 'exactly-once'), { chosen: 'none', reason: 'no receiver is available' })
   })
 
-  it('fails over when a host dies mid-handler, even after the sender restarts', async () => {
+  it('fails over when a host dies mid-handler, even after the sender restarts [slow]', async () => {
     const begun: number[] = []
     const never = new Promise(() => {})
     const { mesh, counters, sender } = await fixture(

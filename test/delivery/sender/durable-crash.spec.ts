@@ -10,7 +10,7 @@ const MESSAGES = 40
 describe('durable messages across sender and receiver crashes that lose unsynced writes', () => {
   const only = process.env['SEED']
   const all = only === undefined ? Array.from({ length: 8 }, (_, i) => i + 1) : [Number(only)]
-  for (const { seeds, label } of seedTiers(all, 2)) {
+  for (const { seeds, label } of seedTiers(all, 1)) {
     const over = async (conditions: Conditions): Promise<void> => {
       for (const seed of seeds) {
         try {

@@ -10,8 +10,8 @@ const WAYS: Record<string, SendOptions> = {
 }
 
 describe('a change of transport', () => {
-  for (const [way, options] of Object.entries(WAYS)) {
-    it(`keeps messages in order: ${way}${way.includes('until they') ? ' [slow]' : ''}`, async () => {
+  for (const [i, [way, options]] of Object.entries(WAYS).entries()) {
+    it(`keeps messages in order: ${way}${i > 0 ? ' [slow]' : ''}`, async () => {
       for (let seed = 1; seed <= 3; seed++) {
         await withMesh({ nodes: 2, seed, latency: [10, 40], transports: ['tcp', 'quic'] }, async (mesh) => {
           const received: number[] = []

@@ -56,7 +56,7 @@ describe('schedules', () => {
     assert.deepEqual(kit.eventsOf('schedule-replaced'), [])
   })
 
-  it('neither lose nor repeat a tick while old and new replicas declare different definitions', async () => {
+  it('neither lose nor repeat a tick while old and new replicas declare different definitions [slow]', async () => {
     await using kit = await scheduleMesh()
     const { mesh, runs } = kit
     await kit.work()
@@ -76,7 +76,7 @@ describe('schedules', () => {
     assert.equal(kit.eventsOf('schedule-replaced').length, 9)
   })
 
-  it('fire each tick once when leaders crash around it', async () => {
+  it('fire each tick once when leaders crash around it [slow]', async () => {
     await using kit = await scheduleMesh()
     const { mesh, jobs } = kit
     const { nextAt } = await jobs.schedule('tick', { ...EVERY_5_S, cron: '*/10 * * * * *', overlap: 'allow' })
@@ -92,7 +92,7 @@ describe('schedules', () => {
     assert.deepEqual(kit.eventsOf('schedule-skipped'), [])
   })
 
-  it('run the latest tick after an outage, and report the others', async () => {
+  it('run the latest tick after an outage, and report the others [slow]', async () => {
     await using kit = await scheduleMesh()
     const { mesh, jobs, runs } = kit
     await kit.work()
@@ -112,7 +112,7 @@ describe('schedules', () => {
     )
   })
 
-  it('skip ticks while the last job waits for a worker, unless they may overlap', async () => {
+  it('skip ticks while the last job waits for a worker, unless they may overlap [slow]', async () => {
     await using kit = await scheduleMesh()
     const { jobs, runs } = kit
     const { nextAt } = await jobs.schedule('single', EVERY_5_S)
@@ -135,7 +135,7 @@ describe('schedules', () => {
     assert.equal(kit.eventsOf('schedule-skipped')[0]!.reason, 'backlog-full')
   })
 
-  it('are listed by name, over several pages', async () => {
+  it('are listed by name, over several pages [slow]', async () => {
     await using kit = await scheduleMesh()
     const names = Array.from({ length: 230 }, (_, i) => `s${(i * 7) % 230}`)
     await Promise.all(names.map((name) => kit.jobs.schedule(name, { cron: '@yearly', agent: 'report' })))

@@ -187,7 +187,7 @@ describe('a poison publication', () => {
     [2, 'restart'],
     [2, 'throw']
   ] as const) {
-    it(`is given up after ${maxCrashes} members ${failure}, and its batch is not`, async () => {
+    it(`is given up after ${maxCrashes} members ${failure}, and its batch is not${failure === 'restart' ? ' [slow]' : ''}`, async () => {
       const limits = failure === 'throw' ? { maxRetries: maxCrashes - 1 } : { maxCrashes }
       await using mesh = await createMesh({ nodes: range(5).map(() => ({ limits })) })
       const events = record(mesh.nodes[0]!.events())

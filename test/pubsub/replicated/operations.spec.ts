@@ -119,7 +119,7 @@ describe('replicated publications and positions', () => {
     assert.equal((await cluster.run(agent.publish('orders', 1, PATIENT))).sequence, 1)
   })
 
-  it('survive a restore of all voters, and a position does not skip the first new publication', async () => {
+  it('survive a restore of all voters, and a position does not skip the first new publication [slow]', async () => {
     await using kit = await topicsMesh()
     const { mesh } = kit
     const onDisk = { durable: true, name: 'ledger' }

@@ -17,7 +17,7 @@ describe("subscriptions with durable: 'replicated'", () => {
     assert.deepEqual([first.errors, second.errors, kit.kinds('subscription-standby')], [[], [], []])
   })
 
-  it('wait during a rolling deployment, and take over when the old process closes', async () => {
+  it('wait during a rolling deployment, and take over when the old process closes [slow]', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const first = await kit.subscribe(4, NAMED)
     const second = await kit.subscribe(5, NAMED)
@@ -115,7 +115,7 @@ describe("subscriptions with durable: 'replicated'", () => {
     for (const { subscription } of readers) await assert.rejects(subscription.ready, { code: 'ERR_NO_CONSENSUS' })
   })
 
-  it('wait for a leader, and start with what was published since they were created', async () => {
+  it('wait for a leader, and start with what was published since they were created [slow]', async () => {
     await using kit = await topicsMesh()
     const agent = await kit.mesh.nodes[4]!.agent('late')
     await kit.publish([0])

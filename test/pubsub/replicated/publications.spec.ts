@@ -54,7 +54,7 @@ describe('replicated publications', () => {
     assert.equal(all.subscription.stats().received, 4)
   })
 
-  it('wait for a durable subscription on disk, and for a plain queue group whose members are slow', async () => {
+  it('wait for a durable subscription on disk, and for a plain queue group whose members are slow [slow]', async () => {
     await using kit = await topicsMesh({ others: 2 })
     await (await kit.subscribe(4, { durable: true, name: 'ledger' })).subscription.close()
     const member = await kit.subscribe(5, { queue: 'slow' }, () => kit.mesh.sleep(200))
@@ -66,7 +66,7 @@ describe('replicated publications', () => {
     assert.deepEqual([ledger.got, member.got, ledger.errors], [range(0, 20), range(0, 20), []])
   })
 
-  it('are stored once each while the leader fails', async () => {
+  it('are stored once each while the leader fails [slow]', async () => {
     await using kit = await topicsMesh()
     const reader = await kit.subscribe(4, { delivery: 'at-least-once' })
     for (const round of range(0, 6)) {
@@ -103,7 +103,7 @@ describe('replicated publications', () => {
     assert.deepEqual(reader.got, [order, 1])
   })
 
-  it('are evicted by size and age, with a gap only for readers of their topics', async () => {
+  it('are evicted by size and age, with a gap only for readers of their topics [slow]', async () => {
     await using kit = await topicsMesh({ limits: { topicBytes: 10_000, topicRetention: 20_000 } })
     const open = () =>
       Promise.all(
@@ -203,7 +203,7 @@ describe('replicated publications', () => {
     )
   })
 
-  it('fail with a reason while there is no majority, and leave other publications alone', async () => {
+  it('fail with a reason while there is no majority, and leave other publications alone [slow]', async () => {
     await using kit = await topicsMesh()
     for (const i of [0, 1]) kit.mesh.crash(i)
     const reader = await kit.subscribe(4, { delivery: 'at-least-once' })

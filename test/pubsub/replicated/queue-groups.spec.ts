@@ -42,7 +42,7 @@ describe('queue groups on replicated publications', () => {
   })
 
   for (const how of ['stops', 'crashes'] as const) {
-    it(`repeat no running message when the leader ${how}${how === 'stops' ? ' [slow]' : ''}`, async () => {
+    it(`repeat no running message when the leader ${how} [slow]`, async () => {
       await using kit = await topicsMesh({ others: 3 })
       const members = []
       for (const i of [4, 5, 6])
@@ -72,7 +72,7 @@ describe('queue groups on replicated publications', () => {
     await kit.until(() => other.got.length === 1, 20_000)
   })
 
-  it('work around a broken member, and keep a poison message as a dead letter that can be replayed', async () => {
+  it('work around a broken member, and keep a poison message as a dead letter that can be replayed [slow]', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const done: number[] = []
     let isFixed = false

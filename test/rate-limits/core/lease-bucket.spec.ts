@@ -63,7 +63,7 @@ function anyGroups(world: LeaseWorld): Map<string, number> {
 }
 
 describe('core/flow/lease-bucket', () => {
-  for (const { seeds, label } of seedTiers(SEEDS, 30)) {
+  for (const { seeds, label } of seedTiers(SEEDS, 20)) {
     it(`never grants more than the bound through loss, delay and partitions ${label}`, () => {
       let granted = 0
       for (const seed of seeds) {
