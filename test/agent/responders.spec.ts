@@ -480,7 +480,7 @@ describe('calls whose link is lost', () => {
   })
 })
 
-describe('requests for a handler whose queue never drains', () => {
+describe('requests for a handler whose queue never drains [slow]', () => {
   it('are shed with an error, lowest priority first and never if critical', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const waits: (() => void)[] = []

@@ -30,7 +30,7 @@ async function site(nodes: number, voters: number) {
   return { mesh, ids, groups, run, [Symbol.asyncDispose]: () => mesh[Symbol.asyncDispose]() }
 }
 
-describe('changing one member of a group', () => {
+describe('changing one member of a group [slow]', () => {
   for (const [where, on] of [
     ['a voter', 0],
     ['another voter', 1],
@@ -120,7 +120,7 @@ describe('changing one member of a group', () => {
   })
 
   for (const start of ['old', 'new'] as const) {
-    it(`reopens with any past voters after two replacements by nodes started with the ${start} list [slow]`, async () => {
+    it(`reopens with any past voters after two replacements by nodes started with the ${start} list`, async () => {
       await using mesh = await createMesh({ nodes: 6, seed: 4, disks: true })
       const ids = mesh.nodes.map(({ peerId }) => String(peerId))
       const lists = ['012', '013', '034'].map((nodes) => [...nodes].map((i) => ids[Number(i)]!))

@@ -209,7 +209,7 @@ describe('restored voters', () => {
   })
 })
 
-describe('voters with an empty disk', () => {
+describe('voters with an empty disk [slow]', () => {
   async function erase(site: OperatedGroup, ...nodes: number[]): Promise<void> {
     site.crash(...nodes)
     for (const i of nodes) site.disk(i).erase()
@@ -236,7 +236,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 2, 'new')
   })
 
-  it('are accepted by a voter that was down while they caught up [slow]', async () => {
+  it('are accepted by a voter that was down while they caught up', async () => {
     await using site = await started(5)
     site.crash(4)
     for (const value of ['first', 'second']) {
@@ -250,7 +250,7 @@ describe('voters with an empty disk', () => {
     assert.deepEqual(phases(site, 0), ['restored', 'rejoined'])
   })
 
-  it('abstain again if the previous disk comes back [slow]', async () => {
+  it('abstain again if the previous disk comes back', async () => {
     await using site = await started(3)
     const previous = await site.backup(2)
     await erase(site, 2)
@@ -265,7 +265,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 2, 'new')
   })
 
-  it('continue when a majority started on the wrong volumes and gets the right ones back [slow]', async () => {
+  it('continue when a majority started on the wrong volumes and gets the right ones back', async () => {
     await using site = await started(3)
     site.crash(0, 1)
     const volumes = [site.mesh.snapshot(0), site.mesh.snapshot(1)]
@@ -277,7 +277,7 @@ describe('voters with an empty disk', () => {
     assert.ok(site.groups[0]!.status().commit < 100, 'no new epoch')
   })
 
-  it('wait for an operator if they are a majority, and are added again after the recovery [slow]', async () => {
+  it('wait for an operator if they are a majority, and are added again after the recovery', async () => {
     await using site = await started(3)
     await erase(site, 0, 1)
     await assert.rejects(site.groups[0]!.read('key', WAIT), { code: 'ERR_NO_QUORUM', message: /consensus recover/ })
@@ -291,7 +291,7 @@ describe('voters with an empty disk', () => {
     assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
   })
 
-  it('do not count as present when another voter was restored [slow]', async () => {
+  it('do not count as present when another voter was restored', async () => {
     await using site = await started(3)
     await site.restore(0, await site.backup(0))
     await erase(site, 1)
@@ -306,7 +306,7 @@ describe('voters with an empty disk', () => {
     await write(site, 'new')
   })
 
-  it('do not take a group that two voters founded for a pair [slow]', async () => {
+  it('do not take a group that two voters founded for a pair', async () => {
     await using site = await started(2, 2)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
     await site.mesh.advance(1_000)
@@ -320,7 +320,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 1, 'new')
   })
 
-  it('never mix the entries of a second founding with those of the group [slow]', async () => {
+  it('never mix the entries of a second founding with those of the group', async () => {
     await using site = await started(3, 2)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2, 3, 4]), WAIT)
     await site.mesh.advance(1_000)
@@ -336,7 +336,7 @@ describe('voters with an empty disk', () => {
     await rejoined(site, 0, 'old')
   })
 
-  it('become clients if they had been removed [slow]', async () => {
+  it('become clients if they had been removed', async () => {
     await using site = await started(3, 2)
     await site.groups[2]!.changeVoters(site.peers([2, 3, 4]), WAIT)
     await write(site, 'new')
@@ -349,7 +349,7 @@ describe('voters with an empty disk', () => {
     assert.equal(site.groups[0]!.status().role, 'client')
   })
 
-  it('do not found a second group that had a single founder and has grown [slow]', async () => {
+  it('do not found a second group that had a single founder and has grown', async () => {
     await using site = await started(1, 2)
     await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
     await write(site, 'new')

@@ -12,7 +12,7 @@ const LETTERS = 1_200
 /** Reading each letter on its own takes two reads. */
 const MAX_READS = LETTERS / 20
 
-describe('the cost of many dead letters', () => {
+describe('the cost of many dead letters [slow]', () => {
   let stack: AsyncDisposableStack
   let node: Node
   let dataDir: string

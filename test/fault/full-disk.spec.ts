@@ -195,9 +195,9 @@ describe('a full disk', () => {
   )
 })
 
-describe('a draining backlog', () => {
+describe('a draining backlog [slow]', () => {
   for (const size of [0, 5_000]) {
-    it(`of ${size}-byte messages stays under 1.3 times its size on disk${size === 0 ? ' [slow]' : ''}`, async () => {
+    it(`of ${size}-byte messages stays under 1.3 times its size on disk`, async () => {
       await using folder = await temporaryFolder()
       const store = join(folder.path, 'store')
       const used = (): number => readdirSync(store).reduce((sum, name) => sum + statSync(join(store, name)).size, 0)

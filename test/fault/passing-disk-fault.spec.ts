@@ -71,7 +71,7 @@ function collect(messages: AsyncIterable<Message>, seen: unknown[], pause?: () =
   read().catch(ignore)
 }
 
-describe('after a disk fault of two seconds', function () {
+describe('after a disk fault of two seconds [slow]', function () {
   this.timeout(120_000 * ROUNDS)
 
   scenario('a mailbox that was opened during the fault spills', async (mesh, fail) => {
@@ -91,23 +91,20 @@ describe('after a disk fault of two seconds', function () {
   })
 
   for (const ms of [FAULT_MS, 40_000]) {
-    scenario(
-      `a mailbox that was draining handles each message once (${ms} ms)${ms > FAULT_MS ? ' [slow]' : ''}`,
-      async (mesh, fail) => {
-        const handled: unknown[] = []
-        const worker = await slowWorker(mesh, handled)
-        await post(worker, range(0, 40))
-        await mesh.advance(500)
-        await mesh.run(fail(ms))
-        await mesh.advance(15_000)
-        await post(worker, range(40, 60))
-        await mesh.advance(2_000)
-        await mesh.restart(0)
-        await slowWorker(mesh, handled)
-        await mesh.advance(1_000)
-        assert.deepEqual(handled, range(0, 60))
-      }
-    )
+    scenario(`a mailbox that was draining handles each message once (${ms} ms)`, async (mesh, fail) => {
+      const handled: unknown[] = []
+      const worker = await slowWorker(mesh, handled)
+      await post(worker, range(0, 40))
+      await mesh.advance(500)
+      await mesh.run(fail(ms))
+      await mesh.advance(15_000)
+      await post(worker, range(40, 60))
+      await mesh.advance(2_000)
+      await mesh.restart(0)
+      await slowWorker(mesh, handled)
+      await mesh.advance(1_000)
+      assert.deepEqual(handled, range(0, 60))
+    })
   }
 
   scenario('a mailbox gets the messages that an earlier run spilled', async (mesh, fail) => {
@@ -141,7 +138,7 @@ describe('after a disk fault of two seconds', function () {
 
   for (const ordering of [undefined, 'total'] as const) {
     scenario(
-      `a durable subscription starts and saves its cursor (ordering: ${ordering})${ordering === 'total' ? ' [slow]' : ''}`,
+      `a durable subscription starts and saves its cursor (ordering: ${ordering})`,
       async (mesh, fail) => {
         const voters = [mesh.nodes[1]!.peerId]
         const join = (i: number) => mesh.nodes[i]!.consensus('order', { voters })
@@ -247,7 +244,7 @@ describe('after a disk fault of two seconds', function () {
 
   for (const receiver of [0, 1]) {
     scenario(
-      `sends, schedules, state and dead letters count once (receiver: ${receiver})${receiver === 0 ? ' [slow]' : ''}`,
+      `sends, schedules, state and dead letters count once (receiver: ${receiver})`,
       async (mesh, fail) => {
         const billing = await mesh.nodes[receiver]!.agent('billing')
         billing.receive(
@@ -311,7 +308,7 @@ describe('after a disk fault of two seconds', function () {
     assert.equal(await (await mesh.nodes[0]!.agent('shop')).cancel('report'), false)
   })
 
-  scenario('a consensus group that was opened during the fault works [slow]', async (mesh, fail) => {
+  scenario('a consensus group that was opened during the fault works', async (mesh, fail) => {
     const open = () => mesh.nodes[0]!.consensus('config', { voters: [mesh.nodes[0]!.peerId] })
     for (const n of [1, 2]) {
       const fault = fail()

@@ -59,7 +59,7 @@ async function distant(options: NodeOptions = {}, network: Partial<MeshOptions> 
   }
 }
 
-describe('windows on a long link', () => {
+describe('windows on a long link [slow]', () => {
   it('grow for a reply stream and for an upload', async () => {
     await using link = await distant()
     assert.ok((await link.roundTrips(collect(link.numbers({ count: 3_000 })))) < 10)
@@ -90,7 +90,7 @@ describe('windows on a long link', () => {
     for (let i = 0; i < 3; i++) assert.ok((await link.roundTrips(readSome())) < 10)
   })
 
-  it('grow for a link and its concurrency limit, unless the credit is set [slow]', async () => {
+  it('grow for a link and its concurrency limit, unless the credit is set', async () => {
     const send = async (options: NodeOptions): Promise<number> => {
       await using link = await distant(options)
       let left = 20_000
@@ -103,7 +103,7 @@ describe('windows on a long link', () => {
     assert.ok(trips[0]! < 12 && trips[1]! > 12, `${trips} round trips`)
   })
 
-  it('grow for keyed messages [slow]', async () => {
+  it('grow for keyed messages', async () => {
     await using link = await distant()
     const sends = Array.from({ length: 8_000 }, (_, i) => link.caller.send('worker', i, { key: `${i}` }))
     const trips = await link.roundTrips(Promise.all(sends))

@@ -231,7 +231,7 @@ describe('publications whose key is revoked', () => {
   })
 })
 
-describe('encrypted publications whose publisher is gone', () => {
+describe('encrypted publications whose publisher is gone [slow]', () => {
   it('are reported once to each acknowledged subscription, and a durable one still gets them later', async () => {
     const work = async (mesh: Mesh): Promise<void> => {
       const stream = await subscribe(mesh, 1, { delivery: 'at-least-once' })
@@ -266,7 +266,7 @@ describe('encrypted publications whose publisher is gone', () => {
     })
   })
 
-  it('do not block a total order forever [slow]', async () => {
+  it('do not block a total order forever', async () => {
     await withMesh({ nodes: 2, disks: true, controlPlane: { voters: [1] } }, async (mesh) => {
       const subscription = await subscribe(mesh, 1, DURABLE)
       const total = { ...SIGNED, ordering: 'total' }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { Agent, HandlerOptions, NodeEvent, Receiver } from '../../../src/index.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { numbers } from '../../kit/numbers.ts'
+import { SLOW } from '../../kit/slow.ts'
 import { eventsOf, settlementOf, withMesh } from '../fixtures.ts'
 
 type Cycle = Extract<NodeEvent, { kind: 'send-cycle' }>
@@ -21,13 +22,15 @@ interface Stage {
 
 const ignore = (): void => {}
 const LONG = { timeout: 3_600_000 }
+const FAST_ON_SEVERAL_NODES = ['of two agents is reported once', 'with a free instance in the cycle']
 
 for (const [where, nodes] of [
   ['one node', 1],
   ['several nodes', 3]
 ] as const) {
+  const tierOf = (title: string): string => (nodes === 1 || FAST_ON_SEVERAL_NODES.includes(title) ? '' : ' [slow]')
   const test = (title: string, work: (stage: Stage) => Promise<unknown>): unknown =>
-    it(title, () =>
+    it(SLOW.test(title) ? title : title + tierOf(title), () =>
       withMesh({ nodes, disks: true }, async (mesh) => {
         const events = numbers(nodes).map((i) => eventsOf(mesh, i))
         const found = (): Cycle[] => events.flat().filter((event) => event.kind === 'send-cycle')
@@ -52,9 +55,6 @@ for (const [where, nodes] of [
         })
       })
     )
-
-  // The fast tier runs the variants on one node only.
-  const variant = nodes > 1 ? ' [slow]' : ''
 
   describe(`a cycle of awaited sends on ${where}`, () => {
     test('of two agents is reported once', async ({ add, start, onlyReports }) => {
@@ -99,7 +99,7 @@ for (const [where, nodes] of [
       'a stream': (a) => Array.fromAsync(a.stream('b', 1)),
       'gather()': (a) => Array.fromAsync(a.gather('b', 1, LONG))
     })) {
-      test(`through ${name} is reported${variant}`, async ({ mesh, add, start, reports }) => {
+      test(`through ${name} is reported`, async ({ mesh, add, start, reports }) => {
         await add(0, 'a', (a, { data }) => data === 0 && call(a))
         const b = await mesh.nodes[1 % nodes]!.agent('b')
         b.handle('*', async () => void (await b.send('a', 1)))
@@ -123,7 +123,7 @@ for (const [where, nodes] of [
       'a wrapped promise': (a) => new Promise((resolve, reject) => void a.send('b', 1).then(resolve, reject)),
       'a chained promise': async (a) => await a.send('b', 1).then(ignore).catch(ignore).finally(ignore)
     })) {
-      test(`through ${name} is reported${variant}`, async ({ add, start, reports }) => {
+      test(`through ${name} is reported`, async ({ add, start, reports }) => {
         await add(0, 'a', call)
         await add(1, 'b', (b) => b.send('a', 1))
         start('a', 0)
@@ -204,7 +204,7 @@ for (const [where, nodes] of [
         settled.then(ignore, ignore)
       }
     })) {
-      test(`with slow ping-pong of ${name}${variant}`, async ({ mesh, add, start, onlyReports }) => {
+      test(`with slow ping-pong of ${name}`, async ({ mesh, add, start, onlyReports }) => {
         let runs = 0
         for (const [i, name] of ['a', 'b'].entries()) {
           await add(i, name, async (self, { data }) => {

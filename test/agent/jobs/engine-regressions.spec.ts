@@ -6,7 +6,7 @@ import { gate, settlementOf, withMesh } from '../fixtures.ts'
 
 const STAGE = { name: 'job', agent: 'worker' }
 
-describe('faults that the job-engine simulation has found', () => {
+describe('faults that the job-engine simulation has found [slow]', () => {
   it('a stage that has not answered yet waits for the late handler of a replacement worker', () =>
     withMesh({ nodes: 3 }, async (mesh) => {
       await mesh.nodes[1]!.agent('worker', { handle: { job: () => mesh.sleep(60_000) } })

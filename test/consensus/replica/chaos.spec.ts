@@ -100,9 +100,9 @@ class Storm {
   }
 }
 
-describe('a group under random faults', () => {
+describe('a group under random faults [slow]', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
-    it(`keeps all committed entries and converges (seed ${seed})${seed > 1 ? ' [slow]' : ''}`, async () => {
+    it(`keeps all committed entries and converges (seed ${seed})`, async () => {
       const options = { snapshotEntries: 40, trailingEntries: 10, raft: { chunkBytes: 500 } }
       await using cluster = await Cluster.of(HOSTS, { seed, disks: {}, options, loss: 0.01 })
       const storm = new Storm(cluster, seed)

@@ -9,9 +9,9 @@ const WAYS: Record<string, SendOptions> = {
   'untracked, on the control lane': { ordering: 'none', delivery: 'at-most-once', priority: 'high' }
 }
 
-describe('a change of transport', () => {
-  for (const [i, [way, options]] of Object.entries(WAYS).entries()) {
-    it(`keeps messages in order: ${way}${i > 0 ? ' [slow]' : ''}`, async () => {
+describe('a change of transport [slow]', () => {
+  for (const [way, options] of Object.entries(WAYS)) {
+    it(`keeps messages in order: ${way}`, async () => {
       for (let seed = 1; seed <= 3; seed++) {
         await withMesh({ nodes: 2, seed, latency: [10, 40], transports: ['tcp', 'quic'] }, async (mesh) => {
           const received: number[] = []

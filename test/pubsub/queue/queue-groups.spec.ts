@@ -181,13 +181,13 @@ describe('queue groups', () => {
   })
 })
 
-describe('a poison publication', () => {
+describe('a poison publication [slow]', () => {
   for (const [maxCrashes, failure] of [
     [3, 'crash'],
     [2, 'restart'],
     [2, 'throw']
   ] as const) {
-    it(`is given up after ${maxCrashes} members ${failure}, and its batch is not${failure === 'restart' ? ' [slow]' : ''}`, async () => {
+    it(`is given up after ${maxCrashes} members ${failure}, and its batch is not`, async () => {
       const limits = failure === 'throw' ? { maxRetries: maxCrashes - 1 } : { maxCrashes }
       await using mesh = await createMesh({ nodes: range(5).map(() => ({ limits })) })
       const events = record(mesh.nodes[0]!.events())

@@ -69,8 +69,8 @@ async function startWithoutTopics(cluster: Cluster, label: string): Promise<Clus
   return cluster.start(label, VOTER).finally(() => patch.mock.restore())
 }
 
-describe('replicated publications and positions', () => {
-  it('survive the replacement of every voter [slow]', async () => {
+describe('replicated publications and positions [slow]', () => {
+  it('survive the replacement of every voter', async () => {
     await using cluster = await prepared()
     for (const [dead, standby] of ['ad', 'be', 'cf']) {
       const { node, peer } = await cluster.start(standby!, VOTER)
@@ -119,7 +119,7 @@ describe('replicated publications and positions', () => {
     assert.equal((await cluster.run(agent.publish('orders', 1, PATIENT))).sequence, 1)
   })
 
-  it('survive a restore of all voters, and a position does not skip the first new publication [slow]', async () => {
+  it('survive a restore of all voters, and a position does not skip the first new publication', async () => {
     await using kit = await topicsMesh()
     const { mesh } = kit
     const onDisk = { durable: true, name: 'ledger' }

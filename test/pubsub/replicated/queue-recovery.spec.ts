@@ -5,7 +5,7 @@ import { gaps, REPLICATED, range, read, SHARED, topicsMesh } from './kit.ts'
 /** Longer than a queue group is kept without members. */
 const BEYOND_RETENTION_MS = 620_000
 
-describe('the recovery of queue groups on replicated publications', () => {
+describe('the recovery of queue groups on replicated publications [slow]', () => {
   it('remembers what a member finished for an earlier leader, although it then left', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const gate = Promise.withResolvers<void>()
@@ -29,7 +29,7 @@ describe('the recovery of queue groups on replicated publications', () => {
   })
 
   for (const leaderFails of [false, true]) {
-    it(`passes on a gap that a member never read${leaderFails ? ', also to a new leader' : ''} [slow]`, async () => {
+    it(`passes on a gap that a member never read${leaderFails ? ', also to a new leader' : ''}`, async () => {
       await using kit = await topicsMesh({ others: 2, limits: { topicBytes: 10_000 } })
       await (await kit.subscribe(4, SHARED)).subscription.close()
       for (const n of range(0, 10)) await kit.publish([n])
@@ -90,7 +90,7 @@ describe('the recovery of queue groups on replicated publications', () => {
       assert.deepEqual(member.got, range(0, 3))
     })
 
-    it('resumes a group that expired while its member was suspended [slow]', async () => {
+    it('resumes a group that expired while its member was suspended', async () => {
       await using kit = await start()
       const { mesh, reader } = kit
       const member = read(reader.subscribe('orders', { queue: 'plain', delivery: 'at-least-once' }))
