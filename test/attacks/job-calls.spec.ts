@@ -80,10 +80,14 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     call = (header, body) => channel.call(String(voter.peerId), header, body, timeout)
   })
 
-  afterEach('an honest job still runs', async () => {
+  async function runHonestJob(): Promise<void> {
     const { id } = await shop.send('honest', 7, { ...REPLICATED, timeout })
     assert.equal(await gateway.node.jobs.result('honest', id, { timeout }), 7)
-  })
+  }
+
+  // At the limit on agents, only an agent that has had a job before can get another.
+  before('an honest job runs', runHonestJob)
+  afterEach('an honest job still runs', runHonestJob)
 
   after(() => stack.disposeAsync())
 

@@ -31,7 +31,7 @@ async function ruledMesh(options: Record<number, SimulatedNodeOptions> = {}) {
   return { mesh, voter, worker, shop, twin, other, front, base, use, [Symbol.asyncDispose]: () => mesh.stop() }
 }
 
-describe("attack: using another owner's replicated jobs", function () {
+describe("attack: using another owner's replicated jobs [slow]", function () {
   this.timeout(120_000)
 
   it('refuses a submitter whose name is not bound to its node', async () => {

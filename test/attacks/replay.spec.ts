@@ -8,7 +8,7 @@ import { record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 import { tapSecure } from '../kit/wiretap.ts'
 
-describe('attack: a replayed message', () => {
+describe('attack: a replayed message [slow]', () => {
   /** Replays the recorded bytes from the sending host, without its agent's key. */
   async function replay(
     from: NodeInternals,

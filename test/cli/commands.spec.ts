@@ -100,7 +100,7 @@ describe('the CLI', () => {
       assert.equal((await failure('keys', 'revoke', 'nothing', '--data', 'first')).error.code, 'ERR_CONFIG')
     })
 
-    it('spreads rumours and shares maps between nodes', async () => {
+    it('spreads rumours and shares maps between nodes [slow]', async () => {
       const spread = await done('gossip', 'spread', 'config.changed', '{"limit":40}', '--data', 'first')
       assert.match(spread.stdout, /^spread \S+ to config\.changed\n$/)
       const heard = await done('gossip', 'listen', 'config.*', '--count', '1', '--data', 'second')
@@ -382,7 +382,7 @@ describe('the CLI', () => {
       assert.deepEqual([code, stdout], [0, 'noon\n'])
     })
 
-    it('sends, publishes and lists', async () => {
+    it('sends, publishes and lists [slow]', async () => {
       const receipt = (await json('send', 'planner', '"hello"', '--bootstrap', address)) as { status: string }
       assert.equal(receipt.status, 'delivered')
       assert.equal(typeof ((await json('publish', 'a.b', '1', '--bootstrap', address)) as { id: string }).id, 'string')

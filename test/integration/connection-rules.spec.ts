@@ -28,7 +28,7 @@ async function listener(host: string, port = 0) {
   return result
 }
 
-describe('connection rules on outbound connections', () => {
+describe('connection rules on outbound connections [slow]', () => {
   const loopback = new Loopback()
   afterEach(async () => {
     mock.restoreAll()

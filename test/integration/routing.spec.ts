@@ -111,21 +111,23 @@ describe('routing between nodes', () => {
     })
     const caller = await client.agent('caller')
     const events = record(client.events())
-    const ill = Array.from({ length: 5 }, () => caller.request('patient', 0, { ...who, timeout: 100 }))
+    // The circuit applies only to calls whose timeout is no longer than those that expired.
+    const call = () => caller.request('patient', 0, { ...who, timeout: 2_000 })
+    const ill = Array.from({ length: 5 }, call)
     for (const failed of await Promise.allSettled(ill)) assert.equal(failed.status, 'rejected')
     const opened = await events.first(({ kind }) => kind === 'circuit-opened')
     assert.deepEqual(opened.kind === 'circuit-opened' && [opened.peer, opened.agent], [
       String(server.peerId),
       'patient'
     ])
-    await assert.rejects(caller.request('patient', 0, { ...who, timeout: 100 }), {
+    await assert.rejects(call(), {
       code: 'ERR_CIRCUIT_OPEN',
       retryable: true
     })
     assert.notEqual(client.explain({ data: 1 }, 'patient').member, undefined, 'the circuit concerns this caller only')
     well = true
     await until('the circuit to let a call through', () =>
-      caller.request('patient', 0, { ...who, timeout: 60_000 }).then(
+      call().then(
         ({ data }) => data === 'well',
         () => false
       )

@@ -56,8 +56,7 @@ export async function ask(node: Node, name: string, type: string, data: unknown)
 
 /** Blocks the event loop, so that no I/O or timer runs. */
 export function block(_: Node, ms: number): void {
-  const end = performance.now() + ms
-  while (performance.now() < end);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
 let burning: NodeJS.Timeout | undefined

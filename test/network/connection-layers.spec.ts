@@ -38,7 +38,7 @@ describe('the built-in and the stock Noise and Yamux', function () {
       assert.ok(data.equals(Buffer.concat(far.pieces)))
     })
 
-    it(`connect both kinds through a ${one} relay, in a private network`, async () => {
+    it(`connect both kinds through a ${one} relay, in a private network [slow]`, async () => {
       const [relay, a, b] = [await start(one), await start(one, []), await start(other, [])]
       for (const node of [a, b]) await node.host.dial(relay.host.addresses()[0]!)
       await until(() => b.host.addresses().length > 0)

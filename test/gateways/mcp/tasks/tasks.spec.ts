@@ -19,7 +19,7 @@ const servers = {
 }
 
 for (const storage of ['local', 'replicated'] as const) {
-  describe(`MCP tasks with the storage '${storage}'${storage === 'replicated' ? ' [slow]' : ''}`, function () {
+  describe(`MCP tasks with the storage '${storage}' [slow]`, function () {
     this.timeout(120_000)
     const scope = new Scope()
     const calls: { signal: AbortSignal; resolve(value: unknown): void }[] = []
@@ -111,7 +111,7 @@ for (const storage of ['local', 'replicated'] as const) {
       await assert.rejects(legacy.result(await legacy.start('modern_protocol_error_job')), /broken on purpose/)
     })
 
-    it('stay on their host in a pool [slow]', async () => {
+    it('stay on their host in a pool', async () => {
       const second = await scope.node({ bootstrap: host.multiaddrs, mcp: { servers: { legacy: servers.legacy } } })
       await until('the pool', () => [host, gateway, other].every((node) => node.agents('legacy').length === 2))
       const { start } = await modernClient(scope, gateway, ALICE)
@@ -130,7 +130,7 @@ for (const storage of ['local', 'replicated'] as const) {
     })
 
     if (storage === 'local') {
-      it("run the reference server's research query [slow]", async () => {
+      it("run the reference server's research query", async () => {
         await until('the server', () => gateway.agents('everything').length > 0)
         const { start, result } = await legacyClient(scope, urlOf(gateway), ALICE)
         const id = await start('everything_simulate-research-query', { topic: 'meshes' })
