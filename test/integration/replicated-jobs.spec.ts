@@ -44,6 +44,17 @@ describe('replicated jobs on real sockets and disks', () => {
   it('keeps jobs of the largest size through a restart of all voters [slow]', () =>
     restartVotersWithJobOf(16 * 2 ** 20))
 
+  it('runs a recurring schedule on a worker of another node', async () => {
+    await using folder = await temporaryFolder()
+    await using voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 } })
+    await using worker = await createNode({ bootstrap: voter.multiaddrs })
+    const runs = new Map<string, unknown>()
+    await worker.agent('worker', { receive: ({ id, data }) => void runs.set(id, data) })
+    await voter.jobs.schedule('tick', { cron: '* * * * * *', agent: 'worker', data: 'tock' })
+    await until('two runs', () => runs.size >= 2)
+    assert.deepEqual(new Set(runs.values()), new Set(['tock']))
+  })
+
   for (const [name, revision] of [
     ['first', undefined],
     ['latest', LATEST_RELEASE]
