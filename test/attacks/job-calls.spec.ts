@@ -78,6 +78,8 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
       serve: async () => {}
     })
     call = (header, body) => channel.call(String(voter.peerId), header, body, timeout)
+    // At the limit on agents, only an agent that has had a job before can get another.
+    await runHonestJob()
   })
 
   async function runHonestJob(): Promise<void> {
@@ -85,8 +87,6 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     assert.equal(await gateway.node.jobs.result('honest', id, { timeout }), 7)
   }
 
-  // At the limit on agents, only an agent that has had a job before can get another.
-  before('an honest job runs', runHonestJob)
   afterEach('an honest job still runs', runHonestJob)
 
   after(() => stack.disposeAsync())
