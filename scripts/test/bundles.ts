@@ -37,7 +37,10 @@ const keepModuleUrls: Plugin = {
       const source = await readFile(path, 'utf8')
       const redirected = source.replaceAll(RELATIVE_MODULE_URL, '_bundled($&)')
       const text = redirected === source ? source : `${redirected}\n${IMPORT_BUNDLED}`
-      return { loader: 'ts', contents: text.replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path))) }
+      const contents = text
+        .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path)))
+        .replaceAll('import.meta.dirname', JSON.stringify(dirname(path)))
+      return { loader: 'ts', contents }
     })
 }
 
