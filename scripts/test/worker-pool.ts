@@ -21,30 +21,35 @@ const V8_OPTIONS = supported([
 
 type OnReport = (file: string, report: Report) => void
 
-/** These start many processes, so only a few run at once. */
-const MULTI_PROCESS = /^test\/(bench|cli|examples|integration|package|quickstart)/
+/** Most tests in these folders use real sockets or processes. The others mostly compute. */
+const ON_REAL_NETWORK =
+  /^test\/(acceptance|attacks|bench|cli|conformance|dashboard|examples|gateways|integration|network|package|quickstart|upgrade)\//
 /** Long files start first, so that they do not run alone at the end. */
 const LONG = /^test\/(simulation|package|examples|bench\/short|docs\/programs|cli\/commands|integration\/.*torture)/
-/** Concurrency limit for files that start many processes. One more may run when no other file is left. */
-const MAX_MULTI_PROCESS = 2
 
+/**
+ * Half of the workers start with the tests on the real network, whose waits the other half fill. Workers take the files
+ * of a queue from both ends. Each therefore loads and optimises only a part of the source.
+ */
 export async function runFiles(
   assignments: readonly Assignment[],
   processes: number,
   onReport: OnReport
 ): Promise<void> {
   const ordered = assignments.toSorted((a, b) => Number(LONG.test(b.file)) - Number(LONG.test(a.file)))
-  const multiProcess = ordered.filter(({ file }) => MULTI_PROCESS.test(file))
-  const others = ordered.filter(({ file }) => !MULTI_PROCESS.test(file))
-  const work = async (...queues: Assignment[][]): Promise<void> => {
-    const next = (): Assignment | undefined => queues.find(({ length }) => length > 0)?.shift()
+  const real = ordered.filter(({ file }) => ON_REAL_NETWORK.test(file))
+  const others = ordered.filter(({ file }) => !ON_REAL_NETWORK.test(file))
+  const work = async (index: number): Promise<void> => {
+    // The last worker never joins the first queue, because too many processes at once would miss their deadlines.
+    const queues = index < processes / 2 ? [real, others] : index < processes - 1 ? [others, real] : [others]
+    const next = (): Assignment | undefined => {
+      const queue = queues.find(({ length }) => length > 0)
+      if (queue === undefined) return undefined
+      return index % 2 === 0 || LONG.test(queue[0]!.file) ? queue.shift() : queue.pop()
+    }
     for (let first = next(); first !== undefined; first = next()) await runInWorker(first, next, onReport)
   }
-  const hands = Array.from({ length: processes }, (_, i) => {
-    if (i < MAX_MULTI_PROCESS) return work(multiProcess, others)
-    return i === MAX_MULTI_PROCESS ? work(others, multiProcess) : work(others)
-  })
-  await Promise.all(hands)
+  await Promise.all(Array.from({ length: processes }, (_, index) => work(index)))
 }
 
 async function runInWorker(first: Assignment, next: () => Assignment | undefined, onReport: OnReport): Promise<void> {
