@@ -36,7 +36,7 @@ describe('npm run bench -- --short --json', () => {
     }
   })
 
-  it('lists the cases when none matches', async () => {
+  it('lists the cases when none matches [slow]', async () => {
     await assert.rejects(run(process.execPath, ['scripts/bench/main.ts', '--only', 'nothing']), {
       code: 2,
       stderr: /one-way, acknowledged, /

@@ -390,7 +390,7 @@ describe('the CLI', () => {
       assert(peers.some(({ name }) => name === 'first'))
     })
 
-    it('accepts an address file and PHOENIX_BOOTSTRAP', async () => {
+    it('accepts an address file and PHOENIX_BOOTSTRAP [slow]', async () => {
       await writeFile(join(folder, 'peers.txt'), `# the first\n${address}\n`)
       assert.equal((await done('request', 'watcher', '--type', 'who', '--bootstrap', 'peers.txt')).stdout, 'first\n')
       const { code } = await within(['agents'], { PHOENIX_BOOTSTRAP: address })

@@ -4,7 +4,7 @@ import { createMesh } from '../../src/testing/index.ts'
 import { Counter, leaderOf, openGroups } from './fixtures.ts'
 
 describe('consensus: faults', () => {
-  it('serves only eventual reads without a majority, and recovers automatically', async () => {
+  it('serves only eventual reads without a majority, and recovers automatically [slow]', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 3 })
     const groups = await openGroups(mesh, 5)
     await groups[0]!.propose('x', 1)

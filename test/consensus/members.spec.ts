@@ -33,7 +33,7 @@ describe('consensus: members', () => {
     assert.equal(await groups[3]!.read('x', { consistency: 'eventual' }), 1)
   })
 
-  it('swaps voters and clients without losing data', async () => {
+  it('swaps voters and clients without losing data [slow]', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)

@@ -45,7 +45,7 @@ describe('restored voters', () => {
   })
 
   for (const newest of ['intact', 'restored']) {
-    it(`continue from the ${newest} voter's newer log once all are present, and report it`, async () => {
+    it(`continue from the ${newest} voter's newer log once all are present, and report it [slow]`, async () => {
       await using site = await started(3)
       const backups = [await site.backup(0), await site.backup(1)]
       if (newest === 'restored') site.crash(2)
@@ -107,7 +107,7 @@ describe('restored voters', () => {
     assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
   })
 
-  it('start no epoch while the intact voters can still elect a leader', async () => {
+  it('start no epoch while the intact voters can still elect a leader [slow]', async () => {
     await using site = await started(5)
     for (const i of [0, 1]) await site.restore(i, await site.backup(i))
     site.mesh.partition([0, 1, 2], [3, 4])

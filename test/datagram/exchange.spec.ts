@@ -79,7 +79,7 @@ describe('datagrams between two hosts', () => {
     assert.deepEqual(streams, [])
   })
 
-  it('handle and answer each request once despite loss, duplication and reordering', async () => {
+  it('handle and answer each request once despite loss, duplication and reordering [slow]', async () => {
     for (let seed = 1; seed <= 12; seed++) {
       await using it = await pair({ seed, latency: [1, 10], loss: 0.1, duplication: 0.1 })
       const asked = Array.from({ length: 150 }, (_, i) => i)
@@ -111,7 +111,7 @@ describe('datagrams between two hosts', () => {
     }
   })
 
-  it('keep causal order by dropping late messages, and count late and lost ones', async () => {
+  it('keep causal order by dropping late messages, and count late and lost ones [slow]', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       await using it = await pair({ seed, latency: [1, 10], loss: 0.05 })
       const options = { delivery: 'at-most-once', latency: 'realtime', ordering: 'causal' } as const

@@ -99,7 +99,7 @@ describe('the directory on a real DHT', () => {
     for (const directory of directories) directory.stop()
   })
 
-  it('omits records that expired after they were stored', async () => {
+  it('omits records that expired after they were stored [slow]', async () => {
     const [a, b, c] = await loopback.startMany(3)
     const directories = await Promise.all([a!, b!, c!].map((node) => directoryOf(node)))
     const key = hostKey(a!.host.peer)

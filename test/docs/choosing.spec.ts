@@ -160,7 +160,7 @@ describe('the failure table of docs/choosing.md', () => {
 
   for (const [name, ...cells] of table) {
     for (const [i, [failure, steps]] of Object.entries(FAILURES).entries()) {
-      it(`${name}, when ${failure}: ${cells[i]}`, async () => {
+      it(`${name}, when ${failure}: ${cells[i]} [slow]`, async () => {
         // Ninety seconds outlast the one-minute wait. The tests of each feature check the longer limits.
         const absence = cells[i] === 'waits 1 minute' ? 30_000 : 90_000
         assert.equal(await play(name!, steps, absence), /^(retried|waits)/.test(cells[i]!) ? 'finished' : cells[i])

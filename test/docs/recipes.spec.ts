@@ -11,7 +11,7 @@ const MINUTE = 60_000
 /** The rest of a handler whose process is about to be killed. */
 const never = (): Promise<never> => new Promise(() => {})
 
-describe('the recipes under failures', () => {
+describe('the recipes under failures [slow]', () => {
   it('numbers progress across the attempts of a job whose worker is killed', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
@@ -208,7 +208,7 @@ describe('the recipes under failures', () => {
     assert.equal(new Set(written).size, 4)
   })
 
-  it('keeps the quota and spends no retry while every worker is replaced, and then killed [slow]', async () => {
+  it('keeps the quota and spends no retry while every worker is replaced, and then killed', async () => {
     await using kit = await jobsMesh({ workers: 6 })
     const { mesh, front, jobs, until } = kit
     const [capacity, refillRate] = [2, 2]

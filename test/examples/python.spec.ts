@@ -11,7 +11,7 @@ import { until } from '../kit/until.ts'
 const script = (name: string) => ['-B', join(import.meta.dirname, '../../examples/python', name)]
 
 needs('python3').describe('the Python examples', () => {
-  it('call and host an agent, run replicated jobs, and the worker stops on SIGTERM', async function () {
+  it('call and host an agent, run replicated jobs, and the worker stops on SIGTERM [slow]', async function () {
     this.timeout(60_000)
     await using folder = await temporaryFolder()
     await using http = await plainNode(

@@ -175,7 +175,7 @@ describe('a full disk', () => {
   })
 
   needs('mount', 'umount').it(
-    'drains on a real file system after a restart, though another program took the last byte',
+    'drains on a real file system after a restart, though another program took the last byte [slow]',
     async function () {
       await using disk = await smallDisk(2 * CAPACITY)
       if (disk === undefined) return this.skip()

@@ -241,7 +241,7 @@ describe('the gossip of a node', () => {
     )
   })
 
-  it('enforces the rumour size and per-node limits', async () => {
+  it('enforces the rumour size and per-node limits [slow]', async () => {
     const [spreader] = nodes as [Gossiper]
     const spread = (bytes: number) => spreader.gossip.spread(TOPIC, new Uint8Array(bytes), 30_000, 3)
     await assert.rejects(spread(65_537), { code: 'ERR_MESSAGE_TOO_LARGE' })

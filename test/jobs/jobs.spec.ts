@@ -4,7 +4,7 @@ import { createMesh } from '../../src/testing/index.ts'
 import { collect, jobsMesh, progressOf, REPLICATED } from './kit.ts'
 
 describe('replicated jobs', () => {
-  it('keeps a job and its result after the submitter has died', async () => {
+  it('keeps a job and its result after the submitter has died [slow]', async () => {
     await using mesh = await createMesh({ nodes: 3, disks: true, controlPlane: { voters: [0] } })
     const front = await mesh.nodes[1]!.agent('front')
     const receipt = await front.send('worker', { n: 20 }, { ...REPLICATED, id: 'order-7' })

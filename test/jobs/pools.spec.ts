@@ -31,7 +31,7 @@ describe('replicated jobs in a pool', () => {
     for (const id of ids) assert.equal(await jobs.result('worker', id), id)
   })
 
-  it('fails bad jobs without that wait: two on a new worker, and any number once it has finished a job', async () => {
+  it('fails bad jobs without that wait: two on a new worker, and any number once it has finished a job [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     await mesh.nodes[4]!.agent('worker', { receive: ({ data }) => assert.equal(data, 'good', 'bad job') })

@@ -29,7 +29,7 @@ async function settledAgent(mesh: Mesh, node: number, name: string): Promise<Age
 }
 
 describe('a long link under load', () => {
-  it('keeps causal order for all that its grown window admits', async () => {
+  it('keeps causal order for all that its grown window admits [slow]', async () => {
     await using mesh = await distant({}, { limits: { ...SMALL, causalWaiting: 2_200 } }, {})
     const [receiver, gaps] = [mesh.nodes[1]!, [] as unknown[]]
     const watch = async (): Promise<void> => {

@@ -153,7 +153,7 @@ describe('a large answer to a request that went by QUIC', () => {
     assert.ok((await link.roundTrips(link.far.stop())) < 30, 'no held answer delays the stop')
   })
 
-  it('stays on QUIC if waiting for the TCP link could exceed its timeout', async () => {
+  it('stays on QUIC if waiting for the TCP link could exceed its timeout [slow]', async () => {
     await using link = await onQuic()
     link.mesh.detour('tcp', 100)
     assert.ok(LARGE.equals((await link.mesh.run(link.ask('large', 0, { timeout: 1_500 }))).data))

@@ -60,7 +60,7 @@ describe('monitoring of replicated jobs', () => {
     assert.equal((await observer.traces.get(TRACE_ID))!.outcome, 'waiting', 'a lost quorum does not hide the trace')
   })
 
-  it('finds the failures of an unsampled job by the trace id in its record', async () => {
+  it('finds the failures of an unsampled job by the trace id in its record [slow]', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     await mesh.nodes[4]!.agent('worker', {

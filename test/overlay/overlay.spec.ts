@@ -15,7 +15,7 @@ const types = (mesh: Mesh) => mesh.nodes.map(({ overlay }) => overlay.type)
 const connections = (node: Node) => node.peers().filter(({ transport }) => transport !== undefined).length
 
 describe('an overlay', () => {
-  it('switches to HyParView above the full-mesh limit and closes idle connections', async () => {
+  it('switches to HyParView above the full-mesh limit and closes idle connections [slow]', async () => {
     const limits = { fullMesh: 8 }
     await using mesh = await createMesh({ nodes: Array.from({ length: 14 }, () => ({ limits })) })
     await mesh.advance(10_000)

@@ -107,7 +107,7 @@ describe('publications whose signing key has expired', () => {
     })
   })
 
-  it('are delivered by gap repair', async () => {
+  it('are delivered by gap repair [slow]', async () => {
     await withNodes(2, async (mesh) => {
       const seen = read(await subscribe(mesh, 1, { delivery: 'at-least-once' }))
       const pay = await publisherOn(mesh)

@@ -21,7 +21,7 @@ function stream({ pubsub, place }: TestNode, count: number): { done: number; fin
 }
 
 describe('a slow subscriber', () => {
-  it('with overflow reject slows its publisher, and no subscription loses messages', async () => {
+  it('with overflow reject slows its publisher, and no subscription loses messages [slow]', async () => {
     const mesh = await createTestMesh(3, { window, limits: { stall: 60_000 } })
     const [a, b, c] = mesh.nodes
     const slow = b!.pubsub.subscribe('n', { ...small, overflow: 'reject' }, 'slow')

@@ -8,7 +8,7 @@ const MAIN = fileURLToPath(bundled(new URL('../../scripts/quickstart/main.ts', i
 
 const run = promisify(execFile)
 
-describe('npm start -- --once', () => {
+describe('npm start -- --once [slow]', () => {
   it('loses no record when a host is killed, and no job when its submitter and the leader are', async function () {
     this.timeout(240_000)
     const { stdout } = await run(process.execPath, [MAIN, '--once'])

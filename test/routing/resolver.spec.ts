@@ -53,7 +53,7 @@ describe('a name beyond a partial view', () => {
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
   })
 
-  it('is not found while withdrawn, and is found again when it returns', async () => {
+  it('is not found while withdrawn, and is found again when it returns [slow]', async () => {
     const agent = await asker()
     const worker = await host(strangers[0])
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
@@ -64,7 +64,7 @@ describe('a name beyond a partial view', () => {
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
   })
 
-  it('that moved is found at its new host by the next request', async () => {
+  it('that moved is found at its new host by the next request [slow]', async () => {
     const agent = await asker()
     const worker = await host(strangers[0])
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
@@ -77,7 +77,7 @@ describe('a name beyond a partial view', () => {
     }
   })
 
-  it('streams from its new host after a move', async () => {
+  it('streams from its new host after a move [slow]', async () => {
     const stream = async (): Promise<unknown[]> => {
       const parts = []
       for await (const { data } of agent.stream('worker', 0, who)) parts.push(data)

@@ -2,15 +2,12 @@ import assert from 'node:assert/strict'
 import { mutants } from '../../scripts/simulate/mutants/index.ts'
 import { patched } from '../../scripts/simulate/mutants/patch.ts'
 import { runMutant } from '../../scripts/simulate/mutants/runner.ts'
-import type { Invariant } from '../../scripts/simulate/mutants/types.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 
 /** The seeds within which a mutant marked `soon` must be detected. */
 const SOON = 8
 /** Several times the highest seed that any mutant has needed. */
 const ENOUGH = 1_000
-/** The fast tier runs only this invariant's mutant, because each mutant loads the source in a process of its own. */
-const FAST: Invariant = 'the overlay stays connected'
 
 const guarantees = [...new Set(mutants.map(({ guarantee }) => guarantee))]
 
@@ -32,7 +29,7 @@ describe('mutants of production code', () => {
 
   // `npm run mutants` runs all of them.
   for (const guarantee of guarantees) {
-    it(`are detected for the invariant: ${guarantee}${guarantee === FAST ? '' : ' [slow]'}`, async function () {
+    it(`are detected for the invariant: ${guarantee} [slow]`, async function () {
       this.timeout(240_000)
       const against = mutants.filter((mutant) => mutant.guarantee === guarantee)
       const mutant = against.find(({ soon }) => soon) ?? against.find(({ seed }) => seed !== undefined)

@@ -5,7 +5,7 @@ import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 /** The fast tier runs the first seed of each scenario, except for these. */
-const COSTLY = new Set(['consensus', 'control-plane'])
+const COSTLY = /^(consensus|control-plane|total-order|topic-views|protected-(topics|backlogs)|at-least-once-in)/
 /** The two seeds together must exceed this many messages, and this many faults. */
 const LITTLE = 2
 
@@ -18,7 +18,7 @@ async function holds(scenario: Scenario, seed: number): Promise<Outcome> {
 // `npm run simulate` runs many more seeds.
 describe('the simulation', () => {
   for (const scenario of scenarios) {
-    it(`${scenario.name} holds with seed 1${COSTLY.has(scenario.name) ? ' [slow]' : ''}`, async () => {
+    it(`${scenario.name} holds with seed 1${COSTLY.test(scenario.name) ? ' [slow]' : ''}`, async () => {
       const { messages, faults } = await holds(scenario, 1)
       assert.ok(messages > 0 && faults > 0, `hardly anything happened: ${messages} messages, ${faults} faults`)
     })

@@ -5,7 +5,7 @@ import { createMesh } from '../../src/testing/index.ts'
 
 describe('a worker pool on the virtual clock', () => {
   for (const call of ['send', 'request'] as const) {
-    it(`finishes uneven ${call}s within 1.1 times the time of one shared queue`, async () => {
+    it(`finishes uneven ${call}s within 1.1 times the time of one shared queue [slow]`, async () => {
       await using mesh = await createMesh({ nodes: 7, latency: [0.1, 1] })
       const handler = [({ data }: Message<number>) => mesh.sleep(data), { concurrency: 1 }] as const
       for (const node of mesh.nodes.slice(3)) await node.agent('worker', { receive: handler, handle: { job: handler } })

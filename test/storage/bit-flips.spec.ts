@@ -34,9 +34,9 @@ async function contents(disk: Disk): Promise<object> {
   return found
 }
 
-describe('a flipped bit in any byte of a store', () => {
+describe('a flipped bit in any byte of a store [slow]', () => {
   for (const closed of [true, false]) {
-    it(`is ERR_CORRUPT after ${closed ? 'a clean stop' : 'a crash'}, and a repair makes the store usable${closed ? ' [slow]' : ''}`, async () => {
+    it(`is ERR_CORRUPT after ${closed ? 'a clean stop' : 'a crash'}, and a repair makes the store usable`, async () => {
       assert.deepEqual(await contents(await smallStore(closed)), EXPECTED)
       const sample = await smallStore(closed)
       const names = await sample.list()

@@ -47,7 +47,7 @@ for (const closed of [true, false]) {
       }
     })
 
-    it('gives the right data, is named or counts as a copy if it is truncated', async () => {
+    it('gives the right data, is named or counts as a copy if it is truncated [slow]', async () => {
       const { fixture, files, newest, expected } = await filled(closed)
       for (const [path, bytes] of files) {
         for (let size = 0; size < bytes.length; size += Math.ceil(bytes.length / MAX_CUTS)) {

@@ -14,10 +14,8 @@ interface Stage {
   add(i: number, name: string, work: Work, options?: HandlerOptions): Promise<Agent>
   /** Sends from an agent that is in no cycle. */
   start(...given: Parameters<Agent['send']>): ReturnType<typeof settlementOf>
-  /** Asserts that exactly these cycles are reported within 10 s, and that nothing follows for a minute. */
+  /** Asserts that exactly these cycles are reported within 10 s, and that nothing follows for five minutes. */
   reports(...cycles: string[][]): Promise<Cycle[]>
-  /** Like `reports`, but nothing may follow for five minutes. */
-  onlyReports(...cycles: string[][]): Promise<Cycle[]>
 }
 
 const ignore = (): void => {}
@@ -34,14 +32,6 @@ for (const [where, nodes] of [
       withMesh({ nodes, disks: true }, async (mesh) => {
         const events = numbers(nodes).map((i) => eventsOf(mesh, i))
         const found = (): Cycle[] => events.flat().filter((event) => event.kind === 'send-cycle')
-        const watch = async (cycles: string[][], quietMs: number): Promise<Cycle[]> => {
-          for (const ms of [10_000, quietMs]) {
-            await mesh.advance(ms)
-            const reported = found().map(({ agents }) => agents.toSorted())
-            assert.deepEqual(reported.sort(), cycles)
-          }
-          return found()
-        }
         const user = await mesh.nodes[0]!.agent('user')
         await work({
           mesh,
@@ -50,18 +40,24 @@ for (const [where, nodes] of [
             return agent.receive((message, ctx) => work(agent, message, ctx), options)
           },
           start: (...given) => settlementOf(user.send(...given)),
-          reports: (...cycles) => watch(cycles, 60_000),
-          onlyReports: (...cycles) => watch(cycles, 300_000)
+          reports: async (...cycles) => {
+            for (const ms of [10_000, 300_000]) {
+              await mesh.advance(ms)
+              const reported = found().map(({ agents }) => agents.toSorted())
+              assert.deepEqual(reported.sort(), cycles)
+            }
+            return found()
+          }
         })
       })
     )
 
   describe(`a cycle of awaited sends on ${where}`, () => {
-    test('of two agents is reported once', async ({ add, start, onlyReports }) => {
+    test('of two agents is reported once', async ({ add, start, reports }) => {
       await add(0, 'a', async (a, { data }) => data === 'goal' && (await a.send('b', 'task')))
       await add(1, 'b', async (b) => await b.send('a', 'done'))
       const job = start('a', 'goal')
-      const [cycle] = await onlyReports(['a', 'b'])
+      const [cycle] = await reports(['a', 'b'])
       assert.deepEqual([job.status, cycle!.keyed], ['pending', false])
     })
 
@@ -144,11 +140,11 @@ for (const [where, nodes] of [
       assert.equal((await reports(['a']))[0]!.keyed, true)
     })
 
-    test('is reported when its key is held by a handler of another type', async ({ add, start, onlyReports }) => {
+    test('is reported when its key is held by a handler of another type', async ({ add, start, reports }) => {
       const a = await add(0, 'a', (a) => a.send('a', 1, { key: 'k', type: 'other' }))
       a.receive('other', ignore)
       const job = start('a', 0, { key: 'k' })
-      await onlyReports(['a'])
+      await reports(['a'])
       assert.equal(job.status, 'pending')
     })
 
@@ -176,21 +172,21 @@ for (const [where, nodes] of [
       await reports(['a', 'b'])
     })
 
-    test('is not reported again for each retry', async ({ add, start, onlyReports }) => {
+    test('is not reported again for each retry', async ({ add, start, reports }) => {
       await add(0, 'a', (a, { data }) => data === 0 && a.send('b', 1, { timeout: 20_000 }))
       await add(1, 'b', (b) => b.send('a', 1))
       const job = start('a', 0)
-      await onlyReports(['a', 'b'])
+      await reports(['a', 'b'])
       assert.equal(job.code, 'ERR_MAX_RETRIES')
     })
   })
 
   describe(`a healthy program on ${where} gets no cycle warning`, () => {
-    test('with slow handlers that have a queue', async ({ mesh, add, start, onlyReports }) => {
+    test('with slow handlers that have a queue', async ({ mesh, add, start, reports }) => {
       await add(0, 'a', (a) => a.send('b', 1), { concurrency: 2 })
       await add(1, 'b', () => mesh.sleep(20_000))
       const jobs = numbers(5).map((n) => start('a', n))
-      await onlyReports()
+      await reports()
       assert.ok(jobs.every(({ status }) => status === 'fulfilled'))
     })
 
@@ -204,7 +200,7 @@ for (const [where, nodes] of [
         settled.then(ignore, ignore)
       }
     })) {
-      test(`with slow ping-pong of ${name}`, async ({ mesh, add, start, onlyReports }) => {
+      test(`with slow ping-pong of ${name}`, async ({ mesh, add, start, reports }) => {
         let runs = 0
         for (const [i, name] of ['a', 'b'].entries()) {
           await add(i, name, async (self, { data }) => {
@@ -214,55 +210,50 @@ for (const [where, nodes] of [
           })
         }
         start('a', 0)
-        await onlyReports()
+        await reports()
         assert.equal(runs, 6)
       })
     }
 
-    test('with a free slot in the cycle', async ({ mesh, add, start, onlyReports }) => {
+    test('with a free slot in the cycle', async ({ mesh, add, start, reports }) => {
       await add(0, 'a', (a, { data }) => (data === 0 ? a.send('b', 1) : mesh.sleep(30_000)), { concurrency: 2 })
       await add(1, 'b', (b) => b.send('a', 1))
       // The second slot is busy at first, but not blocked.
       const jobs = [start('a', 1), start('a', 0)]
-      await onlyReports()
+      await reports()
       assert.ok(jobs.every(({ status }) => status === 'fulfilled'))
     })
 
-    test('with a free instance in the cycle', async ({ mesh, add, start, onlyReports }) => {
+    test('with a free instance in the cycle', async ({ mesh, add, start, reports }) => {
       for (const i of [0, 2]) await add(i, 'a', (a, { data }) => (data === 0 ? a.send('b', 1) : mesh.sleep(30_000)))
       await add(1, 'b', (b) => b.send('a', 1))
       const job = start('a', 0)
-      await onlyReports()
+      await reports()
       assert.equal(job.status, 'fulfilled')
     })
 
-    test('with a send to another handler or another key of the same agent', async ({
-      mesh,
-      add,
-      start,
-      onlyReports
-    }) => {
+    test('with a send to another handler or another key of the same agent', async ({ mesh, add, start, reports }) => {
       const a = await add(1, 'a', (a) => a.send('a', 1, { type: 'slow' }))
       a.receive('slow', () => mesh.sleep(30_000))
       const work: Work = (b, { data }) => (data === 0 ? b.send('b', 1, { key: 'other' }) : mesh.sleep(30_000))
       await add(1, 'b', work, { concurrency: 2 })
       const jobs = [start('a', 0), start('b', 0, { key: 'k' })]
-      await onlyReports()
+      await reports()
       assert.ok(jobs.every(({ status }) => status === 'fulfilled'))
     })
 
-    test('with a handler that acknowledges before it answers', async ({ mesh, add, start, onlyReports }) => {
+    test('with a handler that acknowledges before it answers', async ({ mesh, add, start, reports }) => {
       await add(0, 'a', (a, { data }) => (data === 0 ? a.send('b', 1) : mesh.sleep(30_000)))
       await add(1, 'b', (b, _, ctx) => {
         ctx.ack()
         return b.send('a', 1)
       })
       const job = start('a', 0)
-      await onlyReports()
+      await reports()
       assert.equal(job.status, 'fulfilled')
     })
 
-    test('with an exactly-once handler that commits before it sends', async ({ mesh, add, start, onlyReports }) => {
+    test('with an exactly-once handler that commits before it sends', async ({ mesh, add, start, reports }) => {
       let ended = false
       const work: Work = async (a, { data }, ctx) => {
         if (data === 1) return mesh.sleep(30_000)
@@ -272,7 +263,7 @@ for (const [where, nodes] of [
       }
       await add(1, 'a', work, { delivery: 'exactly-once' })
       start('a', 0)
-      await onlyReports()
+      await reports()
       assert.ok(ended)
     })
   })

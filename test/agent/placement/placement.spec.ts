@@ -197,7 +197,7 @@ describe('placement', () => {
     assert.deepEqual(found(mesh), [peer(mesh, 4)])
   })
 
-  it('fails over with its state when its node is gone for good', async () => {
+  it('fails over with its state when its node is gone for good [slow]', async () => {
     const { mesh, ledgers, placement, sender } = await fixture(() => book, { disks: true })
     await using _ = mesh
     const events = record(mesh.nodes.slice(0, 3).map((node) => node.events()))
@@ -241,7 +241,7 @@ describe('placement', () => {
     assert.deepEqual(found(mesh), [peer(mesh, 1)])
   })
 
-  it('spreads the agents of a dead node over the candidates', async () => {
+  it('spreads the agents of a dead node over the candidates [slow]', async () => {
     const { mesh, placement } = await fixture()
     await using _ = mesh
     const names = ['a', 'b', 'c', 'd']

@@ -73,7 +73,7 @@ describe('a companion group', () => {
     assert.match(message, /Give every voter a dataDir/)
   })
 
-  it('is recovered with the control plane, and takes its former voters back', async () => {
+  it('is recovered with the control plane, and takes its former voters back [slow]', async () => {
     await using cluster = new Cluster()
     const options = { controlPlane: { expect: 3 } }
     const peers: string[] = []
@@ -105,7 +105,7 @@ describe('a companion group', () => {
     assert.deepEqual(cluster.leader!.notes.list, ['first', 'second'])
   })
 
-  it('follows a single voter from node to node', async () => {
+  it('follows a single voter from node to node [slow]', async () => {
     await using cluster = new Cluster()
     const options = { controlPlane: { expect: 1 } }
     let voter = await cluster.start('a', options)

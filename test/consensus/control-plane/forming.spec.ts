@@ -96,7 +96,7 @@ describe('controlPlane.expect', () => {
     }
   })
 
-  it('keeps the logs apart if a wiped voter has founded its own group while it was cut off', async () => {
+  it('keeps the logs apart if a wiped voter has founded its own group while it was cut off [slow]', async () => {
     await using cluster = new Cluster()
     await startAll(cluster, 'abc')
     await cluster.note('first')
@@ -113,7 +113,7 @@ describe('controlPlane.expect', () => {
     assert.deepEqual([role, voters, c.replica!.status().role], ['leader', [c.peer], 'leader'])
   })
 
-  it('lets a voter with an empty disk rejoin, and one with a new identity stand by', async () => {
+  it('lets a voter with an empty disk rejoin, and one with a new identity stand by [slow]', async () => {
     await using cluster = new Cluster()
     const [a] = await startAll(cluster, 'abc')
     await cluster.note('first')

@@ -111,7 +111,7 @@ describe('the coordinated exactly-once mode', () => {
     assert.equal(await counters[other]!.state.get('total'), 9)
   })
 
-  it('fails in time with ERR_COORDINATION_TIMEOUT without a quorum, then recovers', async () => {
+  it('fails in time with ERR_COORDINATION_TIMEOUT without a quorum, then recovers [slow]', async () => {
     const { mesh, counters, sender } = await fixture(() => add)
     await using _ = mesh
     mesh.partition([0, 1, 2], [3, 4, 5])

@@ -158,7 +158,7 @@ describe('replicated tasks', () => {
     }
   }
 
-  it('keep a running turn through the death of the leader', async () => {
+  it('keep a running turn through the death of the leader [slow]', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, until } = kit
     const leader = await kit.leader()
@@ -195,7 +195,7 @@ describe('replicated tasks', () => {
     assert.deepEqual([state, parts], ['completed', [2]])
   })
 
-  it('end a turn at its time to live', async () => {
+  it('end a turn at its time to live [slow]', async () => {
     await using kit = await jobsMesh()
     await kit.mesh.nodes[4]!.agent('worker', { handle: { work: () => new Promise(() => {}) } })
     const tasks = await tasksOn(kit.mesh, 3, 'alice', 15_000)

@@ -22,7 +22,7 @@ function holds(network: Network, viewer: string, peer: string, key: string): boo
 }
 
 describe('membership, at scale', () => {
-  it('sends a change to 50 members in one frame each, within one trip', () => {
+  it('sends a change to 50 members in one frame each, within one trip [slow]', () => {
     const { network, peers } = start(50, { seed: 1, delay: [5, 5] })
     assert.ok(network.runUntil(() => network.converged(), 20_000) !== undefined)
     network.run(10_000)
@@ -57,7 +57,7 @@ describe('membership, at scale', () => {
     assert.equal(network.nodes.get('n02')!.machine.member('n01')!.version, 10_010)
   })
 
-  it('holds 8 of 50 members, reports a partial view and stops exchanging the rest', () => {
+  it('holds 8 of 50 members, reports a partial view and stops exchanging the rest [slow]', () => {
     const { network, peers } = start(50, { seed: 3, delay: [1, 10], membership: { maxMembers: 8 } }, 5)
     network.run(20_000)
     for (const peer of peers) {

@@ -55,7 +55,7 @@ describe('membership in a sparse overlay', () => {
     assert.ok(longest <= FAILURE_TIMEOUT, `${longest} ms`)
   })
 
-  it('detects a silent failure as early with heartbeats as with pings', () => {
+  it('detects a silent failure as early with heartbeats as with pings [slow]', () => {
     const [heartbeats, pings] = [false, true].map((lacks) => {
       const times = Array.from({ length: 12 }, (_, seed) =>
         detectionTimes(ring({ seed, lacksHeartbeats: () => lacks }), someOf(PEERS, 1, seeded(seed)))

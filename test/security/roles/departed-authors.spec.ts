@@ -148,7 +148,7 @@ describe('the work of a role whose node has left', () => {
     assert.equal(await received.promise, 1)
   })
 
-  it('lets the holder of its delegation call a node that never met it', async () => {
+  it('lets the holder of its delegation call a node that never met it [slow]', async () => {
     const worker = await start('worker')
     const api = await start('api', worker)
     const holder = { name: 'helper', peer: String(worker.peerId) }
