@@ -133,6 +133,16 @@ describe('input as people write it', () => {
     assert.deepEqual(received, Uint8Array.of(0x89, 0x50))
   })
 
+  it('takes a key id that starts like an option', async () => {
+    for (const id of ['-p', '-V', '-h', '--'].map((start) => `${start}PCcOPM7xcGIXVWF0CnYg`)) {
+      const revoked = await within(['keys', 'revoke', '--json', id, '--data', folder.path])
+      assert.match(JSON.parse(revoked.stderr).error.message, new RegExp(`^${id} is neither a PeerId nor`))
+      const rules = await file('rules.yaml', `- { effect: allow, action: send, from: "${id}", to: echo }`)
+      assert.match((await within(['auth', 'check', id, 'send', 'echo', '--rules', rules])).stdout, /^allowed: a rule/)
+    }
+    assert.match((await within(['keys', 'revoke', 'x', '--jsno'])).stderr, /unknown option '--jsno'/)
+  })
+
   it('rejects an invalid .json file with its position', async () => {
     const { code, stderr } = await echo(`@${await file('bad.json', '{\n  "a": None\n}')}`)
     assert.equal(code, 2)

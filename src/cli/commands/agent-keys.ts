@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import type { AgentKey, RevokedKey } from '../../agent/host/keys.ts'
 import type { Cli } from '../cli.ts'
+import { keyIdArgument } from '../key-id-argument.ts'
 import { withData } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession } from '../session.ts'
@@ -35,7 +36,7 @@ export function agentKeys(group: Command, cli: Cli): void {
       new Output(cli, flags).value(made, `${agent} has a new key: ${made.id}`)
     })
   withData(group.command('revoke').description('Revoke a key, or all agent keys of a host, across the mesh'))
-    .argument('<key or PeerId>')
+    .addArgument(keyIdArgument('<key or PeerId>'))
     .addHelpText('after', '\nExample:\n  $ phoenix keys revoke 6pPCcOPM7xcGIXVWF0CnYg')
     .action(async (key: string, flags: Flags) => {
       const revoked = (await call(flags, 'revokeKey', { key })) as RevokedKey

@@ -4,6 +4,7 @@ import { Argument, type Command, Option } from 'commander'
 import type { AuthorityExplanation } from '../../security/authorization/core/explain.ts'
 import { ACTIONS, type Rule } from '../../security/authorization/core/types.ts'
 import type { Cli, Register } from '../cli.ts'
+import { keyIdArgument } from '../key-id-argument.ts'
 import { duration, withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession, type SessionFlags } from '../session.ts'
@@ -34,7 +35,7 @@ export const auth: Register = (program, cli) => {
       new Output(cli, flags).value(rules, rules.length === 0 ? 'no rules: everything is allowed' : formatRules(rules))
     })
   const check = group.command('check').description('Explain whether an action would be allowed')
-  check.argument('<from>', 'an agent name, role, PeerId, key id, certificate name or token name')
+  check.addArgument(keyIdArgument('<from>', 'an agent name, role, PeerId, key id, certificate name or token name'))
   check.addArgument(new Argument('<action>').choices(ACTIONS))
   check.argument('<to>', 'an agent, a topic, or a group, map, pipeline or rate limit')
   withRules(check)
