@@ -1,12 +1,14 @@
 /**
- * Runs the test files in parallel. A test whose title contains `[slow]` is in the slow tier, and any other in the fast.
+ * Runs the test files in parallel. A test is in the slow tier if its title or a suite's title contains `[slow]`.
+ * Every other test is in the fast tier.
  *
  *   npm run mocha                                the fast tier
  *   npm run mocha -- --tier slow                 the slow tier; `all` runs both
- *   npm run mocha -- jobs gossip                 both tiers of these features, which are named like the folders of src/
- *   npm run mocha -- jobs --tier fast            one tier of a feature
- *   npm run mocha -- integration/nat             any other word selects the files whose path contains it
- *   npm run mocha -- --jobs 1 --times            one file at a time, and a table of CPU time per file and test
+ *   npm run mocha -- pubsub gossip               both tiers of these features, which are named like the folders of src/
+ *   npm run mocha -- pubsub --tier fast          one tier of a feature
+ *   npm run mocha -- integration/nat             both tiers of the files whose path contains any other word
+ *   npm run mocha -- pubsub --times              adds a table of CPU time per file and test
+ *   npm run mocha -- --jobs 1                    one worker process; the default is two more than the cores, up to 8
  *   npm run mocha -- --hide-programs             the tests that declare a program, as if none were installed
  *
  * Prints a dot per file and failures as they occur. It ends with a `failed:` line for each failure, and then
@@ -47,6 +49,8 @@ for (const word of words.filter((word) => select({ words: [word], tier: 'all' })
 }
 const assignments = select({ words, tier, onlyMissingPrograms: hidesPrograms })
 
+console.log(`Running ${tier === 'all' ? 'both tiers' : `the ${tier} tier`} of ${assignments.length} test file(s).`)
+
 process.env['TEST_BUNDLES'] = await bundle()
 if (hidesPrograms) {
   process.env['PATH'] = new RestrictedPath().path
@@ -80,8 +84,9 @@ if (options.times) console.log(costTable(reports))
 if (!hidesPrograms)
   for (const title of skipped) console.log(`skipped${isForbidden ? ', which CI forbids' : ''}: ${title}`)
 const { wall, cpu } = spent()
-console.log(`The tests took ${wall.toFixed(0)} s, and ${cpu.toFixed(0)} s of CPU time.`)
-if (tier === 'fast') console.log('This was the fast tier. `npm run test:full` also runs the slow tests.')
+console.log(`The run took ${wall.toFixed(0)} s, and ${cpu.toFixed(0)} s of CPU time.`)
+const bothTiers = words.length === 0 ? 'npm run test:full' : `npm run mocha -- ${words.join(' ')}`
+if (tier === 'fast') console.log(`This was the fast tier. \`${bothTiers}\` also runs the slow tests.`)
 for (const headline of failed) console.log(`failed: ${headline}`)
 console.log(`${passed} passed, ${failed.length} failed, ${skipped.length} skipped`)
 if (passed + failed.length + skipped.length === 0) usage(`The selected files have no test in the tier "${tier}".`)

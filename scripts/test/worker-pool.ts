@@ -65,7 +65,7 @@ async function runInWorker(first: Assignment, next: () => Assignment | undefined
   }
   worker.disconnect()
   const end = await exit
-  if (end !== 0) onReport(file, failed(`or an earlier file leaked a resource: ${end}`))
+  if (end !== 0) onReport(file, failed(`or an earlier file leaked a resource or threw after its tests: ${end}`))
 }
 
 /** V8 adds and removes options between versions, and refuses to start with an unknown one. */

@@ -48,8 +48,8 @@ process.on('exit', () => {
 
 async function runFile({ file, titles }: Assignment): Promise<Report> {
   const costOfFile = stopwatch()
-  const mocha = new Mocha({ timeout: settings.timeout, reporter: Mocha.reporters.Base })
-  await mocha.grep(new RegExp(titles)).addFile(file).loadFilesAsync()
+  const mocha = new Mocha({ timeout: settings.timeout, reporter: Mocha.reporters.Base, forbidOnly: true })
+  await load(mocha.grep(new RegExp(titles)).addFile(file))
   const costOfTest = stopwatch()
   const passed: Report['passed'][number][] = []
   const failures: string[] = []
@@ -64,6 +64,13 @@ async function runFile({ file, titles }: Assignment): Promise<Report> {
   isRunning = false
   mocha.dispose()
   return { passed, failures, skipped, ...costOfFile() }
+}
+
+/** Mocha's timeout covers tests and hooks, but not a top-level `await`. */
+async function load(mocha: Mocha): Promise<void> {
+  const timeout = Promise.withResolvers<never>()
+  using _timer = setTimeout(() => timeout.reject(new Error(`timed out after ${settings.timeout} ms`)), settings.timeout)
+  await Promise.race([mocha.loadFilesAsync(), timeout.promise])
 }
 
 /** An assertion's message already contains the compared values. */
