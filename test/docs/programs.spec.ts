@@ -67,7 +67,7 @@ describe('the example programs', () => {
   }
 
   for (const { location, file, text } of PROGRAMS.filter(({ runnable }) => runnable)) {
-    it(`print their documented output: ${location}`, async () => {
+    it(`print their documented output: ${location}${location.startsWith('README') ? '' : ' [slow]'}`, async () => {
       const expected = Array.from(text.matchAll(/\/\/ → (.*)$/gm)).flatMap(([, lines]) => lines!.split(' → '))
       assert.deepEqual(await run(file), expected)
     })

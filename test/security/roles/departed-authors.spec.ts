@@ -63,7 +63,7 @@ describe('the work of a role whose node has left', () => {
     assert.equal((await orders.first(() => true)).data, 1)
   })
 
-  it("is read from another subscriber's copy of its log", async () => {
+  it("is read from another subscriber's copy of its log [slow]", async () => {
     const ledger = await start('ledger', undefined, stored('ledger'))
     const durable = { name: 'audit', durable: true } as const
     const subscribe = async (node: Node) => {
@@ -83,7 +83,7 @@ describe('the work of a role whose node has left', () => {
     assert.equal((await orders.first(() => true)).data, 1)
   })
 
-  it('reaches a later node as a rumour and as a map entry', async () => {
+  it('reaches a later node as a rumour and as a map entry [slow]', async () => {
     const ledger = await start('ledger')
     const flags = ledger.gossip.map('flags')
     const api = await start('api', ledger)
@@ -98,7 +98,7 @@ describe('the work of a role whose node has left', () => {
     await until('the copy', () => copy.get('dark') === true)
   })
 
-  it('is replayed from a dead letter by a voter that has restarted', async () => {
+  it('is replayed from a dead letter by a voter that has restarted [slow]', async () => {
     const options = { ...stored('voter'), controlPlane: { expect: 1 } }
     const group = { queue: 'audit', delivery: 'at-least-once', durable: 'replicated' } as const
     const before = await start('ledger', undefined, options)
@@ -119,7 +119,7 @@ describe('the work of a role whose node has left', () => {
     assert.equal((await orders.first(() => true)).data, 1)
   })
 
-  it('revokes a node also for later nodes, without a false denial', async () => {
+  it('revokes a node also for later nodes, without a false denial [slow]', async () => {
     const worker = await start('worker')
     const api = await start('api', worker)
     const { peer } = await loadIdentity(undefined)

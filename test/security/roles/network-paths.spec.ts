@@ -83,7 +83,7 @@ describe('roles on each network path', () => {
     'Plumtree, beyond the membership view': { overlay: { type: 'hyparview' }, limits: { directFanout: 0, members: 1 } }
   }
   for (const [name, options] of Object.entries(BROADCASTS)) {
-    it(`let a publication reach an unconnected subscriber by ${name}${name === 'Plumtree' ? '' : ' [slow]'}`, async () => {
+    it(`let a publication reach an unconnected subscriber by ${name} [slow]`, async () => {
       const hub = await start({ ...roles.as('hub'), ...options, limits: { directFanout: 0 } })
       // Gossipsub forwards only the topics that a node subscribes to.
       record((await hub.agent('relay')).subscribe('orders'))
