@@ -73,7 +73,8 @@ export async function fuzz({ node, names, ...others }: Campaign, onOutcome: (out
 async function play(node: readonly string[], task: Task, onOutcome: (outcome: Outcome) => void): Promise<number> {
   // libFuzzer must hit its memory limit before V8 does, because only libFuzzer reports the input.
   const flags = [`--max-old-space-size=${2 * task.memory}`, '--disable-warning=ExperimentalWarning']
-  const child = spawn(node[0]!, [...node.slice(1), ...flags, WORKER, JSON.stringify(task)], {
+  // libFuzzer limits the peak memory, which on Linux starts at the size of the parent. A shell is a small parent.
+  const child = spawn('sh', ['-c', '"$@"; exit', 'sh', ...node, ...flags, WORKER, JSON.stringify(task)], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     serialization: 'advanced'
   })

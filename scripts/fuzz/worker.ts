@@ -60,7 +60,7 @@ async function play(target: Target): Promise<Outcome> {
   let last: Uint8Array | undefined
   const fuzz = (input: Uint8Array): void => {
     // The event loop is blocked, so poll for the parent's exit here.
-    if (performance.now() > end || process.ppid !== task.parent) throw TIME_IS_UP
+    if (performance.now() > end || !isRunning(task.parent)) throw TIME_IS_UP
     // Failed streams are retained until the next tick.
     if (++played % 1_000 === 0) tick()
     last = input
@@ -78,6 +78,14 @@ async function play(target: Target): Promise<Outcome> {
   if (grown > 0) return failed(`retained memory grew by ${grown.toFixed()} MiB`)
   const inputs = readdirSync(found).map((name) => readFileSync(join(found, name)))
   return { name, played, corpus: worthKeeping(target, [...kept, ...inputs]), fault: undefined }
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
 }
 
 function folder(target: Target, kind: string): string {

@@ -16,7 +16,7 @@ describe('a campaign [slow]', function () {
 
   async function faultsOf(
     names: readonly string[],
-    limits: { runs?: number; hang?: number; memory?: number }
+    limits: { ms?: number; runs?: number; hang?: number; memory?: number }
   ): Promise<(Fault | undefined)[]> {
     const faults: (Fault | undefined)[] = []
     await fuzz({ node, names, url, ms: 100_000, ...limits }, ({ name, fault }) => {
@@ -42,5 +42,12 @@ describe('a campaign [slow]', function () {
     assert.match(growth!.text, /retained memory grew by \d+ MiB/)
     assert.equal(replayInput('a', growth!.input), 'npm run fuzz -- --only "a"')
     assert.equal(sound, undefined)
+  })
+
+  it("does not count its caller's memory towards the limit", async () => {
+    const ballast = Buffer.alloc(800 * 2 ** 20, 1)
+    // libFuzzer checks the limit once per second.
+    assert.deepEqual(await faultsOf(['sound'], { ms: 1_500, memory: 768 }), [undefined])
+    assert.equal(ballast.at(-1), 1)
   })
 })
