@@ -2,7 +2,7 @@
 import { flushCompileCache } from 'node:module'
 import { contender } from '../contenders.ts'
 import type { Calls } from './calls.ts'
-import { peakMiBOf } from './other-process.ts'
+import { ownPeakMiB, peakMiBOf } from './other-process.ts'
 import { saveProfile, startProfile } from './profile.ts'
 import { serveCalls } from './serve-calls.ts'
 import { Stopwatch } from './stopwatch.ts'
@@ -69,7 +69,7 @@ serveCalls<Calls>({
 
   async close() {
     const others = receiver?.processes ?? []
-    const peakMiB = others.reduce((sum, pid) => sum + peakMiBOf(pid), process.resourceUsage().maxRSS / 1024)
+    const peakMiB = others.reduce((sum, pid) => sum + peakMiBOf(pid), ownPeakMiB())
     await saveProfile()
     await receiver?.close()
     await sender?.close()

@@ -1,4 +1,4 @@
-/** Reads the CPU time and memory of another process from /proc. */
+/** Reads the CPU time and memory of a process from /proc. */
 import { readFileSync } from 'node:fs'
 
 /** USER_HZ, the CPU ticks per second in `/proc`. It is the same on all platforms that Node supports. */
@@ -16,6 +16,11 @@ export function cpuSecondsOf(pid: number): number {
 /** Largest resident set since it started. */
 export function peakMiBOf(pid: number): number {
   return figures(pid, 'status', PEAK_LINE)[0]! / 1024
+}
+
+/** This process's largest resident set. On Linux, `maxRSS` would be at least the size of the parent. */
+export function ownPeakMiB(): number {
+  return process.platform === 'linux' ? peakMiBOf(process.pid) : process.resourceUsage().maxRSS / 1024
 }
 
 function figures(pid: number, file: string, pattern: RegExp): number[] {

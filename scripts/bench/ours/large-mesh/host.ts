@@ -1,5 +1,6 @@
 /** Entry point of a process that runs a share of a large mesh. Its nodes have default options and share no state. */
 import { type Agent, createNode, type Node } from '../../../../src/index.ts'
+import { ownPeakMiB } from '../../harness/other-process.ts'
 import { isProfiling, saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
 
@@ -101,7 +102,7 @@ const calls = {
   async usage(): Promise<{ cpuSeconds: number; peakMiB: number; connections: number; dials: number }> {
     const { user, system } = process.cpuUsage()
     const connections = residents.reduce((sum, { node }) => sum + node.libp2p.getConnections().length, 0)
-    return { cpuSeconds: (user + system) / 1e6, peakMiB: process.resourceUsage().maxRSS / 1024, connections, dials }
+    return { cpuSeconds: (user + system) / 1e6, peakMiB: ownPeakMiB(), connections, dials }
   },
 
   /** Saves the profile of the previous phase, and starts the next if it has a name. */
