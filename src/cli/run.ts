@@ -1,7 +1,7 @@
 import { CommanderError } from 'commander'
 import { MeshError } from '../../protocols/errors.ts'
 import { type Cli, ExitError } from './cli.ts'
-import { escapeKeyIds } from './key-id-argument.ts'
+import { escapeKeyId } from './key-id-argument.ts'
 import { Output } from './output.ts'
 import { createProgram } from './program.ts'
 
@@ -9,7 +9,7 @@ import { createProgram } from './program.ts'
 export async function run(args: string[], cli: Cli): Promise<number> {
   const output = new Output(cli, { json: args.includes('--json') })
   try {
-    await createProgram(cli).parseAsync(escapeKeyIds(args), { from: 'user' })
+    await createProgram(cli).parseAsync(escapeKeyId(args), { from: 'user' })
     return 0
   } catch (error) {
     if (error instanceof CommanderError) return usage(error, output)

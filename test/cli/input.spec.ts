@@ -143,6 +143,15 @@ describe('input as people write it', () => {
     assert.match((await within(['keys', 'revoke', 'x', '--jsno'])).stderr, /unknown option '--jsno'/)
   })
 
+  it('leaves other arguments unchanged if they resemble such a key id', async () => {
+    const id = '-pPCcOPM7xcGIXVWF0CnYg'
+    await within(['request', 'echo', '--type', 'echo', '--key', 'an auth check here', '--data', folder.path, '--', id])
+    assert.equal(received, id)
+    const rules = await file('rules.yaml', `- { effect: allow, action: send, from: "${id}", to: echo, type: "${id}" }`)
+    const { stdout } = await within(['auth', '--rules', rules, 'check', '--type', id, id, 'send', 'echo'])
+    assert.match(stdout, /^allowed: a rule/)
+  })
+
   it('rejects an invalid .json file with its position', async () => {
     const { code, stderr } = await echo(`@${await file('bad.json', '{\n  "a": None\n}')}`)
     assert.equal(code, 2)
