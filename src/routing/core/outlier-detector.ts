@@ -1,6 +1,7 @@
-/** Finds the workers of a pool that fail far more often than the others. */
+/** The judge of workers and pools: finds the workers that fail far more often than others, and pools that fail as a whole. */
 
 import { backoff } from '../../base/core/retry.ts'
+import { FailureStreak, type ProbeCandidate } from './failure-streak.ts'
 import { OutcomeWindow } from './outcome-window.ts'
 
 /** The agent on `peer` fails jobs of this type far more often than its other instances. It gets none for `duration` ms. */
@@ -21,6 +22,11 @@ const MIN_EXCESS_RATE = 0.4
 /** The first ejection, and the limit to which repeated ones double. The limit is Envoy's `max_ejection_time`. */
 const BASE_EJECTION_MS = 10_000
 const MAX_EJECTION_MS = 300_000
+/** The different jobs that must fail in a row before the pool is failing, and the same if it has never finished one. */
+const MIN_STREAK = 5
+const MIN_UNPROVEN_STREAK = 3
+/** A streak is forgotten after this long without a failure or a waiting job. */
+const STREAK_MEMORY_MS = 300_000
 
 class WorkerRecord {
   readonly outcomes = new OutcomeWindow(WINDOW)
@@ -33,16 +39,30 @@ class WorkerRecord {
  * Outlier detector, after Envoy's. An ejected worker gets no jobs for a while. It then stays on probation: its next
  * failure ejects it for twice as long, and its next success clears its record. Times are monotonic ms.
  *
- * Invariant: a worker is ejected only while another one is not. Until the others have shown a success, at most half of
- * the pool is ejected, because the jobs may be at fault.
+ * A pool is *failing* from when several different jobs have failed in a row on most of its usable workers, until a job
+ * that began later succeeds. Its owner then holds the jobs back, and sends only those that `nextProbe` picks.
+ *
+ * Invariants:
+ * - A worker is ejected only while another one is not. Until the others have shown a success, at most half of the pool
+ *   is ejected, because the jobs may be at fault.
+ * - While the pool is failing, no worker is blamed. Ejection then only makes the probes visit every worker in turn.
  */
 export class OutlierDetector<Worker> {
   /** Empty unless some worker has failed recently, so that a healthy pool costs nothing. */
   readonly #records = new Map<Worker, WorkerRecord>()
   /** The records that hold a failure. */
   readonly #failing = new Set<WorkerRecord>()
+  /** The workers that have finished a job. */
+  readonly #proven = new Set<Worker>()
+  #streak: FailureStreak<Worker> | undefined
+
+  isFailing(now: number): boolean {
+    const streak = this.#streak
+    return streak?.failingSince !== undefined && now - streak.activeAt < STREAK_MEMORY_MS
+  }
 
   isEjected(worker: Worker, now: number): boolean {
+    if (this.isFailing(now)) return this.#streak!.probed.has(worker)
     return this.#records.size > 0 && now < (this.#records.get(worker)?.ejectedUntil ?? now)
   }
 
@@ -57,7 +77,7 @@ export class OutlierDetector<Worker> {
 
   /** Returns the length of the ejection in ms if this failure ejects the worker. `pool` includes the worker. */
   failed(worker: Worker, now: number, pool: () => Iterable<Worker>): number | undefined {
-    if (this.isEjected(worker, now)) return undefined
+    if (this.isFailing(now) || this.isEjected(worker, now)) return undefined
     const record = this.#recordOf(worker)
     record.outcomes.add(true)
     this.#failing.add(record)
@@ -67,8 +87,51 @@ export class OutlierDetector<Worker> {
     return duration
   }
 
+  /** Counts a success for the pool. A run that `began` before the pool failed says nothing about its recovery. */
+  jobSucceeded(worker: Worker, began: number): void {
+    this.#proven.add(worker)
+    if (this.#streak !== undefined && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
+  }
+
+  /** Counts a failure against the pool, after any call of `failed`. `job` is the same value in each of its attempts. */
+  jobFailed(worker: Worker, job: unknown, began: number, now: number, pool: () => Iterable<Worker>): void {
+    if (this.#streak === undefined || now - this.#streak.activeAt >= STREAK_MEMORY_MS)
+      this.#streak = new FailureStreak()
+    const streak = this.#streak
+    streak.activeAt = now
+    streak.workers.add(worker)
+    streak.isUnproven &&= !this.#proven.has(worker)
+    if (streak.failingSince !== undefined) {
+      streak.probeFailed(worker, began, now, [...pool()])
+      return
+    }
+    if (streak.jobs.size < MIN_STREAK) streak.jobs.add(job)
+    if (streak.jobs.size < (streak.isUnproven ? MIN_UNPROVEN_STREAK : MIN_STREAK)) return
+    const usable = [...pool()].filter((one) => !this.isEjected(one, now))
+    if (2 * usable.filter((one) => streak.workers.has(one)).length <= usable.length) return
+    streak.failingSince = now
+    this.#records.clear()
+    this.#failing.clear()
+  }
+
+  /**
+   * While the pool is failing, returns the job that may run now, if any. `jobs` lists the waiting ones, oldest first.
+   * Call it several times a second.
+   */
+  nextProbe<J>(
+    now: number,
+    jobs: () => Iterable<J>,
+    describe: (job: J) => ProbeCandidate,
+    pool: () => Iterable<Worker>
+  ): J | undefined {
+    return this.isFailing(now) ? this.#streak!.nextProbe(now, jobs, describe, pool) : undefined
+  }
+
   /** The worker has left the pool. */
   forget(worker: Worker): void {
+    this.#proven.delete(worker)
+    this.#streak?.workers.delete(worker)
+    this.#streak?.probed.delete(worker)
     const record = this.#records.get(worker)
     if (this.#records.delete(worker)) this.#recovered(record!)
   }
