@@ -30,9 +30,9 @@ export interface SequenceResetEvent {
 }
 
 /** Why jobs wait at their sender. */
-export type WaitReason = 'busy' | 'delay' | 'no-worker' | 'no-handler' | 'unreachable' | 'worker-lost'
+export type WaitReason = 'busy' | 'delay' | 'no-worker' | 'no-handler' | 'unreachable' | 'worker-lost' | 'failing'
 
-/** Jobs have waited for a second without a worker that could take them, or for a minute behind busy workers. */
+/** Jobs have waited for a second without a worker that could take them or in a failing pool, or for a minute behind busy workers. */
 export interface JobsWaitingEvent {
   kind: 'jobs-waiting'
   agent: string
@@ -51,7 +51,9 @@ const WAIT_MESSAGES: Readonly<Record<JobsWaitingEvent['reason'], string>> = {
   'no-handler':
     'No instance of the agent handles this type. Check the type, use request() for a `handle` handler, or deploy a worker that handles it.',
   unreachable: 'The workers cannot be reached or take no jobs. The jobs continue when one recovers.',
-  'worker-lost': 'The worker of an exactly-once message is gone and may have handled it, so no other worker gets it.'
+  'worker-lost': 'The worker of an exactly-once message is gone and may have handled it, so no other worker gets it.',
+  failing:
+    'Every recent job of this type has failed. About one job a second runs until one succeeds. Check the errors of the workers.'
 }
 
 /** A replicated job never fails for want of a worker within a minute, and a `handle` handler can run it. */
@@ -59,7 +61,7 @@ const REPLICATED_WAIT_MESSAGES: typeof WAIT_MESSAGES = {
   ...WAIT_MESSAGES,
   'no-worker': 'No matching instance of the agent is running. Its replicated jobs wait for one until their ttl.',
   'no-handler':
-    'No instance of the agent handles this type. Check the `type` of the replicated jobs, or deploy a worker that handles it.'
+    'No instance of the agent handles this type. Its replicated jobs wait for one until their ttl. Check their `type`, or deploy a worker that handles it.'
 }
 
 export function jobsWaiting(

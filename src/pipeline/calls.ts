@@ -2,11 +2,13 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
+import { abortable } from '../base/deadline.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Clock } from '../base/ports.ts'
 import { acquitSurvivors, wasAlreadyGone } from '../delivery/core/worker-loss.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
+import type { HeldJobs } from '../delivery/sender/held-jobs.ts'
 import { sourceOf } from '../messaging/source.ts'
 import { type Protect, Templates } from '../messaging/templates.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -16,7 +18,8 @@ export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
-  router: Pick<Router, 'has' | 'group'>
+  router: Pick<Router, 'has' | 'group' | 'jobSucceeded' | 'jobFailed'>
+  held: HeldJobs
   clock: Clock
   agents: Pick<AgentManager, 'register'>
   caller: Pick<Caller, 'request'>
@@ -34,6 +37,7 @@ export function pipelineCalls({
   lineage,
   limits,
   router,
+  held,
   clock,
   agents,
   caller,
@@ -51,6 +55,7 @@ export function pipelineCalls({
     }
     return own
   }
+  let tickets = 0
   return {
     request: (agent, data, { type, routing, trace, attempt = 1, timeout = limits.requestTimeout, signal, stage }) => {
       const { pipeline = '', correlation } = routing
@@ -62,6 +67,27 @@ export function pipelineCalls({
         idempotent: false,
         stage
       })
+    },
+    hold: (pipeline, { agent, name: type }, retriesLeft, signal) => {
+      const template = templatesOf(pipeline).for(agent, { type })
+      if (!held.applies(template, clock.monotonic())) return undefined
+      const turn = Promise.withResolvers<void>()
+      held.add(template, {
+        ticket: ++tickets,
+        get gone(): boolean {
+          return signal.aborted
+        },
+        retriesLeft,
+        isOrdered: true,
+        maxRetryDelay: 0,
+        release: () => turn.resolve()
+      })
+      return abortable(turn.promise, signal)
+    },
+    judge: (pipeline, { agent, name: type }, member, began, failedItem) => {
+      const template = templatesOf(pipeline).for(agent, { type })
+      if (failedItem === undefined) router.jobSucceeded(member, template, began)
+      else router.jobFailed(member, template, failedItem, began, clock.monotonic())
     },
     acquit: (agent, charges) => acquitSurvivors(charges, router.group(agent), clock.monotonic(), limits.failureTimeout),
     wasGone: (member, ms) => wasAlreadyGone(member, ms, limits.failureTimeout),

@@ -3,6 +3,7 @@ import type { Limits } from '../base/limits.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { tracedRequest } from '../delivery/requests/traced-request.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
+import type { StalledJobs } from '../delivery/sender/stalled-jobs.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { SentLog } from '../messaging/sent-log.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -20,6 +21,7 @@ interface Components extends FeatureContext<PipelineEvent> {
   agents: AgentManager
   caller: Caller
   delivery: DeliveryService
+  stalls: Pick<StalledJobs, 'held'>
   policy: ProtectionPolicy
   sent: Pick<SentLog, 'transportTo'>
 }
@@ -35,6 +37,7 @@ export function createPipelines({ limits }: { limits: Limits }, components: Comp
     lineage,
     limits,
     router,
+    held: components.stalls.held,
     clock,
     agents,
     protect: protectBy(policy),

@@ -225,6 +225,8 @@ export class PipelineDriver {
       queueMicrotask(() => this.#handle({ kind: 'acquitted', sequence }))
     }
     try {
+      const turn = this.#port.hold?.(this.id, stage, stage.retries - (charges?.retries ?? 0), cancellation)
+      if (turn !== undefined) await turn
       const { data } = await this.#port.request(stage.agent, value, {
         type: stage.name,
         routing: { pattern: 'pipeline', pipeline: this.id, correlation },
@@ -234,10 +236,13 @@ export class PipelineDriver {
         timeout: stage.timeout,
         stage: { failedOn: charges?.failedOn ?? [], established, sentTo }
       })
+      if (member !== undefined) this.#port.judge?.(this.id, stage, member, sentAt)
       input = { kind: 'succeeded', sequence, attempt, value: data }
     } catch (error) {
       const wasGone = member !== undefined && this.#port.wasGone?.(member, this.#clock.monotonic() - sentAt) === true
       const outcome = outcomeOfStage(error, wasGone)
+      if (member !== undefined && outcome === 'failed' && !cancellation.aborted)
+        this.#port.judge?.(this.id, stage, member, sentAt, correlation)
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
       // A gateway that reports a lost worker is alive itself, so each report counts.
       const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)

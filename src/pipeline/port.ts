@@ -22,12 +22,21 @@ export interface StageCall {
   stage?: StageCallOptions | undefined
 }
 
+interface StageRoute {
+  readonly agent: string
+  readonly name: string
+}
+
 /** A handler of a pipeline's internal agent. The signal aborts when the caller gives up. */
 export type PipelineHandler = (message: Message, ctx: { readonly signal: AbortSignal }) => Promise<unknown>
 
 export interface PipelinePort {
   /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
   request(agent: string, data: unknown, call: StageCall): Promise<Message>
+  /** While the stage's pool is failing, returns the item's wait for its turn. Aborting `signal` rejects it. */
+  hold?(pipeline: string, stage: StageRoute, retriesLeft: number, signal: Cancellable): Promise<void> | undefined
+  /** Counts a call for the stage's pool: as a success, or as a failure of `failedItem`. */
+  judge?(pipeline: string, stage: StageRoute, member: Member, began: number, failedItem?: string): void
   /** Takes back the crashes that were charged for workers of the agent that are alive. */
   acquit?(agent: string, charges: Charges): void
   /** Whether the worker had fallen silent before a call that it was sent `ms` ago. */

@@ -22,6 +22,11 @@ export class Backlog<T extends BacklogEntry> {
     return this.#entries.reduce((count, { gone }) => count + Number(!gone), 0)
   }
 
+  /** The entries that are not gone, oldest first. */
+  values(): Iterable<T> {
+    return this.#entries.values().filter(({ gone }) => !gone)
+  }
+
   add(entry: T): void {
     let [low, high] = [0, this.#entries.length]
     while (low < high) {

@@ -45,8 +45,10 @@ export interface FailureLimits {
 
 /** How long a job that is not durable waits while no worker can take it, in ms. */
 export const STALL_LIMIT_MS = 60_000
-/** How long a durable job waits while the agent has instances and none handles its type, in ms. */
+/** How long a durable message waits while the agent has instances and none has ever handled its type, in ms. */
 export const NO_HANDLER_GRACE_MS = 300_000
+/** How long an exactly-once replicated job waits for the worker that has its data folder while others run, in ms. */
+export const LOST_FOLDER_GRACE_MS = 600_000
 /** The losses of contact that a job that is not durable survives for free. Each may have wasted a run. */
 export const MAX_FREE_LOSSES = 16
 /** Bounds the memory of a job with a high retry limit. */

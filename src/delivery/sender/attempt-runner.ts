@@ -3,7 +3,7 @@
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
 import { isSampled } from '../../../protocols/envelope/trace.ts'
 import type { ErrorCode } from '../../../protocols/errors.ts'
-import { backoff, failureDelay, MAX_RETRY_AFTER, RETRY_BASE } from '../../base/core/retry.ts'
+import { backoff, failureDelay, MAX_RETRY_AFTER, RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
 import { plural } from '../../base/plural.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'
@@ -84,12 +84,13 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     this.#wakeup.arm()
   }
 
-  /** Opens an attempt. Returns false if it has ended at once, because earlier messages wait for a worker. */
+  /** Opens an attempt. Returns false if it has ended at once, because it has to wait for a worker. */
   begin(send: S): boolean {
     this.outbox.begin(send)
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else if (send.setbacks?.loss === undefined && this.#mayWait(send) && this.#components.stalls.join(send, this))
       this.#suspend(send, false, undefined)
+    else this.hold(send)
     return send.state === 'in-flight'
   }
 
@@ -159,6 +160,32 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   turnedAway(send: S, error: unknown): void {
     this.judge(send, outcomeOfError(error), error)
+  }
+
+  hold(send: S): boolean {
+    const { stalls, links } = this.#components
+    const { template, ticket, setbacks } = send
+    if (!send.mayBeHeld || !stalls.held.applies(template, links.turn.monotonic)) return false
+    // A run that has outlived its link must be adopted now.
+    if (setbacks?.loss !== undefined || send.formerPeer !== undefined) return false
+    const { strategy, maxRetries, maxRetryDelay = RETRY_MAX } = template.policy
+    const retries = setbacks?.charges.retries ?? 0
+    const mayWaitLonger = retries > 0 && strategy === 'exponential' && send.draft?.extra?.deadline === undefined
+    stalls.held.add(template, {
+      ticket,
+      get gone(): boolean {
+        return send.gone
+      },
+      retriesLeft: maxRetries - retries,
+      isOrdered: template.ordering === 'causal',
+      maxRetryDelay: mayWaitLonger ? maxRetryDelay : 0,
+      release: (isProbe) => {
+        send.isProbe = isProbe
+        this.resume(send)
+      }
+    })
+    this.#suspend(send, false, undefined)
+    return true
   }
 
   blocked(send: S): Promise<unknown> | undefined {

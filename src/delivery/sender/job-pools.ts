@@ -151,6 +151,8 @@ class JobPool {
   readonly #openedAt: number
   /** The route of the jobs without constraints and setbacks. It is valid for one pass over the backlog. */
   #commonRoute: RouteConstraints | undefined
+  /** No worker takes a job that may be held, so the next review hands it back. */
+  #isFailing = false
 
   constructor(template: Template, components: JobPoolsComponents, onClose: () => void) {
     this.agent = template.name
@@ -250,7 +252,9 @@ class JobPool {
 
   #beginPass(): void {
     const { router, clock } = this.#components
-    this.#commonRoute = router.narrow(this.#template, clock.monotonic(), undefined)
+    const now = clock.monotonic()
+    this.#commonRoute = router.narrow(this.#template, now, undefined)
+    this.#isFailing = router.isFailing(this.#template, now)
   }
 
   #memberFor(target: Target, job: WaitingJob): Member | undefined {
@@ -275,6 +279,7 @@ class JobPool {
   }
 
   #mayTake(target: Target, entry: Entry): boolean {
+    if (this.#isFailing && entry.job.mayBeHeld) return false
     if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
     return this.#memberFor(target, entry.job) !== undefined
   }

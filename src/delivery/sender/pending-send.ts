@@ -48,6 +48,8 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   /** The pool has accepted it, so it waits for a worker instead of failing like a call to an unknown name. */
   accepted = false
   cancelled = false
+  /** It may run although its pool is failing. */
+  isProbe = false
   /** The current or last transmission. */
   attempt: Attempt<this> | undefined
   setbacks: Setbacks | undefined
@@ -75,6 +77,14 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
     if (this.setbacks === undefined) return undefined
     const { charges, refusals } = this.setbacks
     return refusals === undefined ? charges.failedOn : [...charges.failedOn, ...refusals.peers]
+  }
+
+  /**
+   * Whether it waits while its pool is failing. A caller awaits a message that is not durable, and a message in total
+   * order would hold up those of other senders.
+   */
+  get mayBeHeld(): boolean {
+    return this.template.durable && this.template.group === undefined && !this.isProbe
   }
 
   /** A node that may have handled it and would recognise a copy. */

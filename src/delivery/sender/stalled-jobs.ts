@@ -7,8 +7,9 @@ import type { Template } from '../../messaging/templates.ts'
 import type { Router } from '../../routing/core/router.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../core/backlog.ts'
-import { NO_HANDLER_GRACE_MS, STALL_LIMIT_MS } from '../core/failure-policy.ts'
+import { LOST_FOLDER_GRACE_MS, NO_HANDLER_GRACE_MS, STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { type JobsWaitingEvent, jobsWaiting, type WaitReason } from '../events.ts'
+import { HeldJobs } from './held-jobs.ts'
 import { flowKeyOf, isHandled, routeOf, type WaitingJob } from './waiting-job.ts'
 
 /** How often a stall is checked at first, and for as long as its workers are unreachable. */
@@ -18,7 +19,7 @@ const REPORT_AFTER_MS = 1_000
 /** How long the clock of a stall outlives its last job. It covers an attempt to connect and its backoff. */
 const LINGER_MS = 15_000
 
-type StallReason = Exclude<WaitReason, 'busy' | 'delay'>
+type StallReason = Exclude<WaitReason, 'busy' | 'delay' | 'failing'>
 
 /** The time limit that a job has reached. */
 export interface StallLimit {
@@ -85,6 +86,8 @@ interface Stall {
  * Invariant: jobs resume in the order of sending, also across the types of an agent.
  */
 export class StalledJobs {
+  /** The jobs that have workers, but whose pool is failing. */
+  readonly held: HeldJobs
   readonly #components: StalledJobsComponents
   /** By agent and key. */
   readonly #stalls = new Map<string, Map<string, Stall>>()
@@ -92,6 +95,7 @@ export class StalledJobs {
 
   constructor(components: StalledJobsComponents) {
     this.#components = components
+    this.held = new HeldJobs(components)
   }
 
   /** The number of jobs in each stall. */
@@ -99,6 +103,7 @@ export class StalledJobs {
     for (const [agent, stalls] of this.#stalls) {
       for (const { jobs, reason } of stalls.values()) if (jobs.length > 0) yield [agent, jobs.count(), reason]
     }
+    yield* this.held.backlogs()
   }
 
   add<J extends WaitingJob>(job: J, owner: StallOwner<J>, cause: unknown): void {
@@ -116,7 +121,7 @@ export class StalledJobs {
   /** Runs the clock for a job that a worker could not take and that tries again by itself. Returns any limit reached. */
   missed(job: WaitingJob, cause: unknown): StallLimit | undefined {
     const stall = this.#note(job, cause)
-    return stall.seenAt >= deadlineOf(stall, job) ? limitOf(stall, job) : undefined
+    return stall.seenAt >= this.#deadlineOf(stall, job) ? this.#limitOf(stall, job) : undefined
   }
 
   /** A worker has taken a job of this flow, which stops the clocks that no job is waiting on. */
@@ -150,6 +155,7 @@ export class StalledJobs {
     const stalls = [...this.#stalls.values()].flatMap((byKey) => [...byKey.values()])
     for (const stall of stalls) this.#delete(stall)
     this.#resume(stalls)
+    this.held.stop()
   }
 
   /** Why no worker can take the job. Undefined if one can. */
@@ -215,7 +221,7 @@ export class StalledJobs {
       this.#checkAfter(stall, CHECK_MS)
     }
     stall.jobs.add(new Entry(job, owner))
-    stall.deadline = Math.min(stall.deadline, deadlineOf(stall, job))
+    stall.deadline = Math.min(stall.deadline, this.#deadlineOf(stall, job))
   }
 
   #checkAfter(stall: Stall, ms: number): void {
@@ -253,11 +259,11 @@ export class StalledJobs {
   #expire(stall: Stall, now: number): void {
     stall.deadline = Number.POSITIVE_INFINITY
     const expired = stall.jobs.take(Infinity, ({ job }) => {
-      const deadline = deadlineOf(stall, job)
+      const deadline = this.#deadlineOf(stall, job)
       if (deadline > now) stall.deadline = Math.min(stall.deadline, deadline)
       return deadline <= now
     })
-    for (const { job, owner } of expired) owner.expire(job, limitOf(stall, job))
+    for (const { job, owner } of expired) owner.expire(job, this.#limitOf(stall, job))
   }
 
   #resume(stalls: readonly Stall[]): void {
@@ -276,30 +282,46 @@ export class StalledJobs {
     this.#stalls.get(name)?.delete(stall.key)
     if (this.#stalls.get(name)?.size === 0) this.#stalls.delete(name)
   }
+
+  /** How long the job may wait. A durable job has a limit only if waiting is unlikely to help. */
+  #patienceOf({ reason }: Stall, { template, boundTo }: WaitingJob): number {
+    if (!template.durable) return STALL_LIMIT_MS
+    if (reason === 'worker-lost' && boundTo === 'ephemeral') return STALL_LIMIT_MS
+    if (isReplicated(template)) return reason === 'worker-lost' ? LOST_FOLDER_GRACE_MS : Number.POSITIVE_INFINITY
+    // A type that was announced before returns with a rollback.
+    const isUnknown = reason === 'no-handler' && !this.#components.router.wasAnnounced(template)
+    return isUnknown ? NO_HANDLER_GRACE_MS : Number.POSITIVE_INFINITY
+  }
+
+  #deadlineOf(stall: Stall, job: WaitingJob): number {
+    return Math.max(job.template.durable ? stall.reasonSince : stall.since, job.since) + this.#patienceOf(stall, job)
+  }
+
+  #limitOf(stall: Stall, job: WaitingJob): StallLimit {
+    const { reason, cause } = stall
+    const { template, boundTo, wanted } = job
+    const waited = `for ${this.#patienceOf(stall, job) / 1_000} s`
+    if (reason === 'no-handler') {
+      return {
+        code: 'ERR_NO_HANDLER',
+        reason: `no instance handled type "${template.operation.type}" ${waited}`,
+        cause
+      }
+    }
+    if (boundTo === undefined) return { code: 'ERR_MAX_RETRIES', reason: `no worker could take it ${waited}`, cause }
+    const remedy = 'A replay goes only to that node. If the message had no effect, send its data as a new message'
+    return {
+      code: 'ERR_WORKER_LOST',
+      reason: `${wanted?.peer} may have handled it and was gone ${waited}. ${remedy}`,
+      cause
+    }
+  }
 }
 
 function firstOf({ jobs }: Stall): WaitingJob | undefined {
   return jobs.first()?.job
 }
 
-/** A durable job has a limit only if waiting is unlikely to help. Otherwise it waits for its whole lifetime. */
-function deadlineOf({ reason, since, reasonSince }: Stall, job: WaitingJob): number {
-  if (!job.template.durable) return Math.max(since, job.since) + STALL_LIMIT_MS
-  if (reason === 'no-handler') return Math.max(reasonSince, job.since) + NO_HANDLER_GRACE_MS
-  if (reason === 'worker-lost' && job.boundTo === 'ephemeral') return Math.max(reasonSince, job.since) + STALL_LIMIT_MS
-  return Number.POSITIVE_INFINITY
-}
-
-function limitOf({ reason, cause }: Stall, { template, boundTo, wanted }: WaitingJob): StallLimit {
-  const waited = `for ${(template.durable && reason === 'no-handler' ? NO_HANDLER_GRACE_MS : STALL_LIMIT_MS) / 1_000} s`
-  if (reason === 'no-handler') {
-    return { code: 'ERR_NO_HANDLER', reason: `no instance handled type "${template.operation.type}" ${waited}`, cause }
-  }
-  if (boundTo === undefined) return { code: 'ERR_MAX_RETRIES', reason: `no worker could take it ${waited}`, cause }
-  const remedy = 'A replay goes only to that node. If the message had no effect, send its data as a new message'
-  return {
-    code: 'ERR_WORKER_LOST',
-    reason: `${wanted?.peer} may have handled it and was gone ${waited}. ${remedy}`,
-    cause
-  }
+function isReplicated({ attributes }: Template): boolean {
+  return attributes.guarantee?.job !== undefined
 }

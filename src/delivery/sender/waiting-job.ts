@@ -15,6 +15,8 @@ export interface WaitingJob extends BacklogEntry {
   readonly failedOn: readonly string[] | undefined
   /** Counts from 1. An attempt that certainly did not start is not counted. */
   readonly attempts: number
+  /** It waits while its pool is failing. */
+  readonly mayBeHeld?: boolean
   /** Set for an exactly-once message that only one node may take: whether that node has a data folder. */
   readonly boundTo?: 'persistent' | 'ephemeral' | undefined
 }

@@ -14,6 +14,8 @@ export interface WorkerFinderOwner<S> {
   notFound(send: S, error: unknown): void
   /** The pool has turned the message away. */
   turnedAway(send: S, error: unknown): void
+  /** Returns true if the message now waits, because its pool is failing. */
+  hold(send: S): boolean
   /** A wait that the message must finish before it goes to any worker, if there is one. */
   blocked?(send: S): Promise<unknown> | undefined
 }
@@ -47,7 +49,7 @@ export class WorkerFinder<S extends PendingSend> implements JobOwner<S> {
   }
 
   dispatch(send: S, offered: Member | undefined): void {
-    if (send.state !== 'in-flight') return
+    if (send.state !== 'in-flight' || this.#owner.hold(send)) return
     const { router, pointToPoint, order, self, links } = this.#components
     const { template } = send
     const route = offered === undefined ? routeOf(router, send, links.turn.monotonic) : undefined

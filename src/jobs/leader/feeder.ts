@@ -19,6 +19,8 @@ const MINIMUM = { jobs: 8, bytes: 1 }
 const REPORT_GRACE_MS = 300
 /** How long a job whose page cannot be read is passed over. */
 const UNREADABLE_RETRY_MS = 5_000
+/** The newest jobs that a failing flow loads beyond its window each second. Retries come after them in the queue. */
+const NEWEST = { jobs: 8, intervalMs: 1_000, scannedRows: 8 * FLOW_JOBS }
 
 export interface FeederComponents {
   readonly clock: Clock
@@ -42,6 +44,8 @@ class Window implements Occupancy {
   retryAt = Number.POSITIVE_INFINITY
   /** The window waits for a page, or for a longer reach. */
   waiting = false
+  /** When the newest jobs may next be loaded, in monotonic ms. */
+  newestAt = 0
   readonly #wake: (window: Window) => void
 
   constructor(flow: Flow, wake: (window: Window) => void) {
@@ -116,6 +120,7 @@ export class Feeder {
         window.retryAt = Number.POSITIVE_INFINITY
         window.rewind()
       } else if (window.held !== undefined) this.#wake(window)
+      else if (this.#needsNewest(window, now)) void this.#wait(window, this.#loadNewest(window, now))
     }
   }
 
@@ -168,6 +173,36 @@ export class Feeder {
         dispatcher.start(row, stored, window)
       }
       window.pass(row)
+    }
+  }
+
+  #needsNewest(window: Window, now: number): boolean {
+    if (window.waiting || now < window.newestAt || window.jobs >= 2 * FLOW_JOBS || this.#next(window) === NONE)
+      return false
+    return this.#components.dispatcher.isFailing(window.flow.queue.head, now)
+  }
+
+  /** Gives the probes of a failing pool a choice of new jobs, so that a bad batch cannot hold up the jobs behind it. */
+  async #loadNewest(window: Window, now: number): Promise<void> {
+    const { state, dispatcher, proposer } = this.#components
+    const { table } = state
+    const { sequence, previous } = table.rows
+    const { flow } = window
+    window.newestAt = now + NEWEST.intervalMs
+    if (flow.reach < flow.queue.size) {
+      proposer.add({ kind: 'reach', flow: flow.name, reach: flow.queue.size + 2 * FLOW_JOBS })
+      await proposer.committed
+    }
+    const isWanted = (row: number): boolean => dispatcher.get(row) === undefined && !window.passed.has(row)
+    const rows: number[] = []
+    for (let row = flow.queue.tail, left = NEWEST.scannedRows; row !== NONE && left-- > 0; row = previous[row]!) {
+      if (isWanted(row)) rows.push(row)
+    }
+    for (const row of rows.sort((a, b) => sequence[a]! - sequence[b]!).slice(-NEWEST.jobs)) {
+      await state.read(row, (stored) => {
+        const isInReach = table.isQueued(row) && table.flowOf(row) === flow && flow.queue.size <= flow.reach
+        if (this.#isOpen(window) && isInReach && isWanted(row)) dispatcher.start(row, stored, window)
+      })
     }
   }
 

@@ -17,7 +17,6 @@ import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, type JobTemplates, type Occupancy } from './job-send.ts'
 import type { JobProposer } from './proposer.ts'
 import type { WorkerRoster } from './worker-roster.ts'
-import { WorkerTrust } from './worker-trust.ts'
 
 export interface JobDispatcherComponents {
   readonly sending: SendingComponents
@@ -47,7 +46,6 @@ const TURN_LOST = new MeshError(
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly #components: JobDispatcherComponents
   readonly #runner: AttemptRunner<JobSend>
-  readonly #trust: WorkerTrust
   readonly #sends = new ShortLivedMap<number, JobSend>()
   readonly #adopted = new Set<JobSend>()
   readonly #budget = new DataBudget(
@@ -61,7 +59,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   constructor(components: JobDispatcherComponents) {
     this.#components = components
     this.#runner = new AttemptRunner(components.sending, this)
-    this.#trust = new WorkerTrust(components.sending)
   }
 
   get(row: number): JobSend | undefined {
@@ -71,6 +68,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The agent and worker of each job that a worker holds. */
   *holders(): Iterable<[agent: string, peer: string]> {
     for (const { template, holder } of this.#sends.values()) if (holder !== undefined) yield [template.name, holder]
+  }
+
+  /** Whether the job is loaded, and the pool of its type is failing. */
+  isFailing(row: number, now: number): boolean {
+    const send = this.#sends.get(row)
+    return send !== undefined && this.#components.sending.router.isFailing(send.template, now)
   }
 
   /** Builds the send of a job. It is in no queue yet. */
@@ -170,7 +173,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { attempt } = send
     if (attempt?.ended === false) this.#runner.acknowledged(attempt)
     else this.#runner.traceOutcome(send, undefined)
-    this.#trust.succeeded(send)
     this.#settle(send)
     this.#record(send, 'succeeded', send.attempts, result)
   }
@@ -183,20 +185,15 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (hasStarted) send.closed = send.attempts
     if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) this.fail(send, TURN_LOST)
     else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay)
-    else this.#endAdopted(send, this.#note(send, error, delay), error, delay)
+    else this.#endAdopted(send, this.#note(send, error), error, delay)
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
-  /** Notes an attempt's error for the record, and returns its outcome. A `delay` that the handler chose stands. */
-  #note(send: JobSend, error: unknown, delay: number | undefined): Outcome {
+  /** Notes an attempt's error for the record, and returns its outcome. */
+  #note(send: JobSend, error: unknown): Outcome {
     const outcome = hasCode(error, 'ERR_TTL') ? this.#foundExpired(send) : outcomeOfError(error)
     send.answered = outcome === 'failed' || outcome === 'postponed'
-    send.leastDelay = 0
-    if (outcome !== 'failed') return outcome
-    send.error = boundedError(toRemoteShape(error))
-    this.#trust.failed(send)
-    if (delay === undefined)
-      send.leastDelay = this.#trust.leastDelay(send, this.#components.state.table.rows.endsAt[send.row]!)
+    if (outcome === 'failed') send.error = boundedError(toRemoteShape(error))
     return outcome
   }
 
@@ -363,7 +360,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined): void {
     const { send } = attempt
     if (!this.#runner.end(attempt, error)) return
-    const outcome = attempt.loss === undefined && attempt.run !== 'unsent' ? this.#note(send, error, delay) : undefined
+    const outcome = attempt.loss === undefined && attempt.run !== 'unsent' ? this.#note(send, error) : undefined
     if (outcome === 'refused') this.#runner.judge(send, outcome, error)
     else if (outcome === 'shed') this.#runner.judge(send, 'not-started', error, undefined, attempt)
     else this.#runner.failed(attempt, error, delay)
@@ -375,7 +372,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.answered = false
     if (answered && delay !== undefined) {
       send.closed = send.attempts
-      this.record(send, 'delayed', Math.ceil(Math.max(delay, send.leastDelay)))
+      this.record(send, 'delayed', Math.ceil(delay))
       this.#settle(send)
       return
     }

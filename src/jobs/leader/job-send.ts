@@ -54,8 +54,6 @@ export class JobSend extends PendingSend {
   adoptedFrom: Member | undefined
   /** The handler has failed or postponed the open attempt. */
   answered = false
-  /** The least delay in ms after that answer, whatever the retry policy says. */
-  leastDelay = 0
   /** Whether the draft has its data, and the window that counts the job. */
   hasData = true
   window: Occupancy | undefined

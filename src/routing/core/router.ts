@@ -1,12 +1,13 @@
 /** The routing table: chooses the agent instance for each message. */
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
-import { BoundedSet } from '../../base/core/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/bounded-map.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
 import { Candidates, mayHandle } from './candidates.ts'
 import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
 import { explainChoice, type RoutingExplanation } from './explain.ts'
+import type { ProbeCandidate } from './failure-streak.ts'
 import type { Defer } from './flow.ts'
 import type { CallOutcome } from './outcome.ts'
 import type { EjectionEvent } from './outlier-detector.ts'
@@ -21,6 +22,8 @@ import type { Waiter, WaitQueue } from './wait-queue.ts'
 const LACK_MEMORY_MS = 5_000
 const MAX_LACKS = 256
 const MAX_DEPARTED = 4_096
+/** The names, and the operations of each, that are remembered after their instances have gone. */
+const MAX_ANNOUNCED = 4_096
 
 /** What routing needs of a message template. */
 export interface Route {
@@ -60,6 +63,7 @@ export class Router {
   readonly #assumed = new Map<string, number>()
   /** The instances that left together with their node. */
   readonly #departed = new BoundedSet<string>(MAX_DEPARTED)
+  readonly #announced = new BoundedMap<string, Set<number>>(MAX_ANNOUNCED)
   readonly #groups = new Map<string, TargetGroup>()
   /** Targets that have a circuit breaker, least recently failed first. At most `maxCircuits`. */
   readonly troubled = new Set<Target>()
@@ -128,6 +132,11 @@ export class Router {
     const member = group.add(locality, instance, coordinated, listed)
     member.rejoined ||= this.#departed.delete(`${peer}/${instance}`)
     const changed = group.announce(member, operations) || group.size > size
+    if (changed && operations?.size) {
+      const earlier = this.#announced.get(name) ?? new Set()
+      for (const id of operations) if (earlier.size < MAX_ANNOUNCED) earlier.add(id)
+      this.#announced.touch(name, earlier)
+    }
     // A new target adds capacity, and no completion would wake the waiters.
     if (!known) this.#wakeAll(group.flows.all())
     if (changed) this.onChange(name, peer)
@@ -233,6 +242,12 @@ export class Router {
     return this.#matching(name, constraints).some((member) => mayHandle(member, operation, now))
   }
 
+  /** Whether any instance has ever announced the type to this node. */
+  wasAnnounced({ name, operation }: Route): boolean {
+    const operations = this.#announced.get(name)
+    return operations !== undefined && (operations.has(operation.id) || operations.has(operation.catchAll))
+  }
+
   #matching(name: string, constraints: RouteConstraints | undefined): IteratorObject<Member> {
     const group = this.#groups.get(name)
     const members =
@@ -261,12 +276,37 @@ export class Router {
   #handlerFailed(target: Target, operation: Operation, now: number): void {
     const { group, agent, locality } = target
     const { outliers } = group.flows.of(operation.type)
-    const pool = () =>
-      group.targets.values().filter(({ members }) => members.some((one) => mayHandle(one, operation, now)))
-    const duration = outliers.failed(target, now, pool)
+    const duration = outliers.failed(target, now, () => poolOf(group, operation, now))
     if (duration === undefined) return
     group.exceptionsUntil = Math.max(group.exceptionsUntil, now + duration)
     this.#events.push({ kind: 'worker-ejected', agent, type: operation.type, peer: locality.peer, duration })
+  }
+
+  /** Counts a success for the member's pool. `began` is the start of the attempt. */
+  jobSucceeded({ target }: Member, { operation }: Route, began: number): void {
+    if (target.members.length > 0) target.group.flows.of(operation.type).outliers.jobSucceeded(target, began)
+  }
+
+  /** Counts a failure against the member's pool. Leave out the jobs that cannot wait while it is failing. */
+  jobFailed({ target }: Member, { operation }: Route, job: unknown, began: number, now: number): void {
+    const { group, members } = target
+    if (members.length === 0) return
+    const { outliers } = group.flows.of(operation.type)
+    outliers.jobFailed(target, job, began, now, () => poolOf(group, operation, now))
+  }
+
+  isFailing({ name, operation }: Route, now: number): boolean {
+    return this.#lookUp(name)?.flows.of(operation.type).outliers.isFailing(now) === true
+  }
+
+  /** Picks the job that may probe a failing pool now, if any. */
+  nextProbe<J extends ProbeCandidate>({ name, operation }: Route, now: number, jobs: () => Iterable<J>): J | undefined {
+    const group = this.#lookUp(name)
+    if (group === undefined) return undefined
+    // Routing then consults the detector, which passes the probes from worker to worker.
+    group.exceptionsUntil = Math.max(group.exceptionsUntil, now + LACK_MEMORY_MS)
+    const pool = () => poolOf(group, operation, now)
+    return group.flows.of(operation.type).outliers.nextProbe(now, jobs, (job) => job, pool)
   }
 
   /** Reports a request that timed out, after `ended`. */
@@ -470,6 +510,11 @@ export class Router {
         this.add(group.name, to.peer, instance, coordinated, listed, operations)
     }
   }
+}
+
+/** The targets that may handle the operation. */
+function poolOf(group: TargetGroup, operation: Operation, now: number): Iterable<Target> {
+  return group.targets.values().filter(({ members }) => members.some((one) => mayHandle(one, operation, now)))
 }
 
 /** Maps a call's outcome to a sample for the concurrency limiter. */

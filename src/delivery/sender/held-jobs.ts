@@ -1,0 +1,102 @@
+/** Holds the jobs of a failing pool, and releases them: one at a time as probes, and all once a probe has succeeded. */
+
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Template } from '../../messaging/templates.ts'
+import type { ProbeCandidate } from '../../routing/core/failure-streak.ts'
+import type { Route, Router } from '../../routing/core/router.ts'
+import { Backlog, type BacklogEntry } from '../core/backlog.ts'
+import { type JobsWaitingEvent, jobsWaiting } from '../events.ts'
+
+const REVIEW_MS = 100
+/** A shorter hold follows a few bad jobs in a row, and is not reported. */
+const REPORT_AFTER_MS = 1_000
+
+export interface HeldJob extends BacklogEntry, ProbeCandidate {
+  release(isProbe: boolean): void
+}
+
+export interface HeldJobsComponents {
+  readonly clock: Clock
+  readonly router: Router
+  readonly emit: (event: JobsWaitingEvent) => void
+}
+
+/** The jobs of one agent and type. */
+interface Hold {
+  readonly key: string
+  readonly template: Template
+  readonly jobs: Backlog<HeldJob>
+  /** When to raise the event, in monotonic ms. */
+  reportAt: number
+  timer: Timer | undefined
+}
+
+/** The router's `OutlierDetector` makes the decisions. A hold lasts while its pool is failing. */
+export class HeldJobs {
+  readonly #components: HeldJobsComponents
+  readonly #holds = new Map<string, Hold>()
+  #stopped = false
+
+  constructor(components: HeldJobsComponents) {
+    this.#components = components
+  }
+
+  /** Whether a job has to be added. It must not overtake the jobs that are about to be released. */
+  applies(route: Route, now: number): boolean {
+    if (this.#holds.size > 0 && this.#holds.has(keyOf(route))) return true
+    return this.#components.router.isFailing(route, now) && !this.#stopped
+  }
+
+  add(template: Template, job: HeldJob): void {
+    const key = keyOf(template)
+    let hold = this.#holds.get(key)
+    if (hold === undefined) {
+      const reportAt = this.#components.clock.monotonic() + REPORT_AFTER_MS
+      this.#holds.set(key, (hold = { key, template, jobs: new Backlog(), reportAt, timer: undefined }))
+      this.#reviewLater(hold)
+    }
+    hold.jobs.add(job)
+  }
+
+  *backlogs(): Iterable<[agent: string, jobs: number, reason: 'failing']> {
+    for (const { template, jobs } of this.#holds.values()) yield [template.name, jobs.count(), 'failing']
+  }
+
+  /** Releases all jobs, so that their owners fail them. */
+  stop(): void {
+    this.#stopped = true
+    for (const hold of this.#holds.values()) this.#end(hold)
+  }
+
+  #reviewLater(hold: Hold): void {
+    hold.timer = this.#components.clock.after(REVIEW_MS, () => this.#review(hold))
+  }
+
+  #review(hold: Hold): void {
+    const { clock, router, emit } = this.#components
+    const { template, jobs } = hold
+    const now = clock.monotonic()
+    if (!router.isFailing(template, now)) {
+      this.#end(hold)
+      return
+    }
+    this.#reviewLater(hold)
+    if (jobs.first() === undefined) return
+    if (now >= hold.reportAt) {
+      hold.reportAt = Number.POSITIVE_INFINITY
+      emit(jobsWaiting(template, 'failing', jobs.count()))
+    }
+    const probe = router.nextProbe(template, now, () => jobs.values())
+    if (probe !== undefined) jobs.take(1, (job) => job === probe)[0]!.release(true)
+  }
+
+  #end({ key, timer, jobs }: Hold): void {
+    timer?.cancel()
+    this.#holds.delete(key)
+    for (const job of jobs.take(Infinity, () => true)) if (!job.gone) job.release(false)
+  }
+}
+
+function keyOf({ name, operation }: Route): string {
+  return `${name}\0${operation.type}`
+}
