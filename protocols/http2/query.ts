@@ -41,6 +41,7 @@ const SUBMIT = {
   ttl: ['integer', 'For how many ms the job may still be started', DURATION],
   timeout: ['integer', 'How long to wait for the job to be stored, in ms'],
   delivery: ['string', 'at-least-once or exactly-once'],
+  rerun: ['boolean', 'Queue the job with this id again if it has failed or was cancelled'],
   delay: ['integer', 'Start the job after this many ms', DURATION],
   at: ['string', 'Start the job at this RFC 3339 time'],
   maxRetries: ['integer', 'How many times to retry after the first attempt', [0, 2 ** 31 - 1]],

@@ -16,7 +16,7 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   pages: { pages: counts(1, MAX_PAGES) },
   get: { ...ADDRESS, data: isFlag },
   cancel: ADDRESS,
-  retry: ADDRESS,
+  retry: { ...ADDRESS, finishedAt: optional(isCount) },
   poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: optional(isFlag) },
   list: {
     agent: optional(isText),

@@ -190,6 +190,15 @@ export const JOB_STATES = ['scheduled', 'waiting', 'running', 'succeeded', 'fail
 
 export type WireState = (typeof JOB_STATES)[number]
 
+/** The job that a duplicate has met. `finishedAt` is 0 for an unfinished one. */
+export type ExistingJob = readonly [state: WireState, finishedAt: number]
+
+/** For each batch, the `Admission` of each of its jobs, or why it was refused as a whole. */
+export type Admissions = Uint8Array | RemoteErrorShape
+
+/** Earlier releases neither send nor read the last element, which has an entry for each duplicate. */
+export type SubmitReply = readonly [...Admissions[], existing: readonly ExistingJob[]]
+
 interface JobAddress {
   readonly agent: string
   readonly id: string
@@ -202,7 +211,9 @@ export type Call = { readonly caller?: string | undefined } & (
   | { readonly op: 'resync'; readonly epoch: number }
   | { readonly op: 'pages'; readonly pages: readonly number[] }
   | ({ readonly op: 'get'; readonly data: boolean } & JobAddress)
-  | ({ readonly op: 'cancel' | 'retry' } & JobAddress)
+  | ({ readonly op: 'cancel' } & JobAddress)
+  /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
+  | ({ readonly op: 'retry'; readonly finishedAt?: number | undefined } & JobAddress)
   /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
   | ({
       readonly op: 'poll'

@@ -2,7 +2,7 @@
 
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import { checkMessage } from '../messaging/options.ts'
-import { TURN_NOTE, type TurnOptions } from '../messaging/replicated-options.ts'
+import { checkRerun, TURN_NOTE, type TurnOptions } from '../messaging/replicated-options.ts'
 import type { Template } from '../messaging/templates.ts'
 import type { SendOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
@@ -12,7 +12,7 @@ type Sender = Pick<AgentNode, 'parent' | 'wallClock'>
 /** Returns undefined if there are none, which is the common fast path. */
 export function overridesOf(node: Sender, template: Template, options: TurnOptions): SendOverrides | undefined {
   const parent = node.parent(options.trace)
-  const { id, key, ttl, timeout, signal, time, extensions } = options
+  const { id, key, ttl, timeout, signal, time, extensions, rerun } = options
   const pinned = template.peer !== undefined || template.instance !== undefined
   const urgent = template.lane === 'control' && template.ordering === 'none'
   if (
@@ -24,12 +24,14 @@ export function overridesOf(node: Sender, template: Template, options: TurnOptio
     signal === undefined &&
     time === undefined &&
     extensions === undefined &&
+    rerun === undefined &&
     !pinned &&
     !urgent
   ) {
     return undefined
   }
   checkMessage(options)
+  if (rerun !== undefined) checkRerun(options)
   const deadline = ttl === undefined ? undefined : node.wallClock() + ttl
   const plain = key === undefined && deadline === undefined && extensions === undefined
   const extra = plain ? undefined : { key, deadline, extensions }
@@ -37,7 +39,7 @@ export function overridesOf(node: Sender, template: Template, options: TurnOptio
   const constraints = key === undefined && !pinned && !urgent ? undefined : { key, peer, instance, urgent }
   const overrides = { id, time, parent, extra, key, constraints, ttl, timeout, signal, stamped: undefined }
   const note = template.replicated ? options[TURN_NOTE] : undefined
-  return note === undefined ? overrides : { ...overrides, note }
+  return note === undefined && !rerun ? overrides : { ...overrides, note, rerun }
 }
 
 /**

@@ -57,7 +57,7 @@ const PROTECTION = ['sign', 'authenticate', 'encrypt'] as const
 const SEND_OPTIONS = new Set([
   ...MESSAGE_OPTIONS,
   ...PROTECTION,
-  ...['delivery', 'key', 'durable', 'to', 'delay', 'at'],
+  ...['delivery', 'key', 'durable', 'rerun', 'to', 'delay', 'at'],
   ...['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay'],
   ...['acknowledgmentRequired', 'duplicateDetection', 'guarantee', 'signal', 'timeout']
 ])

@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { SendOptions } from './types.ts'
 
 const FIRST_RETRY_DELAY_MS = 1_000
@@ -31,6 +32,14 @@ export function replicatedOptions(options: SendOptions, implied: Delivery): Send
   const retryDelay = first ?? Math.min(FIRST_RETRY_DELAY_MS, Number(longest) >= 0 ? longest! : Infinity)
   const maxRetryDelay = longest ?? Math.max(MAX_RETRY_DELAY_MS, retryDelay)
   return { ...options, durable: true, ordering: ordering ?? 'none', delivery, retryDelay, maxRetryDelay }
+}
+
+/** Throws `ERR_CONFIG`. */
+export function checkRerun({ rerun, durable, delay, at }: SendOptions): void {
+  if (typeof rerun !== 'boolean') throw invalidOption('rerun', 'true or false')
+  if (rerun && durable !== 'replicated') throw invalidOption('rerun', "omitted unless durable is 'replicated'")
+  if (rerun && (delay ?? at) !== undefined)
+    throw invalidOption('rerun', 'omitted when delay or at is given, because a job that runs again is due at once')
 }
 
 export function unsupportedForJobs(key: string, reason: string): MeshError {

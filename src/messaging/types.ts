@@ -10,6 +10,7 @@ import type {
   RetryStrategy,
   TraceContext
 } from '../../protocols/envelope/message.ts'
+import type { WireState } from '../../protocols/replicated-jobs/messages.ts'
 import type { OverflowStrategy } from '../base/core/overflow.ts'
 import type { PublishPath } from '../base/core/topic.ts'
 
@@ -140,6 +141,11 @@ export interface SendOptions extends MessageOptions {
    */
   durable?: boolean | 'replicated' | undefined
   /**
+   * If the replicated job with this `id` has failed or was cancelled, queues it again as `jobs.retry()` does, with the
+   * options of its first send. The status is then `'stored'`. It excludes `delay` and `at`. Default false.
+   */
+  rerun?: boolean | undefined
+  /**
    * `'all'` sends to every instance that this node currently knows and returns a receipt for each. Nodes known only
    * through the directory get one copy each. Default `'one'`.
    *
@@ -213,6 +219,8 @@ export interface Receipt {
    * - `'duplicate'`: it was recognised as a repeat of an earlier message.
    */
   readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
+  /** The state of a replicated job whose id already existed. Undefined for a new job and for other messages. */
+  readonly state?: WireState | undefined
   /** The number of delivery attempts so far. */
   readonly attempts: number
   /**

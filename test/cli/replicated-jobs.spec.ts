@@ -87,6 +87,9 @@ describe('phoenix jobs', function () {
     assert.equal((await run('jobs', 'cancel', 'nobody', 'idle')).code, 0)
     assert.deepEqual(await outcome('cancel', 'nobody', 'idle'), [1, 'ERR_CONFLICT'])
     assert.deepEqual(await outcome('result', 'nobody', 'idle'), [3, 'ERR_ABORTED'])
+    assert.match((await submit('nobody', 'idle')).stdout, /^duplicate idle \(cancelled; add --rerun/)
+    const again = JSON.parse((await submit('nobody', 'idle', '--rerun', '--json')).stdout)
+    assert.deepEqual([again.status, again.state], ['stored', 'waiting'])
     for (const command of ['show', 'result', 'cancel', 'retry']) {
       assert.deepEqual(await outcome(command, 'worker', 'unknown'), [1, 'ERR_NO_JOB'])
     }

@@ -84,6 +84,19 @@ describe('replicated jobs over HTTP [slow]', function () {
     assert.deepEqual(runs, [{ page: 7 }])
   })
 
+  it('report the state of an existing job, and run a cancelled one again', async () => {
+    const { location } = await submit(second, 'absent?id=a', 1)
+    await call(second, `${location}/cancel`, { method: 'POST' })
+    assert.partialDeepStrictEqual((await submit(first, 'absent?id=a', 1)).body, {
+      status: 'duplicate',
+      state: 'cancelled'
+    })
+    assert.partialDeepStrictEqual((await submit(first, 'absent?id=a&rerun=true', 1)).body, {
+      status: 'stored',
+      state: 'waiting'
+    })
+  })
+
   it('keep ids with slashes, percent signs, dots and Unicode', async () => {
     for (const id of ['a/b/result', '100%', '%2F', 'Zoë 🎉?#&+', '.', '..', '...', '@.']) {
       const { location } = await submit(second, `echo?id=${encodeURIComponent(id)}`, id)

@@ -19,6 +19,7 @@ interface Flags extends SessionFlags {
   delivery?: string
   durable?: boolean
   replicated?: boolean
+  rerun?: boolean
   id?: string
   priority?: string
   delay?: number
@@ -41,6 +42,7 @@ export const send: Register = (program, cli) => {
       ])
     )
     .option('--id <id>', 'an idempotency key, unique per sending node unless --replicated')
+    .option('--rerun', 'with --replicated, queue the job with this id again if it has failed or was cancelled')
     .addOption(priorities())
     .option('--all', 'send to every instance and print a receipt for each')
     .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h; add --durable to survive restarts', duration)
@@ -77,6 +79,7 @@ export const send: Register = (program, cli) => {
         timeout,
         delay,
         at,
+        ...(flags.rerun && { rerun: true }),
         ...(flags.all && { to: 'all' })
       }
       const scheduled = !replicated && (delay !== undefined || at !== undefined)
@@ -103,7 +106,8 @@ Examples:
   $ phoenix send worker ping --all --delivery at-most-once --json`
 
 function line(receipt: Receipt, replicated: boolean): string {
-  const { status, id } = receipt
+  const { status, id, state } = receipt
+  if (state === 'failed' || state === 'cancelled') return `${status} ${id} (${state}; add --rerun to run it again)`
   return replicated || status === 'stored' || status === 'scheduled' ? `${status} ${id}` : sentLine(receipt)
 }
 

@@ -57,7 +57,8 @@ export interface SendOverrides extends MessageOverrides {
   timeout: number | undefined
   signal: AbortSignal | undefined
   /** See `TURN_NOTE`. */
-  note?: Uint8Array
+  note?: Uint8Array | undefined
+  rerun?: boolean | undefined
 }
 
 /** Adds a preference for nodes that have neither paused the flow nor rejected the message. */

@@ -78,6 +78,7 @@ interface Submission {
   agent: string
   id: string
   status: string
+  state: string | undefined
   location: string
 }
 
@@ -317,8 +318,9 @@ export class HttpHandler {
 
   async #submit(exchange: HttpExchange, caller: string, agent: string, call: HttpCall): Promise<Submission> {
     const options = { ...call.options, durable: 'replicated' } as const
-    const { id, status } = await this.#proxies.as(caller, call.source).send(targetOf(agent, call), call.data, options)
-    return { agent, id, status, location: this.#publicUrl.prefixOf(exchange) + jobPath(agent, id) }
+    const proxy = this.#proxies.as(caller, call.source)
+    const { id, status, state } = await proxy.send(targetOf(agent, call), call.data, options)
+    return { agent, id, status, state, location: this.#publicUrl.prefixOf(exchange) + jobPath(agent, id) }
   }
 
   /** Responds 202 with a receipt per event, or 207 with each event's outcome if part of a batch failed. */

@@ -9,6 +9,7 @@ export type AwaitJob = (agent: string, id: string) => Promise<{ attempts: number
 export class JobReceipt implements Receipt {
   readonly id: string
   readonly status: Receipt['status']
+  readonly state: Receipt['state']
   readonly attempts: number
   readonly transport = 'none'
   readonly route = 'none'
@@ -17,9 +18,18 @@ export class JobReceipt implements Receipt {
   readonly #awaitJob: AwaitJob
   #settled: Promise<Receipt> | undefined
 
-  constructor(agent: string, id: string, status: Receipt['status'], awaitJob: AwaitJob, attempts = 0, peer = '') {
+  constructor(
+    agent: string,
+    id: string,
+    status: Receipt['status'],
+    awaitJob: AwaitJob,
+    state?: Receipt['state'],
+    attempts = 0,
+    peer = ''
+  ) {
     this.id = id
     this.status = status
+    this.state = state
     this.attempts = attempts
     this.peer = peer
     this.#agent = agent
@@ -30,7 +40,8 @@ export class JobReceipt implements Receipt {
     if (this.status === 'delivered') return Promise.resolve(this)
     if (this.#settled !== undefined) return this.#settled
     this.#settled = this.#awaitJob(this.#agent, this.id).then(
-      ({ attempts, worker }) => new JobReceipt(this.#agent, this.id, 'delivered', this.#awaitJob, attempts, worker)
+      ({ attempts, worker }) =>
+        new JobReceipt(this.#agent, this.id, 'delivered', this.#awaitJob, 'succeeded', attempts, worker)
     )
     // Reading the property must not cause an unhandled rejection.
     this.#settled.catch(() => {})

@@ -8,7 +8,14 @@ import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
 import { sizeOf, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { Admission, MAX_FLOWS, MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, Submission } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  Admissions,
+  Call,
+  ExistingJob,
+  Submission,
+  SubmitReply,
+  WireState
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -17,9 +24,10 @@ import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/lea
 import type { Schedule } from '../../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../../delivery/sender/send-policy.ts'
 import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
+import { agentOf, isForeign } from '../../messaging/source.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
-import type { Admissions } from '../leader/intake.ts'
+import type { ControlReply } from '../leader/leadership.ts'
 import { encodeValue, timeOf } from '../values.ts'
 import { type AwaitJob, JobReceipt } from './job-receipt.ts'
 
@@ -56,6 +64,7 @@ interface PendingJob {
   readonly job: Submission
   /** Undefined for a generated id. */
   readonly equal: EqualSends | undefined
+  readonly rerun: boolean
   readonly resolve: (receipt: Receipt) => void
   readonly reject: (error: unknown) => void
   /** When the default timeout starts, in monotonic ms. Infinity if the caller has set one. */
@@ -103,7 +112,8 @@ export class Submitter {
     const since = overrides?.timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY
     const { attributes } = template
     const equal = overrides?.id === undefined ? undefined : this.#addSend(attributes.routing!.target!, job)
-    const pending = { attributes, job, equal, resolve, reject, since, sends: 0, settled: false }
+    const rerun = overrides?.rerun === true
+    const pending = { attributes, job, equal, rerun, resolve, reject, since, sends: 0, settled: false }
     this.#queue.push(pending)
     this.#pending++
     this.#schedule()
@@ -206,9 +216,11 @@ export class Submitter {
       const batches = batchesOf(jobs)
       if (client.hasTarget) for (const pending of jobs) pending.sends++
       try {
-        const admissions = (await client.attempt({ op: 'submit' }, encodeBatches(batches))) as Admissions
+        const reply = (await client.attempt({ op: 'submit' }, encodeBatches(batches))) as SubmitReply
         this.#answeredAt = clock.monotonic()
-        for (const [i, batch] of batches.entries()) this.#settle(batch, admissions[i]!)
+        const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
+        const reruns = batches.flatMap((batch, i) => this.#settle(batch, reply[i] as Admissions, existing))
+        if (reruns.length > 0) await Promise.all(reruns)
       } catch (error) {
         if (client.isTransient(error)) await client.pause(failures)
         else for (const pending of jobs) this.#fail(pending, error)
@@ -219,7 +231,13 @@ export class Submitter {
     this.#schedule()
   }
 
-  #settle(batch: readonly PendingJob[], admissions: Admissions[number]): void {
+  /** Returns the reruns that it has begun. */
+  #settle(
+    batch: readonly PendingJob[],
+    admissions: Admissions,
+    existing: Iterator<ExistingJob, undefined>
+  ): Promise<void>[] {
+    const reruns: Promise<void>[] = []
     const agent = batch[0]!.attributes.routing!.target!
     for (const [i, pending] of batch.entries()) {
       const admission = admissions instanceof Uint8Array ? admissions[i]! : undefined
@@ -230,17 +248,44 @@ export class Submitter {
             ? meshErrorOf(admissions.code, admissions.message)
             : refusalOf(admission, agent, pending.job.id)
         )
-      } else if (!pending.settled) {
-        const { equal, sends } = pending
-        const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
-        const isNew = mayBeNew && !equal?.isStored
-        if (isNew && equal !== undefined) equal.isStored = true
-        this.#markSettled(pending)
-        pending.resolve(
-          new JobReceipt(agent, pending.job.id, isNew ? 'stored' : 'duplicate', this.#components.awaitJob)
-        )
+        continue
       }
+      const known = admission === Admission.stored ? undefined : existing.next().value
+      if (pending.settled) continue
+      const { equal, sends } = pending
+      const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
+      const isNew = mayBeNew && !equal?.isStored
+      if (isNew && equal !== undefined) equal.isStored = true
+      const state = known?.[0]
+      // A leader of an earlier release does not say the state, so the retry finds out.
+      const mayHaveFailed = state === undefined || state === 'failed' || state === 'cancelled'
+      if (pending.rerun && !mayBeNew && mayHaveFailed) reruns.push(this.#rerun(pending, agent, known?.[1]))
+      else this.#resolve(pending, agent, isNew, state)
     }
+    return reruns
+  }
+
+  /** Queues the job that ended at `finishedAt`. If its record has expired meanwhile, the send stays unsettled. */
+  async #rerun(pending: PendingJob, agent: string, finishedAt: number | undefined): Promise<void> {
+    const { client, clock } = this.#components
+    const { source } = pending.attributes
+    const caller = isForeign(source) ? agentOf(source) : undefined
+    const call = { op: 'retry', agent, id: pending.job.id, finishedAt, caller } as const
+    let inDoubt = false
+    const repeated = (): boolean => (inDoubt = finishedAt !== undefined)
+    try {
+      const { changed, state } = (await client.call(call, () => !pending.settled, 0, repeated)) as ControlReply
+      this.#answeredAt = clock.monotonic()
+      if (state !== undefined && !pending.settled) this.#resolve(pending, agent, changed || inDoubt, state)
+    } catch (error) {
+      this.#fail(pending, error)
+    }
+  }
+
+  #resolve(pending: PendingJob, agent: string, isNew: boolean, state: WireState | undefined): void {
+    const status = isNew ? 'stored' : 'duplicate'
+    this.#markSettled(pending)
+    pending.resolve(new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, state))
   }
 
   #fail(pending: PendingJob, error: unknown): void {

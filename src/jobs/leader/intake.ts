@@ -5,14 +5,22 @@ import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check
 import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { checkPayload } from '../../../protocols/envelope/read-data.ts'
-import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { EMPTY, malformed } from '../../../protocols/paged-groups/fields.ts'
 import { decodeBatch, sizeOf } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { Admission, MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Batch, Submission, Submitter } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  Admissions,
+  Batch,
+  ExistingJob,
+  Submission,
+  SubmitReply,
+  Submitter
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
 import type { JobAccess } from '../access.ts'
+import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
@@ -26,9 +34,6 @@ export interface IntakeComponents {
   readonly messageBytes: number
 }
 
-/** For each batch, the `Admission` of each of its jobs, or why it was refused as a whole. */
-export type Admissions = (Uint8Array | RemoteErrorShape)[]
-
 /** The table knows only that an id is taken. Comparing the data needs its page, so the leader does that afterwards. */
 export class Intake {
   readonly #components: IntakeComponents
@@ -37,7 +42,7 @@ export class Intake {
     this.#components = components
   }
 
-  async submit(peer: string, body: Uint8Array): Promise<Admissions> {
+  async submit(peer: string, body: Uint8Array): Promise<SubmitReply> {
     const { proposer } = this.#components
     let total = 0
     const batches = splitBatches(body, MAX_ITEMS).map((bytes) => {
@@ -54,7 +59,8 @@ export class Intake {
         return toRemoteShape(error)
       }
     })
-    const admissions: Admissions = []
+    const admissions: Admissions[] = []
+    const existing: ExistingJob[] = []
     for (const one of proposed) {
       if (!('batch' in one)) {
         admissions.push(one)
@@ -63,10 +69,10 @@ export class Intake {
       const { batch, first, applied } = one
       const results = (await applied).results.slice(first, first + batch.jobs.length)
       for (let i = results.indexOf(Admission.duplicate); i >= 0; i = results.indexOf(Admission.duplicate, i + 1))
-        results[i] = await this.#compare(peer, batch, batch.jobs[i]!)
+        results[i] = await this.#compare(peer, batch, batch.jobs[i]!, existing)
       admissions.push(results)
     }
-    return admissions
+    return [...admissions, existing]
   }
 
   /** Judges the jobs and their submitter. Malformed data would reset the link to every worker that is sent it. */
@@ -95,7 +101,8 @@ export class Intake {
     return submitter
   }
 
-  async #compare(peer: string, { attributes }: Batch, job: Submission): Promise<number> {
+  /** Adds an entry to `existing` if the job is a duplicate. */
+  async #compare(peer: string, { attributes }: Batch, job: Submission, existing: ExistingJob[]): Promise<number> {
     const { state, access } = this.#components
     const mayRead = access.reader(peer, isForeign(attributes.source) ? agentOf(attributes.source) : undefined)
     const row = state.table.find(attributes.routing!.target!, job.id)
@@ -104,6 +111,8 @@ export class Intake {
       if (known.job.id !== job.id || known.attributes.type !== attributes.type || !isEqualValue(known.job, job))
         return Admission.idReused
       if (Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) !== 0) return Admission.idReused
+      const { status, endsAt } = state.table.rows
+      existing.push([STATE_OF[status[row]!]!, state.table.isFinished(row) ? endsAt[row]! : 0])
       const isSame = known.attributes.source === attributes.source && known.job.time === job.time
       return isSame ? Admission.repeated : Admission.duplicate
     }

@@ -151,14 +151,14 @@ export class Leadership implements TableObserver {
   }
 
   async #control(peer: string, call: Extract<Call, { op: 'cancel' | 'retry' }>): Promise<ControlReply> {
-    const { op, agent, id } = call
+    const { agent, id } = call
     await this.#confirm()
     const { table } = this.#state
     const row = this.queries.ownRow(peer, call)
     const change = (stored: StoredJob): Promise<boolean> | undefined => {
       this.#checkLeading()
       if (stored.job.id !== id) return undefined
-      const index = op === 'cancel' ? this.#cancel(row, stored) : this.#retry(row, stored)
+      const index = call.op === 'cancel' ? this.#cancel(row, stored) : this.#retry(row, stored, call.finishedAt)
       return index === undefined ? undefined : this.#proposer.committed.then(({ results }) => results[index] === 1)
     }
     const changed = row !== NONE && (await this.#state.read(row, change)) === true
@@ -174,9 +174,10 @@ export class Leadership implements TableObserver {
   }
 
   /** A worker without a data folder has lost any commit with its process, so the job need not wait for it. */
-  #retry(row: number, stored: StoredJob): number | undefined {
-    const status = this.#state.table.rows.status[row]
-    if (status !== Status.failed && status !== Status.cancelled) return undefined
+  #retry(row: number, stored: StoredJob, finishedAt: number | undefined): number | undefined {
+    const { status, endsAt } = this.#state.table.rows
+    if (status[row] !== Status.failed && status[row] !== Status.cancelled) return undefined
+    if (finishedAt !== undefined && finishedAt !== endsAt[row]) return undefined
     const send = this.#dispatcher.create(row, stored)
     const { sending, commandLimits } = this.#components
     const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true

@@ -26,7 +26,10 @@ const listOf = (name: string): object => ({ type: 'array', items: ref(name) })
 
 export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   JobState: { enum: JOB_STATES },
-  Submission: record({ agent: STRING, id: STRING, status: { enum: ['stored', 'duplicate'] }, location: STRING }),
+  Submission: record(
+    { agent: STRING, id: STRING, status: { enum: ['stored', 'duplicate'] }, location: STRING },
+    { state: ref('JobState') }
+  ),
   JobRecord: record(
     {
       agent: STRING,
