@@ -19,5 +19,7 @@ export type JobEvent =
     }
   /** Raised on the leader when `peer` has declared a different definition of an existing schedule. */
   | { kind: 'schedule-replaced'; name: string; peer: string; cron: string; previousCron: string }
+  /** Raised on the leader when a tick cancels the job `id` of an earlier definition, to submit its own. */
+  | { kind: 'schedule-job-replaced'; name: string; agent: string; id: string }
   /** Raised on a leader that cannot evaluate a schedule, for example because its Node.js lacks the time zone. */
   | { kind: 'schedule-stalled'; name: string; code: string; message: string }

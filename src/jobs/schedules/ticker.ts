@@ -4,10 +4,14 @@ import { toRemoteShape } from '../../../protocols/errors.ts'
 import { Admission, ScheduleResult } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Schedule } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { NONE, Status } from '../core/rows.ts'
 import type { ScheduleTable } from '../core/schedule-table.ts'
 import type { JobEvent } from '../events.ts'
+import type { JobDispatcher } from '../leader/job-dispatcher.ts'
 import type { JobProposer } from '../leader/proposer.ts'
-import { decodeScheduledJob, encodeScheduledJob } from './scheduled-job.ts'
+import type { WorkerRoster } from '../leader/worker-roster.ts'
+import type { JobState } from '../replica/job-state.ts'
+import { decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 import { Ticks } from './ticks.ts'
 
 /** Timers follow the monotonic clock, so this bounds the delay after the system time has been set. */
@@ -25,6 +29,9 @@ const SKIP_REASONS: Readonly<Record<number, SkipReason>> = {
 export interface TickerComponents {
   readonly clock: Clock
   readonly schedules: ScheduleTable
+  readonly state: JobState
+  readonly dispatcher: JobDispatcher
+  readonly roster: WorkerRoster
   readonly proposer: Pick<JobProposer, 'addBatch' | 'committed'>
   emit(event: JobEvent): void
 }
@@ -77,6 +84,8 @@ export class Ticker {
     const { clock, proposer } = this.#components
     this.#firing = true
     for (const schedule of due) {
+      // An unreadable job stays, and the tick reports the overlap.
+      await this.#cancelOutdated(schedule).catch(() => {})
       if (this.#stopped) return
       try {
         this.#fire(schedule)
@@ -91,6 +100,38 @@ export class Ticker {
     await proposer.committed
     this.#firing = false
     this.review()
+  }
+
+  /**
+   * Cancels the previous job if it has an earlier definition and is not running. It may never finish, and the tick's job
+   * takes its place, so the schedule still has one unfinished job.
+   */
+  async #cancelOutdated(schedule: Schedule): Promise<void> {
+    const { schedules, state, dispatcher, proposer, emit } = this.#components
+    const { name, definition, last } = schedule
+    if (definition.overlap !== 'skip' || last === undefined) return
+    const { agent, id } = last
+    const row = state.table.find(agent, id)
+    if (row === NONE || !this.#isIdle(row, agent)) return
+    await state.read(row, (stored) => {
+      if (this.#stopped || schedules.get(name) !== schedule || stored.job.id !== id || !this.#isIdle(row, agent)) return
+      // Once the record has expired, any sender may have taken its id.
+      if (stored.job.time !== last.at) return
+      if (isSameJob({ ...stored.job, attributes: stored.attributes }, decodeScheduledJob(definition.job))) return
+      const index = dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored))
+      proposer.committed.then(
+        ({ results }) => results[index] === 1 && emit({ kind: 'schedule-job-replaced', name, agent, id }),
+        () => {}
+      )
+    })
+  }
+
+  /** Whether a job is unfinished, and no worker is known to run it or may yet report that it does. */
+  #isIdle(row: number, agent: string): boolean {
+    const { state, dispatcher, roster } = this.#components
+    if (state.table.rows.status[row]! >= Status.running || roster.awaits(agent)) return false
+    const send = dispatcher.get(row)
+    return send?.holder === undefined || (send.attempt?.running === false && send.bound === undefined)
   }
 
   #fire({ name, revision, nextAt: since, definition, last }: Schedule): void {

@@ -127,6 +127,37 @@ describe('schedules', () => {
     assert.deepEqual([runs[0]!.id, kit.gaps()], [lastJob, [20_000]])
   })
 
+  it('replace the waiting job of an earlier definition, and no other job', async () => {
+    await using kit = await scheduleMesh()
+    const { mesh, jobs } = kit
+    const runs: unknown[] = []
+    const gate = Promise.withResolvers<void>()
+    const work = async ({ data }: { data: unknown }): Promise<void> => {
+      runs.push(data)
+      if (data === 'bad') throw new Error('bad data')
+      await gate.promise
+    }
+    await mesh.nodes[4]!.agent('report', { handle: { work } })
+    const shared = { ...EVERY_5_S, cron: '* * * * * *', key: 'k', retryDelay: 60_000 }
+    const declare = async (options: object): Promise<string[]> => {
+      await jobs.schedule('tick', { ...shared, ...options })
+      await mesh.advance(1_500)
+      return (await collect(jobs.list())).map(({ state }) => state)
+    }
+    assert.deepEqual(await declare({ agent: 'reprot' }), ['waiting'])
+    assert.deepEqual(await declare({ agent: 'reprot', timezone: 'Europe/Dublin' }), ['waiting'])
+    assert.deepEqual(await declare({ type: 'wrok' }), ['waiting', 'cancelled'])
+    assert.deepEqual(await declare({ data: 'bad' }), ['scheduled', 'cancelled', 'cancelled'])
+    const running = ['running', 'cancelled', 'cancelled', 'cancelled']
+    assert.deepEqual(await declare({ data: 1 }), running)
+    assert.deepEqual(await declare({ data: 2 }), running)
+    const replaced = kit.eventsOf('schedule-job-replaced').map(({ agent }) => agent)
+    assert.deepEqual(replaced, ['reprot', 'report', 'report'])
+    gate.resolve()
+    await kit.until(() => runs.length === 3)
+    assert.deepEqual(runs, ['bad', 1, 2])
+  })
+
   it('report a tick that the full backlog refuses', async () => {
     await using kit = await scheduleMesh({ limits: { jobBacklog: 1 } })
     await kit.front.send('nobody', 1, REPLICATED)
