@@ -1,4 +1,5 @@
 import type { Message } from '../../protocols/envelope/message.ts'
+import type { JobResult } from '../contracts/client.ts'
 import type { Discovery } from '../contracts/discovery.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
@@ -12,6 +13,7 @@ import type { DelegateHolder, DelegateOptions } from '../security/authorization/
 /** Takes the sends with `durable: 'replicated'`. */
 export interface JobSubmissions {
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt>
+  readonly result: JobResult
   /** Cancels the unfinished job with this source and id. Resolves with whether there was one. */
   cancel(source: string, id: string): Promise<boolean>
 }
@@ -23,6 +25,7 @@ export interface AgentNode {
   schedule(template: Template, data: unknown, overrides: SendOverrides | undefined, when: Schedule): Promise<Receipt>
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>
+  readonly jobResult: JobResult
   /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   /** The instances known now. If `instance` is undefined, the receiving node chooses one. */

@@ -11,6 +11,7 @@ import type {
   AgentContract,
   AgentDescription,
   DiscoveryQuery,
+  JobClient,
   TopicContract,
   TypedSubscription
 } from '../contracts/types.ts'
@@ -375,12 +376,13 @@ export class Agent {
 
   /**
    * Returns a typed method for each operation of a contract. Requests and streams yield the data of their replies.
+   * Each method also has `submit()` and `result()`, which run the operation as a replicated job.
    *
    * @example
    * const text = await planner.client(greeter).greet({ name: 'Ada' }, { timeout: 500 })
    */
-  client<C extends AgentContract>(contract: C): AgentClient<C> {
-    return createClient(this, contract)
+  client<C extends AgentContract>(contract: C): AgentClient<C> & JobClient<C> {
+    return createClient(this, contract, this.#node.jobResult)
   }
 
   /**

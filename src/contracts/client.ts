@@ -1,21 +1,28 @@
 /** Builds the typed client of a contract. */
 
 import type { Message } from '../../protocols/envelope/message.ts'
-import type { MessageOptions } from '../messaging/types.ts'
+import type { MessageOptions, SendOptions, WaitOptions } from '../messaging/types.ts'
 import { compile } from './define.ts'
-import type { AgentClient, AgentContract } from './types.ts'
+import type { AgentClient, AgentContract, JobClient } from './types.ts'
 
 interface Sender {
   request(target: string, data: unknown, options: MessageOptions): Promise<Message>
   stream(target: string, data: unknown, options: MessageOptions): AsyncIterable<Message>
-  send(target: string, data: unknown, options: MessageOptions): Promise<unknown>
+  send(target: string, data: unknown, options: SendOptions): Promise<unknown>
 }
+
+/** Like `jobs.result()`, but rejects with `ERR_NO_JOB` for a job of another type. */
+export type JobResult = (agent: string, type: string, id: string, options?: WaitOptions) => Promise<unknown>
 
 type Method = (data: unknown, options?: MessageOptions) => unknown
 
 const dataOf = (message: Message): unknown => message.data
 
-export function createClient<C extends AgentContract>(sender: Sender, contract: C): AgentClient<C> {
+export function createClient<C extends AgentContract>(
+  sender: Sender,
+  contract: C,
+  jobResult: JobResult
+): AgentClient<C> & JobClient<C> {
   const { name, operations } = compile(contract).description
   const entries = operations.map(({ type, kind }) => {
     // Reusing one options object lets the sender reuse its message template.
@@ -27,7 +34,9 @@ export function createClient<C extends AgentContract>(sender: Sender, contract: 
       stream: (data, options) => unwrapped(sender.stream(name, data, typed(options))),
       message: (data, options) => sender.send(name, data, typed(options))
     }
-    return [type, methods[kind]]
+    const submit: Method = (data, options) => sender.send(name, data, { ...options, type, durable: 'replicated' })
+    const result = (id: string, options?: WaitOptions): Promise<unknown> => jobResult(name, type, id, options)
+    return [type, Object.assign(methods[kind], { submit, result })]
   })
   return Object.fromEntries(entries)
 }

@@ -3,7 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { JsonSchema } from '../../protocols/discovery/messages.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
-import type { Receipt, RequestOptions, SendOptions } from '../messaging/types.ts'
+import type { Receipt, RequestOptions, SendOptions, WaitOptions } from '../messaging/types.ts'
 import type { Subscription } from '../pubsub/common/types.ts'
 
 export type { AgentDescription, JsonSchema, OperationDescription } from '../../protocols/discovery/messages.ts'
@@ -67,6 +67,21 @@ export type AgentClient<C extends AgentContract> = {
   readonly [K in keyof C['messages']]: (
     ...call: CallParameters<C['messages'][K], Omit<SendOptions, 'type' | 'to'>>
   ) => Promise<Receipt>
+}
+
+/** Runs one operation as a replicated job. */
+export interface JobOperation<Operation, Result = Payload> {
+  /** Like `send()` with `durable: 'replicated'`. */
+  submit(...call: CallParameters<Operation, Omit<SendOptions, 'type' | 'to' | 'durable'>>): Promise<Receipt>
+  /** Like `jobs.result()`, on any node. Rejects with `ERR_NO_JOB` if another operation produced the result. */
+  result(id: string, options?: WaitOptions): Promise<Result>
+}
+
+/** The members that `agent.client()` adds to each method. Only a request's `output` describes a result. */
+export type JobClient<C extends AgentContract> = {
+  readonly [K in keyof C['requests']]: JobOperation<C['requests'][K], DataOf<C['requests'][K], 'output'>>
+} & { readonly [K in keyof C['streams']]: JobOperation<C['streams'][K]> } & {
+  readonly [K in keyof C['messages']]: JobOperation<C['messages'][K]>
 }
 
 /** Selects agents in `discover()`. An agent must match every given field. */

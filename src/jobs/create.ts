@@ -17,7 +17,7 @@ import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendingComponents, SendOverrides } from '../delivery/sender/send-policy.ts'
 import { sourceOf } from '../messaging/source.ts'
 import { type Template, Templates } from '../messaging/templates.ts'
-import type { Receipt } from '../messaging/types.ts'
+import type { Receipt, WaitOptions } from '../messaging/types.ts'
 import { protectBy } from '../security/protection-gate.ts'
 import type { Store } from '../storage/types.ts'
 import { JobAccess, type JobAccessComponents, SCHEDULE_AGENT } from './access.ts'
@@ -120,6 +120,10 @@ export class ReplicatedJobs implements JobSubmissions {
     if (template !== this.#lastTemplate) this.#targets.touch(`${template.attributes.source} ${template.name}`, template)
     this.#lastTemplate = template
     return this.#submitter.submit(template, data, overrides, when)
+  }
+
+  result(agent: string, type: string, id: string, options?: WaitOptions): Promise<unknown> {
+    return this.#api.result(agent, id, options, type)
   }
 
   async cancel(source: string, id: string): Promise<boolean> {

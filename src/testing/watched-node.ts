@@ -1,6 +1,7 @@
 import type { Agent } from '../agent/agent.ts'
 import type { Election, KeyValueGroup, OpenConsensus } from '../consensus/types.ts'
 import { createClient } from '../contracts/client.ts'
+import type { JobOperation } from '../contracts/types.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { GossipMap } from '../gossip/types.ts'
 import type { Receipt } from '../messaging/types.ts'
@@ -69,7 +70,11 @@ function watchAgent(agent: Agent, follow: Follow): Agent {
       Array.isArray(receipts) ? receipts.map((one) => watchReceipt(one, follow)) : watchReceipt(receipts, follow)
     )
   const watched: Agent = watch(agent, follow, {
-    client: (contract) => createClient(watched, contract),
+    client: (contract) =>
+      createClient(watched, contract, (_, type, id, options) => {
+        const operations = agent.client(contract) as unknown as Record<string, JobOperation<unknown>>
+        return follow('call', operations[type]!.result(id, options))
+      }),
     send: send as Agent['send'],
     state: watch(agent.state, follow, {
       entries: (...given) => watchIterable(agent.state.entries(...given), 'part', follow)

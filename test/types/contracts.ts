@@ -3,7 +3,15 @@
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { type Agent, defineAgent, defineTopic, type Node, type Receipt } from '../../src/index.ts'
+import {
+  type Agent,
+  type AgentClient,
+  defineAgent,
+  defineTopic,
+  type Node,
+  type Payload,
+  type Receipt
+} from '../../src/index.ts'
 
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 declare function exactly<Expected>(): <T>(value: T, ...mismatch: Same<T, Expected> extends true ? [] : [never]) => void
@@ -51,6 +59,21 @@ client.count()
 await client.note({ text: 1 })
 // @ts-expect-error There is no such operation.
 await client.other()
+
+exactly<Receipt>()(await client.parse.submit('1', { id: 'a', rerun: true }))
+exactly<boolean>()(await client.parse.result('a', { timeout: 1 }))
+await client.ping.submit()
+await client.note.submit({ text: 'a' })
+await client.count.submit({ to: 3 })
+exactly<Payload>()(await client.count.result('a'))
+// @ts-expect-error The data has the wrong type.
+await client.parse.submit(1)
+// @ts-expect-error A job is always replicated.
+await client.parse.submit('1', { durable: true })
+const named = caller.client(defineAgent({ name: 'named', requests: { submit: {}, result: { output: z.number() } } }))
+exactly<number>()(await named.result.result((await named.submit.submit()).id))
+exactly<number>()(await named.result())
+void ({ get: async () => 'a stub needs no job methods' } satisfies AgentClient<typeof small>)
 
 exactly<string>()((await caller.request<string>('plain', 1)).data)
 

@@ -84,6 +84,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         ? jobs.submit(template, data, overrides, when)
         : delivery.scheduler.schedule(template, data, overrides, when),
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
+    jobResult: (agent, type, id, options) => jobs.result(agent, type, id, options),
     nextSequence: (template, id, key, timeout) => delivery.nextSequence(template, id, key, timeout),
     routeToUnlisted: (name, peer) => resolver.routeToUnlisted(name, peer),
     counted: (work) => caller.counted(work),

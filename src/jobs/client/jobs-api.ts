@@ -73,9 +73,14 @@ export class JobsApi implements TurnJobs {
     return record && this.#recordOf(record)
   }
 
-  async result<T = Payload>(agent: string, id: string, options: WaitOptions = {}): Promise<T> {
+  /** A typed client passes the `type` that it expects. */
+  async result<T = Payload>(agent: string, id: string, options: WaitOptions = {}, type?: string): Promise<T> {
     checkCall(agent, id, options)
-    const { result, error } = await this.succeeded(agent, id, options)
+    const { result, error, type: found } = await this.succeeded(agent, id, options)
+    if (type !== undefined && type !== found) {
+      const message = `Job "${id}" has the type "${found}", not "${type}". Ask that operation for its result.`
+      throw new MeshError('ERR_NO_JOB', message, { details: { agent, id } })
+    }
     if (error !== undefined) throw new RemoteError(error)
     return this.#decode(result) as T
   }
