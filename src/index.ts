@@ -249,7 +249,9 @@ export type { Http2Config } from './gateways/http2/config.ts'
 export type { GossipEvent, MapKind, Replicated as GossipCollection } from './gossip/types.ts'
 export type { JobEvent } from './jobs/events.ts'
 export type {
+  AttemptError,
   GetJobOptions,
+  JobAttempt,
   JobCounts,
   JobError,
   JobRecord,

@@ -4,14 +4,21 @@ import { ByteReader } from '../envelope/bytes.ts'
 import { MAX_PAGES } from '../paged-groups/constants.ts'
 import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
-import { REPLICATED_JOBS } from './constants.ts'
+import { MAX_ITEMS, REPLICATED_JOBS } from './constants.ts'
 import { type Call, JOB_STATES, OVERLAPS } from './messages.ts'
 
 const ADDRESS = { agent: isText, id: isText }
 
 const FIELDS: CallProtocol<Call>['fields'] = {
   submit: {},
-  report: { epoch: isCount, serial: isCount, complete: isFlag, ephemeral: isFlag },
+  report: {
+    epoch: isCount,
+    serial: isCount,
+    complete: isFlag,
+    ephemeral: isFlag,
+    blocked: optional((runs) => Array.isArray(runs) && runs.length <= MAX_ITEMS && runs.every(counts(3, 3))),
+    stateful: optional(counts(0, MAX_ITEMS))
+  },
   resync: { epoch: isCount },
   pages: { pages: counts(1, MAX_PAGES) },
   get: { ...ADDRESS, data: isFlag },

@@ -3,6 +3,7 @@
 import type { AttributeSet } from '../envelope/attributes.ts'
 import type { Extra } from '../envelope/outgoing.ts'
 import type { RemoteErrorShape } from '../errors.ts'
+import type { JobAttempt } from './history.ts'
 
 /** Encoded data and its `DataCode`: none, bytes or MessagePack. */
 export interface Value {
@@ -35,6 +36,10 @@ export interface Batch {
 export interface Setbacks {
   readonly retries?: number | undefined
   readonly crashes?: number | undefined
+  /** The weight of the attempts that were lost to a blocked event loop. */
+  readonly blocks?: number | undefined
+  /** From `encodeHistory`. */
+  readonly history?: string | undefined
   readonly failedOn?: readonly string[] | undefined
   /** The highest attempt whose outcome is final. */
   readonly closed?: number | undefined
@@ -149,10 +154,12 @@ export interface Command {
   readonly items: readonly (Change | SubmittedJob)[]
 }
 
-export type RunOutcome =
-  /** `error` says why the result could not be kept. */
+/** `trace` is from `encodeTrace`, for an error that the handler threw. */
+export type RunOutcome = { readonly trace?: string | undefined } & /** `error` says why the result could not be kept. */
+(
   | { readonly ok: true; readonly result: Value; readonly error: RemoteErrorShape | undefined }
   | { readonly ok: false; readonly error: RemoteErrorShape; readonly delay: number | undefined }
+)
 
 /** What a worker says about one attempt that it holds. */
 export interface RunReport {
@@ -177,7 +184,14 @@ export interface ReportHeader {
   /** The worker has now reported every run that it got from earlier leaders. */
   readonly complete: boolean
   readonly ephemeral: boolean
+  /** The runs during which the worker's event loop was blocked. */
+  readonly blocked?: readonly BlockedRun[] | undefined
+  /** The position of one run of each agent that uses local state. Workers of earlier releases leave it out. */
+  readonly stateful?: readonly number[] | undefined
 }
+
+/** `isCause` is 1 if no other run can have blocked the loop, and otherwise 0. */
+export type BlockedRun = readonly [position: number, ms: number, isCause: number]
 
 /** `verdicts` is missing if the report had another epoch or a used serial. */
 export interface ReportReply {
@@ -254,6 +268,8 @@ export interface WireRecord extends JobAddress {
   readonly progress: Value | undefined
   readonly result: Value | undefined
   readonly error: RemoteErrorShape | undefined
+  /** Only in the reply to `get`. */
+  readonly history?: readonly JobAttempt[] | undefined
   readonly traceId: string | undefined
   readonly data: Value | undefined
   readonly truncated: boolean

@@ -26,7 +26,8 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
 }
 
 function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
-  out.number(Number(outcome.ok)).bytes(outcome.error === undefined ? EMPTY : packMap({ ...outcome.error }))
+  const { ok, error, trace } = outcome
+  out.number(Number(ok)).bytes(error === undefined ? EMPTY : packMap({ ...error, ...(trace && { trace }) }))
   if (outcome.ok) writeValue(out, outcome.result)
   else out.number(outcome.delay === undefined ? 0 : Math.ceil(outcome.delay) + 1)
 }
@@ -66,8 +67,9 @@ function readOutcome(input: ByteReader): RunOutcome {
   const ok = input.number(1) === 1
   const map = readMap(input)
   const error = map && errorOf(map)
-  if (ok) return { ok, error, result: readValue(input) }
+  const trace = typeof map?.trace === 'string' ? { trace: map.trace } : undefined
+  if (ok) return { ok, error, ...trace, result: readValue(input) }
   if (error === undefined) throw malformed('an error')
   const delay = input.number(MAX_DELAY_MS + 1)
-  return { ok, error, delay: delay === 0 ? undefined : delay - 1 }
+  return { ok, error, ...trace, delay: delay === 0 ? undefined : delay - 1 }
 }

@@ -49,7 +49,7 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
       const job = await jobs.get(agent, id, reading(signal))
       if (job === undefined) return null
       const result = job.result === undefined ? undefined : previewOf(job.result, 2, MAX_VALUE_CHARS)
-      return { ...summaryOf(job, 2, MAX_VALUE_CHARS), result }
+      return { ...summaryOf(job, 2, MAX_VALUE_CHARS), result, history: job.history }
     },
     dashboardJobData: async (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)
@@ -89,7 +89,7 @@ async function search(jobs: Jobs, id: string, { agent, state }: ListParameters, 
 }
 
 function summaryOf(job: JobRecord, indent: number, maxChars: number): JobSummary {
-  const { data: _, result: __, truncated: ___, progress, error, ...facts } = job
+  const { data: _, result: __, truncated: ___, history: ____, progress, error, ...facts } = job
   return {
     ...facts,
     error: error && { ...error, message: error.message.slice(0, maxChars) },

@@ -1,6 +1,6 @@
 /** Formats replicated jobs and schedules for people. */
 
-import type { JobRecord, ScheduleRecord } from '../jobs/types.ts'
+import type { AttemptError, JobAttempt, JobRecord, ScheduleRecord } from '../jobs/types.ts'
 import { escapeControls } from '../telemetry/escape.ts'
 import { formatJson, table } from './output.ts'
 
@@ -30,7 +30,7 @@ export function scheduleTable(schedules: readonly ScheduleRecord[]): string {
   return table(['NAME', 'CRON', 'TIME ZONE', 'AGENT', 'TYPE', 'NEXT', 'LAST JOB'], rows)
 }
 
-/** Each field takes exactly one line, so a user's text cannot pass for another field. */
+/** Each field takes exactly one line, and the lines of a stack are indented, so a user's text cannot pass for another field. */
 export function formatJob(job: JobRecord): string {
   const { error } = job
   const fields = {
@@ -56,7 +56,18 @@ export function formatJob(job: JobRecord): string {
   return Object.entries(fields)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name.padEnd(11)}${escapeControls(String(value))}`)
+    .concat((job.history ?? []).flatMap(attemptLines))
     .join('\n')
+}
+
+function attemptLines({ attempt, outcome, worker, startedAt, endedAt, error }: JobAttempt): string[] {
+  const from = startedAt === undefined ? '' : ` from ${formatTime(startedAt)}`
+  const lines = [`attempt    ${attempt} ${outcome} on ${worker}${from} until ${formatTime(endedAt)}`]
+  for (let one: AttemptError | undefined = error; one !== undefined; one = one.cause) {
+    const text = `${one === error ? '' : 'Caused by '}${one.code}: ${one.stack ?? one.message}`
+    lines.push(...text.split('\n').map((line) => `           | ${line}`))
+  }
+  return lines.map(escapeControls)
 }
 
 function formatTime(ms: number | undefined): string | undefined {

@@ -1,7 +1,10 @@
 /** Public types of replicated jobs. */
 
 import type { Payload, Priority } from '../../protocols/envelope/message.ts'
+import type { AttemptError, JobAttempt } from '../../protocols/replicated-jobs/history.ts'
 import type { SendOptions, WaitOptions } from '../messaging/types.ts'
+
+export type { AttemptError, JobAttempt }
 
 /** `'scheduled'` means that the job is not due yet, because of `delay`, `at`, a retry delay or `ctx.postpone()`. */
 export type JobState = 'scheduled' | 'waiting' | 'running' | 'succeeded' | 'failed' | 'cancelled'
@@ -41,6 +44,8 @@ export interface JobRecord {
   readonly result: Payload | undefined
   /** Why the job has failed or, while it is being retried, why its last attempt did. */
   readonly error: JobError | undefined
+  /** The last attempts that have ended, oldest first: at most 10, in 20 KiB. Only `get()` returns them. */
+  readonly history?: readonly JobAttempt[] | undefined
   /** The W3C trace id, if the job is part of a trace. */
   readonly traceId: string | undefined
   /** The job's data. Present only if `get()` was called with `data: true`. */

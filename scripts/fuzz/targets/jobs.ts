@@ -13,6 +13,7 @@ import {
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import { type Batch, type Section, UPDATE_KINDS } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
@@ -23,6 +24,8 @@ import { type Target, target } from './target.ts'
 
 const value = { code: 2, data: pack({ n: 1 }) }
 const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, thrown: true }
+const trace = encodeTrace({ ...error, stack: 'Error: no\n    at work', cause: error })
+const history = encodeHistory([{ attempt: 1, worker: 'w', endedAt: 2, outcome: 'failed', error: decodeTrace(trace) }])
 const job = { id: 'a', time: 1, delay: 0, at: 0, ttl: undefined, key: 'k', extra: undefined, ...value }
 const extra = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, extensions: { tenant: 'x' } }
 const batch: Batch = {
@@ -47,7 +50,12 @@ const sections: Section[] = [
   { kind: 'schedule', name: 't', revision: 0, nextAt: 0, definition: undefined },
   { kind: 'worker', agent: 'worker', peer: 'w', present: true },
   { kind: 'reach', flow: 'normal 6 worker work', reach: 4_096 },
-  ...UPDATE_KINDS.map((kind) => ({ kind, ...address, setbacks: { retries: 1, failedOn: ['w'], error }, ...value }))
+  ...UPDATE_KINDS.map((kind) => ({
+    kind,
+    ...address,
+    setbacks: { retries: 1, failedOn: ['w'], error, history },
+    ...value
+  }))
 ]
 
 function snapshotAfter(command: Uint8Array): Uint8Array {
@@ -78,9 +86,19 @@ export const jobs: readonly Target[] = [
       encodeRuns([
         { ...run, phase: 'running', outcome: undefined },
         { ...run, phase: 'ended', outcome: { ok: true, result: value, error: undefined } },
-        { ...run, phase: 'ended', outcome: { ok: false, error, delay: 5 } }
+        { ...run, phase: 'ended', outcome: { ok: false, error, trace, delay: 5 } }
       ])
     ]
+  }),
+  target({
+    name: 'job trace',
+    read: (bytes) => decodeTrace(Buffer.from(bytes).toString()),
+    inputs: [Buffer.from(trace)]
+  }),
+  target({
+    name: 'job history',
+    read: (bytes) => decodeHistory(Buffer.from(bytes).toString()),
+    inputs: [Buffer.from(history)]
   }),
   target({
     name: 'job call',

@@ -4,6 +4,7 @@ import { toAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import type { UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
@@ -13,6 +14,7 @@ import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/at
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import type { JobEvent } from '../events.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
+import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, type JobTemplates, type Occupancy } from './job-send.ts'
 import type { JobProposer } from './proposer.ts'
@@ -34,6 +36,14 @@ const OLD_WORKER = new MeshError(
 const LEASE_EXPIRED = new MeshError('ERR_WORKER_LOST', 'The worker stopped reporting the job.')
 /** After these outcomes, a job runs again whatever its `maxRetries`. */
 const REPEATED_OUTCOMES: readonly Outcome[] = ['interrupted', 'crashed', 'unreported', 'shed']
+/** How the history shows an attempt that its worker has answered, unless as `'failed'`. */
+const LOGGED_AS: Partial<Record<Outcome, JobAttempt['outcome']>> = {
+  postponed: 'postponed',
+  interrupted: 'interrupted',
+  crashed: 'crashed',
+  unreported: 'crashed'
+}
+const STARTED_RUNS: readonly Attempt<JobSend>['run'][] = ['running', 'stopped', 'unreported']
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
@@ -77,7 +87,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** Builds the send of a job. It is in no queue yet. */
-  create(row: number, { attributes, owner, zone, job, update }: StoredJob): JobSend {
+  create(row: number, { attributes, owner, zone, job, update, updatedAt }: StoredJob): JobSend {
     const { state, templates } = this.#components
     const { sequence, endsAt } = state.table.rows
     const template = templates.for(attributes, owner, zone, job.note !== undefined)
@@ -88,7 +98,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       worker: update.worker,
       setbacks: update.setbacks
     }
-    return new JobSend(template, draft, row, sequence[row]!, job.time, recorded)
+    const send = new JobSend(template, draft, row, sequence[row]!, job.time, recorded)
+    if (update?.kind === 'running') send.startedAt = updatedAt
+    return send
   }
 
   /** Sends a queued job. One that the log shows as running first gets what is left of its lease. */
@@ -135,6 +147,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   expireLeases(now: number, lease: number): void {
     for (const send of this.#adopted) {
       if (now - send.adoptedAt! < lease) continue
+      if (send.recorded.kind === 'running') this.#log(send, 'crashed', LEASE_EXPIRED)
       if (send.startsOnce && send.bound !== undefined) this.fail(send, TURN_LOST)
       else
         this.#endAdopted(send, send.recorded.kind === 'running' ? 'crashed' : 'not-started', LEASE_EXPIRED, undefined)
@@ -154,6 +167,14 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   // ---- what workers report -----------------------------------------------------------------------------------------
 
+  /** The worker still has an attempt that the history may show as crashed. */
+  found(send: JobSend, worker: string, attempt: number): void {
+    const entry = send.log === undefined ? undefined : findAttempt(send.log, { attempt, worker })
+    if (entry?.outcome !== 'crashed') return
+    send.log = withoutAttempt(send.log, entry)
+    send.startedAt = entry.startedAt
+  }
+
   /** The worker's slots now bound the job, so it needs neither the window nor its data. */
   running(send: JobSend): void {
     this.#leaveWindow(send)
@@ -169,8 +190,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** `send.error` is kept with the result. It says why there is none. */
-  succeeded(send: JobSend, result: Value): void {
+  succeeded(send: JobSend, result: Value, trace?: string): void {
     const { attempt } = send
+    if (send.attempts > 1 || (send.log ?? send.error) !== undefined) this.#log(send, 'succeeded', send.error, trace)
     if (attempt?.ended === false) this.#runner.acknowledged(attempt)
     else this.#runner.traceOutcome(send, undefined)
     this.#settle(send)
@@ -178,23 +200,40 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** The holder has reported that its attempt failed or never started. */
-  refused(send: JobSend, error: unknown, delay: number | undefined): void {
+  refused(send: JobSend, error: unknown, delay: number | undefined, trace: string | undefined): void {
     const { attempt, recorded } = send
     const outcome = outcomeOfError(error)
     const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasStarted) send.closed = send.attempts
-    if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) this.fail(send, TURN_LOST)
-    else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay)
-    else this.#endAdopted(send, this.#note(send, error), error, delay)
+    if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) {
+      this.#note(send, error, trace)
+      this.fail(send, TURN_LOST)
+    } else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay, trace)
+    else this.#endAdopted(send, this.#note(send, error, trace), error, delay)
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
   /** Notes an attempt's error for the record, and returns its outcome. */
-  #note(send: JobSend, error: unknown): Outcome {
+  #note(send: JobSend, error: unknown, trace: string | undefined): Outcome {
     const outcome = hasCode(error, 'ERR_TTL') ? this.#foundExpired(send) : outcomeOfError(error)
     send.answered = outcome === 'failed' || outcome === 'postponed'
     if (outcome === 'failed') send.error = boundedError(toRemoteShape(error))
+    if (outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running'))
+      this.#log(send, LOGGED_AS[outcome] ?? 'failed', outcome === 'postponed' ? undefined : error, trace)
     return outcome
+  }
+
+  /** Adds the current attempt to the history, which the next update stores. A stack of this node would mislead. */
+  #log(send: JobSend, outcome: JobAttempt['outcome'], error?: unknown, trace?: string): void {
+    const { clock } = this.#components.sending
+    const endedAt = Math.floor(clock.now())
+    // Most starts are not reported, so the time at which the job was sent stands in.
+    const sentAt = send.attempt && endedAt - Math.floor(clock.monotonic() - send.attempt.began)
+    const { attempts: attempt, worker, startedAt = sentAt } = send
+    const traced =
+      error === undefined ? undefined : (decodeTrace(trace) ?? decodeTrace(encodeTrace(toRemoteShape(error))))
+    send.log = withAttempt(send.log, { attempt, worker, startedAt, endedAt, outcome, error: traced })
+    send.startedAt = undefined
   }
 
   /** The leader's clock decides. If the worker's is ahead, another worker may still take the job. */
@@ -221,6 +260,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Cancels a job, and tells its worker. Returns the update's index in its command. */
   cancel(send: JobSend): number {
+    if (send.holder !== undefined || send.recorded.kind === 'running') this.#log(send, 'cancelled')
     send.closed = send.attemptsMade
     const index = this.record(send, 'cancelled')
     this.#runner.traceOutcome(send, undefined, 'cancelled')
@@ -307,6 +347,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   bound(attempt: Attempt<JobSend>): void {
     const { send, peer } = attempt
     send.worker = peer
+    send.startedAt = undefined
     const reports = this.#components.roster.enlist(send.template.name, peer)
     if (typeof reports === 'boolean' && send.hasData) this.#transmit(attempt, reports)
     else void this.#transmitLater(attempt, reports)
@@ -343,6 +384,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (attempt.ended || send.gone) return undefined
     this.#runner.progress(attempt)
     const { roster, sending, proposer } = this.#components
+    if (running) send.startedAt = Math.floor(sending.clock.now())
     // A handler that ends this process takes the leader with it. From the second attempt on, the start is on record.
     const mustRecord = peer === sending.self && send.attempts > 1
     if (running && (mustRecord || !roster.reports(send.template.name, peer))) this.running(send)
@@ -357,10 +399,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.succeeded(send, NO_VALUE)
   }
 
-  failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined): void {
-    const { send } = attempt
+  failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined, trace?: string): void {
+    const { send, run } = attempt
     if (!this.#runner.end(attempt, error)) return
-    const outcome = attempt.loss === undefined && attempt.run !== 'unsent' ? this.#note(send, error) : undefined
+    const mayHaveRun = STARTED_RUNS.includes(run) || send.recorded.kind === 'running'
+    if (attempt.loss !== undefined && mayHaveRun) this.#log(send, run === 'stopped' ? 'interrupted' : 'crashed', error)
+    const outcome = attempt.loss === undefined && run !== 'unsent' ? this.#note(send, error, trace) : undefined
     if (outcome === 'refused') this.#runner.judge(send, outcome, error)
     else if (outcome === 'shed') this.#runner.judge(send, 'not-started', error, undefined, attempt)
     else this.#runner.failed(attempt, error, delay)

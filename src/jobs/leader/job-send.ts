@@ -48,6 +48,9 @@ export class JobSend extends PendingSend {
   /** The group of the last worker that claimed the job, if its agent is coordinated. It outlasts the claim. */
   coordinated: string | undefined
   error: RemoteErrorShape | undefined
+  /** The encoded history of its attempts, and when the current one started, in ms since 1970. */
+  log: string | undefined
+  startedAt: number | undefined
   /** Set while `worker` holds the job without an attempt of this leader: when it last said so, in monotonic ms. */
   adoptedAt: number | undefined
   /** The process that said so, once this node knows it. */
@@ -75,6 +78,7 @@ export class JobSend extends PendingSend {
     this.bound = setbacks?.bound
     this.coordinated = setbacks?.coordinated
     this.error = setbacks?.error
+    this.log = setbacks?.history
     if (setbacks === undefined) return
     this.setbacks = new Setbacks(new Charges(setbacks.retries, setbacks.crashes))
     this.setbacks.charges.failedOn = setbacks.failedOn ?? []
@@ -89,8 +93,8 @@ export class JobSend extends PendingSend {
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
-    const { worker, closed, bound, coordinated, error, hasData, setbacks } = this
-    return Object.assign(copy, { worker, closed, bound, coordinated, error, hasData, setbacks })
+    const { worker, closed, bound, coordinated, error, log, startedAt, hasData, setbacks } = this
+    return Object.assign(copy, { worker, closed, bound, coordinated, error, log, startedAt, hasData, setbacks })
   }
 
   /** The worker that has the job now, as far as this leader knows. */
@@ -136,10 +140,10 @@ export class JobSend extends PendingSend {
 
   /** Undefined if there are none, which is the common case. */
   get storedSetbacks(): StoredSetbacks | undefined {
-    const { closed, error, bound, coordinated } = this
-    if (this.setbacks === undefined && closed === 0 && bound === undefined && error === undefined) return undefined
+    const { closed, error, bound, coordinated, log } = this
+    if (closed === 0 && (this.setbacks ?? bound ?? error ?? log) === undefined) return undefined
     const { retries, crashes, failedOn } = this.history.charges
-    return { retries, crashes, failedOn, closed, error, bound, coordinated }
+    return { retries, crashes, failedOn, closed, error, bound, coordinated, history: log }
   }
 }
 

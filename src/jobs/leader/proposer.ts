@@ -14,7 +14,11 @@ export class JobProposer extends Proposer<Section> {
 
   add(change: Change): number {
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
-    return this.addSection(change, 1, 'data' in change ? change.data.length : 0)
+    return this.addSection(
+      change,
+      1,
+      'data' in change ? change.data.length + (change.setbacks?.history?.length ?? 0) : 0
+    )
   }
 
   /** Returns the index of the first job in the results of `committed`. */

@@ -2,6 +2,7 @@
 
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
+import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
   type Call,
   JOB_STATES,
@@ -206,26 +207,29 @@ export class Queries {
   ): Promise<WireRecord | undefined> {
     const row = this.ownRow(peer, call)
     const turn = call.op === 'poll' && call.note ? 'note' : undefined
-    return row === NONE ? undefined : this.#read(row, data, progress, call.id, turn)
+    return row === NONE ? undefined : this.#read(row, data, progress, call, turn)
   }
 
   /**
-   * With an `id`, a job that merely has the same fingerprint is not found. With `turn`, only the turn of a task is
+   * With a `call`, a job that merely has the same fingerprint is not found. With `turn`, only the turn of a task is
    * found, and the record has its subject, or its subject and note.
    */
   async #read(
     row: number,
     data: boolean,
     progress: boolean,
-    id: string | undefined,
+    call: CallOf<'get' | 'poll'> | undefined,
     turn: 'subject' | 'note' | undefined
   ): Promise<WireRecord | undefined> {
     const { state } = this.#components
     const found = await state.read(row, (stored) => {
       const { job, attributes } = stored
-      if ((id !== undefined && job.id !== id) || (turn && job.note === undefined)) return undefined
+      if ((call !== undefined && job.id !== call.id) || (turn && job.note === undefined)) return undefined
       const record = this.#recordOf(row, stored, data)
       const lastPart = state.table.progress.get(row)?.parts.slice(-3) ?? []
+      // The client of an MCP or A2A task owns its turns, but must not see their stacks.
+      if (call?.op === 'get' && (job.note === undefined || call.caller === undefined))
+        return { record: { ...record, history: historyOf(record, stored) }, lastPart }
       if (turn === undefined) return { record, lastPart }
       return {
         record: { ...record, subject: attributes.subject, ...(turn === 'note' && { note: job.note }) },
@@ -305,6 +309,13 @@ export class Queries {
     }
     return found
   }
+}
+
+/** A job that succeeds at its first attempt stores no history. */
+function historyOf({ state, attempts, worker = '', finishedAt }: WireRecord, { update }: StoredJob): JobAttempt[] {
+  const history = decodeHistory(update?.setbacks?.history)
+  if (state !== 'succeeded' || history.length > 0) return history
+  return [{ attempt: attempts, worker, endedAt: finishedAt!, outcome: 'succeeded' }]
 }
 
 /** A view would keep its page in memory. */

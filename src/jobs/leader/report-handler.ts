@@ -86,6 +86,7 @@ export class ReportHandler {
     if (known.time !== run.time) return Verdict.done
     if (known.gone || !known.accepts(peer, attempt)) return Verdict.drop
     const send = known.holder === undefined ? dispatcher.adopt(known, peer, attempt) : known
+    dispatcher.found(send, peer, attempt)
     if (send.adoptedAt !== undefined) {
       dispatcher.renew(send)
       Promise.resolve(outcome ?? roster.enlist(agent, peer)).catch(() => {})
@@ -117,11 +118,11 @@ export class ReportHandler {
     const { dispatcher } = this.#components
     if (outcome.ok) {
       send.error = outcome.error
-      dispatcher.succeeded(send, outcome.result)
+      dispatcher.succeeded(send, outcome.result, outcome.trace)
       return
     }
     const error = fromAnswerShape(outcome.error)
     if (isConfirmedUnhandled(error)) send.bound = undefined
-    dispatcher.refused(send, error, outcome.delay)
+    dispatcher.refused(send, error, outcome.delay, outcome.trace)
   }
 }

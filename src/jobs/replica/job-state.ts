@@ -11,6 +11,7 @@ import { decodeTable, encodeTable } from './table-snapshot.ts'
 export interface StoredJob extends SubmittedJob {
   readonly submittedAt: number
   readonly update: Update | undefined
+  readonly updatedAt: number | undefined
 }
 
 /** With fewer unfinished jobs, the leader is about to read what it applies. */
@@ -101,5 +102,5 @@ export class JobState extends PagedState<Command> {
 function storedJob(submitted: Command, item: number, updated: Command | undefined, updateItem: number): StoredJob {
   const { kind, owner, zone, attributes, job } = submitted.items[item] as SubmittedJob
   const update = updated?.items[updateItem] as Update | undefined
-  return { kind, owner, zone, attributes, job, submittedAt: submitted.time, update }
+  return { kind, owner, zone, attributes, job, submittedAt: submitted.time, update, updatedAt: updated?.time }
 }

@@ -1,6 +1,7 @@
 /** The page of one replicated job. */
 
 import { useState } from 'preact/hooks'
+import type { AttemptError, JobAttempt } from '../../../jobs/types.ts'
 import type { JobDetails, Preview } from '../../api.ts'
 import { Card, Empty, Facts, Header, Loaded, Meter, Notice } from '../components/basics.tsx'
 import { AgentLink, NodeLink, TraceLink } from '../components/links.tsx'
@@ -105,8 +106,39 @@ function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
           </Card>
         </div>
       </div>
+      {job.history?.toReversed().map((attempt) => (
+        <Attempt key={`${attempt.attempt} ${attempt.worker}`} mesh={mesh} of={attempt} />
+      ))}
     </>
   )
+}
+
+function Attempt({
+  mesh,
+  of: { attempt, outcome, worker, startedAt, endedAt, error }
+}: {
+  mesh: Mesh
+  of: JobAttempt
+}) {
+  return (
+    <Card title={`Attempt ${attempt}: ${outcome}`}>
+      <div class="padded">
+        <Facts
+          facts={{
+            Worker: <NodeLink mesh={mesh} peer={worker} />,
+            Started: startedAt && new Date(startedAt).toLocaleString(),
+            Ended: new Date(endedAt).toLocaleString(),
+            Duration: startedAt && duration(endedAt - startedAt)
+          }}
+        />
+        {error && <pre>{traceText(error)}</pre>}
+      </div>
+    </Card>
+  )
+}
+
+function traceText({ code, message, stack = message, cause }: AttemptError): string {
+  return `${code}: ${stack}${cause === undefined ? '' : `\nCaused by ${traceText(cause)}`}`
 }
 
 function Data({ agent, id }: { agent: string; id: string }) {

@@ -50,12 +50,18 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       progress: {},
       result: {},
       error: record({ name: STRING, code: STRING, message: STRING }),
+      history: listOf('JobAttempt'),
       traceId: STRING,
       data: {},
       truncated: BOOLEAN,
       cursor: STRING
     }
   ),
+  JobAttempt: record(
+    { attempt: INTEGER, worker: STRING, endedAt: TIME, outcome: STRING },
+    { startedAt: TIME, error: ref('AttemptError') }
+  ),
+  AttemptError: record({ name: STRING, code: STRING, message: STRING }, { stack: STRING, cause: ref('AttemptError') }),
   JobPage: record({ jobs: listOf('JobRecord') }, { next: { ...STRING, description: 'The path of the next page' } }),
   ScheduleDefinition: { ...record({}, members(SCHEDULE_MEMBERS)), required: ['cron', 'agent'] },
   Schedule: record(

@@ -1,0 +1,94 @@
+/** The history of a job's attempts, and the errors in it. Both travel and are stored as JSON text. */
+
+import { propertyOf, toRemoteShape } from '../errors.ts'
+import { isCount } from '../paged-groups/fields.ts'
+
+/** An error with its stack and causes. Only clients that may read the job's record get it. */
+export interface AttemptError {
+  readonly name: string
+  readonly code: string
+  readonly message: string
+  /** Present if the handler threw the error. */
+  readonly stack?: string | undefined
+  readonly cause?: AttemptError | undefined
+}
+
+/** One attempt of a job that has ended. */
+export interface JobAttempt {
+  /** Counts from 1, and continues after `retry()`. */
+  readonly attempt: number
+  /** The worker's peer ID. */
+  readonly worker: string
+  /** Missing if the job succeeded at its first attempt, or if the attempt started during a change of leader. */
+  readonly startedAt?: number | undefined
+  readonly endedAt: number
+  /**
+   * `'crashed'` means that the worker died or that contact with it was lost, and `'blocked'` that the cause was a
+   * blocked event loop. `'interrupted'` is a graceful stop.
+   */
+  readonly outcome: 'succeeded' | 'failed' | 'postponed' | 'interrupted' | 'crashed' | 'blocked' | 'cancelled'
+  readonly error?: AttemptError | undefined
+}
+
+export const MAX_HISTORY_ATTEMPTS = 10
+export const MAX_HISTORY_BYTES = 20_480
+export const MAX_TRACE_BYTES = 4_096
+const MAX_CAUSES = 4
+
+/** Shortens the texts of any thrown value until it fits `MAX_TRACE_BYTES`. Never throws. */
+export function encodeTrace(error: unknown): string {
+  for (let chars = MAX_TRACE_BYTES; ; chars >>= 1) {
+    const json = JSON.stringify(traceOf(error, chars, MAX_CAUSES))
+    if (Buffer.byteLength(json) <= MAX_TRACE_BYTES) return json
+  }
+}
+
+/** An invalid trace is ignored, so that the outcome itself still counts. */
+export function decodeTrace(json: unknown): AttemptError | undefined {
+  const value = parseWithin(json, MAX_TRACE_BYTES)
+  return typeof propertyOf(value, 'message') === 'string' ? JSON.parse(encodeTrace(value)) : undefined
+}
+
+function traceOf(error: unknown, chars: number, causes: number): AttemptError {
+  const cut = (text: string, length = chars >> 2): string => text.slice(0, length).toWellFormed()
+  const { name, code, message } = toRemoteShape(error)
+  const stack = propertyOf(error, 'stack')
+  // A failed connection is an `AggregateError` with an empty message.
+  const cause = propertyOf(error, 'cause') ?? propertyOf(propertyOf(error, 'errors'), '0') ?? undefined
+  return {
+    name: cut(name),
+    code: cut(code),
+    message: cut(message),
+    // A stack begins with the message, which must not push out the frames.
+    stack:
+      typeof stack === 'string'
+        ? cut(
+            stack.replace(message, () => cut(message)),
+            chars
+          )
+        : undefined,
+    cause: cause === undefined || causes === 0 ? undefined : traceOf(cause, chars, causes - 1)
+  }
+}
+
+/** Drops the oldest attempts that exceed the limits. */
+export function encodeHistory(attempts: readonly JobAttempt[]): string {
+  for (let first = Math.max(0, attempts.length - MAX_HISTORY_ATTEMPTS); ; first++) {
+    const json = JSON.stringify(attempts.slice(first))
+    if (Buffer.byteLength(json) <= MAX_HISTORY_BYTES) return json
+  }
+}
+
+/** Only a leader writes a history. An unreadable one is empty, because it must never stop a job. */
+export function decodeHistory(json: unknown): JobAttempt[] {
+  const attempts = parseWithin(json, MAX_HISTORY_BYTES)
+  return Array.isArray(attempts) ? attempts.filter((one) => isCount(one?.attempt) && isCount(one.endedAt)) : []
+}
+
+function parseWithin(json: unknown, bytes: number): unknown {
+  try {
+    return typeof json === 'string' && json.length <= bytes ? JSON.parse(json) : undefined
+  } catch {
+    return undefined
+  }
+}
