@@ -173,7 +173,10 @@ export class Leadership implements TableObserver {
       : dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored))
   }
 
-  /** A worker without a data folder has lost any commit with its process, so the job need not wait for it. */
+  /**
+   * A worker without a data folder has lost any commit with its process, so the job need not wait for it. One with a
+   * folder may only be restarting, unless the job has failed while it waited for that worker.
+   */
   #retry(row: number, stored: StoredJob, finishedAt: number | undefined): number | undefined {
     const { status, endsAt } = this.#state.table.rows
     if (status[row] !== Status.failed && status[row] !== Status.cancelled) return undefined
@@ -181,7 +184,9 @@ export class Leadership implements TableObserver {
     const send = this.#dispatcher.create(row, stored)
     const { sending, commandLimits } = this.#components
     const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true
-    if (send.startsOnce || (send.bound === 'ephemeral' && !send.coordinated && isGone)) send.bound = undefined
+    const isLost =
+      send.bound === 'ephemeral' || send.error?.code === 'ERR_WORKER_LOST' || send.error?.code === 'ERR_TTL'
+    if (send.startsOnce || (isLost && isGone && !send.coordinated)) send.bound = undefined
     send.history.charges.retries = 0
     send.history.charges.clearCrashes()
     send.error = undefined
