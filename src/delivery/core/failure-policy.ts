@@ -51,6 +51,8 @@ export const NO_HANDLER_GRACE_MS = 300_000
 export const LOST_FOLDER_GRACE_MS = 600_000
 /** The losses of contact that a job that is not durable survives for free. Each may have wasted a run. */
 export const MAX_FREE_LOSSES = 16
+/** A block of the event loop that a job has caused weighs as much as this many during which it merely ran. */
+const CAUSED_BLOCK = 3
 /** Bounds the memory of a job with a high retry limit. */
 const MAX_REMEMBERED_FAILURES = 32
 
@@ -131,6 +133,8 @@ export class Charges {
   /** Attempts that count against `maxRetries`. */
   retries: number
   crashes: number
+  /** The weight of the attempts that were lost because the worker's event loop was blocked. */
+  blocks = 0
   /** The workers whose handler failed the job, once for each failure. A retry goes to another worker if there is one. */
   failedOn: readonly string[] = []
   /** When each worker was lost. A worker counts once, so a connection that keeps breaking is not a series of crashes. */
@@ -188,8 +192,17 @@ export class Charges {
 
   /** Takes back every crash, because another job has been found to cause them. */
   clearCrashes(): void {
-    this.crashes = 0
+    this.crashes = this.blocks = 0
     this.#crashedOn = this.#unconfirmedOn = undefined
+  }
+
+  /** Unlike a crash, a block is never taken back, because the worker itself has reported it. */
+  chargeBlock(isCause: boolean): void {
+    this.blocks += isCause ? CAUSED_BLOCK : 1
+  }
+
+  blocksWorkers(maxCrashes: number): boolean {
+    return this.blocks >= CAUSED_BLOCK * maxCrashes
   }
 
   isPoison(maxCrashes: number): boolean {
@@ -201,7 +214,7 @@ export class Charges {
    * would serialise every job of a worker that was merely killed.
    */
   isSuspect(maxCrashes: number): boolean {
-    return this.#workersLost > 0 && this.#workersLost >= maxCrashes - 1
+    return this.blocks > 1 || (this.#workersLost > 0 && this.#workersLost >= maxCrashes - 1)
   }
 
   get #workersLost(): number {
