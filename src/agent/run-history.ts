@@ -1,5 +1,6 @@
 /** Recognises a message that a sender repeats because it has lost contact with this node. */
 
+import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
 import { BoundedMap, BoundedSet } from '../base/core/bounded-map.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import type { ReceiveContext } from './context.ts'
@@ -16,9 +17,13 @@ const INDEX_LIFETIME = 1_024
  * that have failed it, which its sender cannot tell apart. Only repeated messages cause a lookup.
  */
 export class RunHistory {
+  /** See `LoadShedder.lapseSince`. */
+  lapseSince: ((since: number, timeout: number) => number | undefined) | undefined
   readonly #running: () => ReceiveContext[]
   readonly #handled = new BoundedSet<string>(MAX_REMEMBERED)
   readonly #failedBy = new BoundedMap<string, RunOwner[]>(MAX_REMEMBERED)
+  /** The failures that their senders have missed. */
+  readonly #missed = new BoundedMap<string, unknown>(MAX_REMEMBERED)
   #index: Map<string, ReceiveContext> | undefined
   #indexRunsLeft = 0
 
@@ -39,10 +44,29 @@ export class RunHistory {
     if (worthKeeping && context.handled) this.#handled.add(keyOf(context.inbound))
   }
 
+  /**
+   * The handler has refused a message from another node. If it also blocked the event loop, the sender has stopped
+   * waiting, and would repeat the message for free. The next copy therefore gets this answer.
+   */
+  refused(context: ReceiveContext, startedAt: number): void {
+    const { inbound, current, refusal, failed } = context
+    if (inbound.timeout === undefined || inbound.job !== undefined || inbound !== current) return
+    const ms = this.lapseSince?.(startedAt, inbound.timeout)
+    if (ms === undefined || context.signal.aborted) return
+    const message = `The event loop was blocked for ${ms} ms, and then the handler failed: ${describeThrown(refusal)}`
+    if (propertyOf(refusal, 'code') === 'ERR_TERMINATED' && !failed) this.#missed.set(keyOf(inbound), refusal)
+    else if (failed) this.#missed.set(keyOf(inbound), new MeshError('ERR_HANDLER', message))
+  }
+
   /** Returns whether an earlier run answers the message. */
   adopt(inbound: Inbound): boolean {
     if (inbound.attempt === 1 || inbound.lease === undefined || inbound.job !== undefined) return false
     const key = keyOf(inbound)
+    const missed = this.#missed.get(key)
+    if (this.#missed.delete(key)) {
+      inbound.refuse(missed)
+      return true
+    }
     this.#index ??= new Map(this.#running().map((context) => [keyOf(context.inbound), context]))
     this.#indexRunsLeft = INDEX_LIFETIME
     const run = this.#index.get(key)

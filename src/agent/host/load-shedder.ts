@@ -28,6 +28,9 @@ export class LoadShedder {
   readonly #components: LoadShedderComponents
   readonly #overload = new OverloadDetector(OVERLOAD)
   #timer: Timer | undefined
+  /** When the lag was last sampled, and the last block that exceeded an idle period. Times are monotonic ms. */
+  #sampledAt = Number.POSITIVE_INFINITY
+  #block = { from: 0, to: 0 }
   /** The most recent event-loop lag, in ms. */
   late = 0
 
@@ -43,7 +46,7 @@ export class LoadShedder {
   /** `busy` returns the process's cumulative busy time in ms. */
   start(busy: () => number, period = SAMPLE_PERIOD_MS): void {
     const { clock, failureTimeout, emit } = this.#components
-    const from = clock.monotonic()
+    const from = (this.#sampledAt = clock.monotonic())
     const before = busy()
     this.#timer = clock.after(period, () => {
       const now = clock.monotonic()
@@ -51,6 +54,7 @@ export class LoadShedder {
       // A stall may have begun early in a long period. The busy time shows how much of the period it took.
       const stalled = now - from > period + SAMPLE_PERIOD_MS ? Math.min(active, now - from - SAMPLE_PERIOD_MS) : 0
       this.late = Math.max(0, now - from - period, stalled)
+      if (this.late > IDLE_PERIOD_MS) this.#block = { from, to: now }
       if (this.late > failureTimeout)
         emit({ kind: 'event-loop-blocked', blockedMs: Math.round(this.late), failureTimeout })
       // Lag while the process is idle comes from the machine, and shedding would not reduce it.
@@ -58,6 +62,14 @@ export class LoadShedder {
       const isIdle = active < IDLE_SHARE * period && this.level === 0
       this.start(busy, isIdle ? (clock.align?.(IDLE_PERIOD_MS) ?? IDLE_PERIOD_MS) : SAMPLE_PERIOD_MS)
     })
+  }
+
+  /** The length in ms of a block of the event loop since that time, if it has cost a message with this `timeout` its lease. */
+  lapseSince(since: number, timeout: number): number | undefined {
+    const { clock, failureTimeout } = this.#components
+    const { from, to } = this.#block
+    const ms = Math.max(to - Math.max(from, since), clock.monotonic() - Math.max(this.#sampledAt, since))
+    return ms > Math.max(IDLE_PERIOD_MS, Math.min(timeout, failureTimeout)) ? Math.round(ms) : undefined
   }
 
   stop(): void {

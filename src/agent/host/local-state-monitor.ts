@@ -47,9 +47,13 @@ export class LocalStateMonitor {
     }
   }
 
+  usesState(name: string): boolean {
+    return this.#agents.get(name)?.usesState === true
+  }
+
   /** Call when an instance of the agent has come up on any node. */
   check(name: string): void {
-    if (this.#agents.get(name)?.usesState !== true || this.#reported.has(name)) return
+    if (!this.usesState(name) || this.#reported.has(name)) return
     const { self, instancesOf, emit } = this.#components
     const other = instancesOf(name).find(({ peer }) => peer !== self)
     if (other === undefined) return

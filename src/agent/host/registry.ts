@@ -20,6 +20,9 @@ export interface LocalAgent {
   readonly name: string
   readonly instance: string
   readonly inbox: Inbox
+  /** The name of the consensus group that holds its state and delivery log. */
+  readonly coordinated?: string | undefined
+  usesLocalState?(): boolean
 }
 
 type Gate = Pick<InboundAuthorizer, 'defers' | 'refusal' | 'leaderRefusal' | 'permits'>
@@ -85,9 +88,14 @@ export class AgentRegistry {
     for (const [name, group] of this.#groups) yield [name, group.map(({ agent }) => agent)]
   }
 
+  /** One instance of an agent, for what all its instances on this node share. */
+  first(name: string): LocalAgent | undefined {
+    return this.#groups.get(name)?.[0]?.agent
+  }
+
   /** The metrics shared by the instances of a name, if it has any. */
   workOf(name: string): AgentStats | undefined {
-    return this.#groups.get(name)?.[0]?.agent.inbox.work
+    return this.first(name)?.inbox.work
   }
 
   *[Symbol.iterator](): Iterator<LocalAgent> {

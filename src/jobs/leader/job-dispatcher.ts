@@ -5,7 +5,7 @@ import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
-import type { UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { BlockedRun, UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
 import { hasCode } from '../../delivery/failures.ts'
@@ -17,6 +17,7 @@ import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, type JobTemplates, type Occupancy } from './job-send.ts'
+import { KeyAffinity } from './key-affinity.ts'
 import type { JobProposer } from './proposer.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
@@ -44,6 +45,11 @@ const LOGGED_AS: Partial<Record<Outcome, JobAttempt['outcome']>> = {
   unreported: 'crashed'
 }
 const STARTED_RUNS: readonly Attempt<JobSend>['run'][] = ['running', 'stopped', 'unreported']
+const BLOCKS_WORKERS = new MeshError(
+  'ERR_POISON',
+  'The job repeatedly blocked the event loop of its worker for longer than the lease (limits.maxCrashes). ' +
+    'Move that work to a worker thread, then retry the job.'
+)
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
@@ -54,6 +60,7 @@ const TURN_LOST = new MeshError(
  * nothing else is decided while that is being committed.
  */
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
+  readonly keys: KeyAffinity
   readonly #components: JobDispatcherComponents
   readonly #runner: AttemptRunner<JobSend>
   readonly #sends = new ShortLivedMap<number, JobSend>()
@@ -69,6 +76,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   constructor(components: JobDispatcherComponents) {
     this.#components = components
     this.#runner = new AttemptRunner(components.sending, this)
+    this.keys = new KeyAffinity(components.sending.router)
   }
 
   get(row: number): JobSend | undefined {
@@ -173,6 +181,32 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (entry?.outcome !== 'crashed') return
     send.log = withoutAttempt(send.log, entry)
     send.startedAt = entry.startedAt
+  }
+
+  /** An attempt was given up because its worker's event loop was blocked. A repeated report is charged once. */
+  chargeBlock(send: JobSend, worker: string, attempt: number, [, ms, isCause]: BlockedRun): void {
+    const { sending, proposer } = this.#components
+    const entry = findAttempt(send.log, { attempt, worker })
+    if (entry?.outcome === 'blocked') return
+    const { charges } = send.history
+    charges.chargeBlock(isCause === 1)
+    charges.acquit((process) => process.startsWith(`${worker}/`))
+    send.avoid(worker)
+    const message = `The event loop was blocked for about ${ms} ms while ${isCause ? 'this job' : 'this job and others'} ran.`
+    const error = toRemoteShape(new MeshError('ERR_WORKER_LOST', message))
+    const endedAt = Math.floor(sending.clock.now())
+    send.log = withAttempt(send.log, {
+      attempt,
+      worker,
+      endedAt,
+      ...entry,
+      outcome: 'blocked',
+      error: decodeTrace(encodeTrace(error))
+    })
+    // The job's current attempt is another one, so only the setbacks change.
+    const { template, id, sequence, recorded, storedSetbacks: setbacks } = send
+    const kind = recorded.kind === 'running' ? 'running' : 'waiting'
+    proposer.add({ ...recorded, ...NO_VALUE, kind, agent: template.name, id, sequence, amount: 0, setbacks })
   }
 
   /** The worker's slots now bound the job, so it needs neither the window nor its data. */
@@ -327,6 +361,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.adopt(send, send.recorded.worker, send.attempts)
       return
     }
+    if (send.setbacks?.charges.blocksWorkers(this.#components.sending.limits.maxCrashes)) {
+      this.fail(send, BLOCKS_WORKERS)
+      return
+    }
     if (!this.#runner.begin(send)) return
     if (send.hasData) this.#runner.route(send)
     else void this.#reload(send)
@@ -402,12 +440,19 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined, trace?: string): void {
     const { send, run } = attempt
     if (!this.#runner.end(attempt, error)) return
+    if (send.constraints?.key !== undefined && hasCode(error, 'ERR_RETURNED')) this.#offerToOthers(attempt)
     const mayHaveRun = STARTED_RUNS.includes(run) || send.recorded.kind === 'running'
     if (attempt.loss !== undefined && mayHaveRun) this.#log(send, run === 'stopped' ? 'interrupted' : 'crashed', error)
     const outcome = attempt.loss === undefined && run !== 'unsent' ? this.#note(send, error, trace) : undefined
     if (outcome === 'refused') this.#runner.judge(send, outcome, error)
     else if (outcome === 'shed') this.#runner.judge(send, 'not-started', error, undefined, attempt)
     else this.#runner.failed(attempt, error, delay)
+  }
+
+  /** A coordinated agent has no local state. The exactly-once jobs of any other agent are there to change it. */
+  #offerToOthers({ send, member, exclusive }: Attempt<JobSend>): void {
+    if (member.coordinated !== undefined) send.mayMove = () => true
+    else if (!exclusive) send.mayMove ??= () => this.keys.isFree(send.template)
   }
 
   /** A retry delay is kept in the table. Shorter waits, for a worker or a link, stay in memory. */
@@ -455,8 +500,12 @@ function finalError({ answered, worker, history }: JobSend, error: MeshError): u
   // After the last retry, the handler's own error says more than the number of attempts.
   if (hasCode(error, 'ERR_MAX_RETRIES') && answered) return error.cause
   if (hasCode(error, 'ERR_POISON')) {
+    if (history.charges.blocksWorkers(1)) return BLOCKS_WORKERS
     const summary = `${history.charges.crashes} processes died while they ran this job (limits.maxCrashes).`
-    return new MeshError('ERR_POISON', `${summary} Fix the handler, then retry the job.`)
+    return new MeshError(
+      'ERR_POISON',
+      `${summary} A handler that blocks the event loop for good looks the same. Fix the handler, then retry the job.`
+    )
   }
   if (error === TURN_LOST || !hasCode(error, 'ERR_WORKER_LOST')) return error
   const summary = `The exactly-once job may have taken effect on ${worker}, which has gone.`

@@ -57,6 +57,8 @@ export class JobSend extends PendingSend {
   adoptedFrom: Member | undefined
   /** The handler has failed or postponed the open attempt. */
   answered = false
+  /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */
+  mayMove: (() => boolean) | undefined
   /** Whether the draft has its data, and the window that counts the job. */
   hasData = true
   window: Occupancy | undefined
@@ -82,6 +84,7 @@ export class JobSend extends PendingSend {
     if (setbacks === undefined) return
     this.setbacks = new Setbacks(new Charges(setbacks.retries, setbacks.crashes))
     this.setbacks.charges.failedOn = setbacks.failedOn ?? []
+    this.setbacks.charges.blocks = setbacks.blocks ?? 0
   }
 
   /** The job is a turn that must not start a second time. Its claim shows that it may have started. */
@@ -114,7 +117,8 @@ export class JobSend extends PendingSend {
   override get wanted(): RouteConstraints | undefined {
     const { bound, coordinated } = this
     const needsOwner = this.template.delivery === 'exactly-once' && !coordinated
-    const leavesOwner = this.constraints?.key !== undefined && this.recorded.attempt > 0 && !needsOwner
+    const leavesOwner =
+      this.constraints?.key !== undefined && ((this.recorded.attempt > 0 && !needsOwner) || this.mayMove?.())
     const constraints = leavesOwner ? { urgent: this.constraints.urgent } : this.constraints
     if (bound === undefined) return constraints
     return coordinated ? { ...constraints, coordinated } : { ...constraints, peer: this.recorded.worker }
@@ -142,8 +146,8 @@ export class JobSend extends PendingSend {
   get storedSetbacks(): StoredSetbacks | undefined {
     const { closed, error, bound, coordinated, log } = this
     if (closed === 0 && (this.setbacks ?? bound ?? error ?? log) === undefined) return undefined
-    const { retries, crashes, failedOn } = this.history.charges
-    return { retries, crashes, failedOn, closed, error, bound, coordinated, history: log }
+    const { retries, crashes, blocks, failedOn } = this.history.charges
+    return { retries, crashes, blocks, failedOn, closed, error, bound, coordinated, history: log }
   }
 }
 

@@ -38,13 +38,16 @@ export class ReportHandler {
     this.#components = components
   }
 
-  async handle(peer: string, { serial, complete, ephemeral }: ReportHeader, body: Uint8Array): Promise<ReportReply> {
+  async handle(peer: string, header: ReportHeader, body: Uint8Array): Promise<ReportReply> {
     const { epoch, state, proposer, roster, dispatcher, access, checkLeading } = this.#components
+    const { serial, complete, stateful = [] } = header
     const { table } = state
     const runs = decodeRuns(body)
     const latest = this.#serials.get(peer) ?? 0
     if (serial <= latest) return { epoch, serial: latest }
     this.#serials.touch(peer, serial)
+    for (const i of stateful)
+      if (i < runs.length && access.mayHost(peer, runs[i]!.agent)) dispatcher.keys.usesState(runs[i]!.agent, peer)
     const rows = new Int32Array(runs.length)
     const sequences = new Float64Array(runs.length)
     const verdicts = new Uint8Array(runs.length).fill(Verdict.drop)
@@ -62,9 +65,9 @@ export class ReportHandler {
           ? await state.read(row, (stored) => {
               checkLeading()
               if (this.#serials.get(peer) !== serial || !table.isQueued(row)) return Verdict.drop
-              return this.#apply(dispatcher.get(row) ?? dispatcher.create(row, stored), peer, run, ephemeral)
+              return this.#apply(dispatcher.get(row) ?? dispatcher.create(row, stored), peer, run, header, i)
             })
-          : this.#apply(loaded, peer, run, ephemeral)
+          : this.#apply(loaded, peer, run, header, i)
       if (loaded === undefined && this.#serials.get(peer) !== serial) return { epoch, serial }
       verdicts[i] = verdict ?? Verdict.done
     }
@@ -80,11 +83,17 @@ export class ReportHandler {
     return { epoch, serial, verdicts }
   }
 
-  #apply(known: JobSend, peer: string, run: RunReport, ephemeral: boolean): number {
+  #apply(known: JobSend, peer: string, run: RunReport, header: ReportHeader, position: number): number {
+    const { ephemeral, blocked, stateful } = header
     const { proposer, dispatcher, roster } = this.#components
     const { agent, id, attempt, phase, firstPart, parts, outcome } = run
     if (known.time !== run.time) return Verdict.done
-    if (known.gone || !known.accepts(peer, attempt)) return Verdict.drop
+    if (known.gone) return Verdict.drop
+    if (!known.accepts(peer, attempt)) {
+      const block = blocked?.find(([at]) => at === position)
+      if (block !== undefined && attempt > known.closed) dispatcher.chargeBlock(known, peer, attempt, block)
+      return Verdict.drop
+    }
     const send = known.holder === undefined ? dispatcher.adopt(known, peer, attempt) : known
     dispatcher.found(send, peer, attempt)
     if (send.adoptedAt !== undefined) {
@@ -110,6 +119,7 @@ export class ReportHandler {
       })
     }
     if (outcome === undefined) return Verdict.keep
+    if (outcome.ok && stateful !== undefined) dispatcher.keys.succeeded(send.template, peer)
     this.#end(send, outcome)
     return Verdict.drop
   }
