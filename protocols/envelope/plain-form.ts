@@ -1,7 +1,9 @@
 /** Converts lazily decoded messages to plain objects. */
 
-import { isDate } from 'node:util/types'
-import { isBytes, MAX_WIRE_DEPTH, refuse } from './kinds.ts'
+import { inspect } from 'node:util'
+import { isDate, isNativeError } from 'node:util/types'
+import { propertyOf } from '../errors.ts'
+import { isBytes, Kind, MAX_WIRE_DEPTH, refuse, survey } from './kinds.ts'
 import { containerOf, isAnyBytes } from './realm.ts'
 
 /**
@@ -26,14 +28,33 @@ export function plainForm(value: unknown, kinds: number, format: string, root?: 
   return refuse(value, kinds, format, root)
 }
 
+/**
+ * Returns a copy of a handler's output in which each `Error` is a plain object, which every format and version can read.
+ * Never throws. Any other value that cannot be encoded stays in place, so that the encoder reports its path.
+ */
+export function withPlainErrors(value: unknown): unknown {
+  try {
+    return new PlainForm(true, []).of(value)
+  } catch {
+    return value
+  }
+}
+
+/** The stack and other properties are left out, because they may hold local paths or credentials. */
+const ERROR_FIELDS = ['name', 'message', 'code', 'cause', 'errors']
+const MAX_NESTED_ERRORS = 16
+
 class PlainForm {
   converted = false
   readonly #useToJson: boolean
+  /** The errors that contain the value. Undefined if errors are not converted. */
+  readonly #outerErrors: readonly Error[] | undefined
   /** Copies by original. A copy is registered before it is filled, so cycles are preserved and rejected later. */
   readonly #forms = new Map<object, unknown>()
   #depth = 0
 
-  constructor(useToJson: boolean) {
+  constructor(useToJson: boolean, outerErrors?: readonly Error[]) {
+    this.#outerErrors = outerErrors
     this.#useToJson = useToJson
   }
 
@@ -50,6 +71,8 @@ class PlainForm {
     if (isAnyBytes(value)) return this.#begin(value, new Uint8Array(value.buffer, value.byteOffset, value.length))
     if (isDate(value)) return this.#begin(value, new Date(value.getTime()))
     if (PLAIN_FORM in value) return this.#replace(value, value[PLAIN_FORM] as () => unknown)
+    if (this.#outerErrors !== undefined && (value instanceof Error || isNativeError(value)))
+      return plainError(value, this.#outerErrors)
     return this.#useToJson && needsToJson(value) ? this.#replace(value, value.toJSON) : this.#copy(value)
   }
 
@@ -102,6 +125,45 @@ class PlainForm {
     this.#forms.set(value, form)
     return form
   }
+}
+
+/** The result can always be encoded. An error's own `toJSON` takes precedence, and the missing fields are added to it. */
+function plainError(error: Error, outer: readonly Error[]): unknown {
+  if (outer.includes(error)) return '[Circular]'
+  if (outer.length >= MAX_NESTED_ERRORS) return '[Truncated]'
+  const form = new PlainForm(true, [...outer, error])
+  let plain: Record<string, unknown> = {}
+  try {
+    const own = needsToJson(error) ? error.toJSON() : plain
+    const json = form.of(own === error ? { ...error } : own)
+    if (isEncodable(json)) {
+      if (typeof json !== 'object' || json === null || containerOf(json) !== 'Object') return json
+      plain = { ...json }
+    }
+  } catch {
+    // The standard fields are enough.
+  }
+  for (const key of ERROR_FIELDS) {
+    const field = key in plain ? undefined : propertyOf(error, key)
+    if (field !== undefined) plain[key] = fieldForm(field, form)
+  }
+  return plain
+}
+
+/** A field that cannot be encoded, such as a `Response` given as the cause, becomes a short description. */
+function fieldForm(field: unknown, form: PlainForm): unknown {
+  if (typeof field === 'string') return field.toWellFormed()
+  try {
+    const plain = Array.isArray(field) ? field.map((item) => fieldForm(item, form)) : form.of(field)
+    if (isEncodable(plain)) return plain
+  } catch {
+    // It is too deep, or a getter threw.
+  }
+  return inspect(field, { depth: -1, customInspect: false }).toWellFormed()
+}
+
+function isEncodable(value: unknown): boolean {
+  return (survey(value) & (Kind.refused | Kind.loneSurrogate)) === 0
 }
 
 function prototypeOf(value: object): object {
