@@ -240,7 +240,7 @@ export class PipelineDriver {
       input = { kind: 'succeeded', sequence, attempt, value: data }
     } catch (error) {
       const wasGone = member !== undefined && this.#port.wasGone?.(member, this.#clock.monotonic() - sentAt) === true
-      const outcome = outcomeOfStage(error, wasGone)
+      const outcome = outcomeOfStage(error, wasGone, member?.withdrawn === true)
       if (member !== undefined && outcome === 'failed' && !cancellation.aborted)
         this.#port.judge?.(this.id, stage, member, sentAt, correlation)
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
@@ -308,8 +308,9 @@ export class PipelineDriver {
 }
 
 /** The request has already waited for a worker as long as it may, so a further wait costs one of the stage's retries. */
-function outcomeOfStage(error: unknown, wasGone: boolean): Outcome {
+function outcomeOfStage(error: unknown, wasGone: boolean, wasDraining: boolean): Outcome {
   const outcome = outcomeOfRequest(error, wasGone)
+  if (wasDraining && outcome === 'crashed') return 'interrupted'
   return outcome === 'not-started' || outcome === 'postponed' ? 'shed' : outcome
 }
 

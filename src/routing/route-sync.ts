@@ -166,7 +166,8 @@ export class RouteSync {
   /** An unauthorized announcement is treated as absent. */
   #settle({ record }: Member, { name, instance }: { name: string; instance: string }, value: unknown): void {
     const { peer } = record
-    const known = this.#router.group(name)?.member(peer, instance) !== undefined
+    const known = this.#router.group(name)?.member(peer, instance)
+    if (known !== undefined && value === undefined) known.withdrawn = true
     if (value === undefined || this.#claims.refuses(name, peer, parseOperations(value)?.size !== 0)) {
       this.#router.remove(name, peer, instance)
       if (known) this.#down(name, instance, peer)

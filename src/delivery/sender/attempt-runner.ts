@@ -164,7 +164,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   hold(send: S): boolean {
     const { stalls, links } = this.#components
-    const { template, ticket, setbacks } = send
+    const { template, setbacks } = send
     if (!send.mayBeHeld || !stalls.held.applies(template, links.turn.monotonic)) return false
     // A run that has outlived its link must be adopted now.
     if (setbacks?.loss !== undefined || send.formerPeer !== undefined) return false
@@ -172,7 +172,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const retries = setbacks?.charges.retries ?? 0
     const mayWaitLonger = retries > 0 && strategy === 'exponential' && send.draft?.extra?.deadline === undefined
     stalls.held.add(template, {
-      ticket,
+      ticket: send.position,
       get gone(): boolean {
         return send.gone
       },
@@ -337,7 +337,20 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   judge(send: S, outcome: Outcome, error: unknown, delay?: number, attempt?: JudgedAttempt<S>): void {
     if (send.state !== 'in-flight') return
     send.accepted = true
-    this.#charge(send, outcome, error, delay, attempt)
+    // A worker that is killed during its drain has overrun a deployment's grace period, which is not the job's fault.
+    const wasDraining = outcome === 'crashed' && attempt?.member.withdrawn === true
+    this.#charge(send, wasDraining ? 'interrupted' : outcome, error, delay, attempt)
+  }
+
+  /** During a deployment, another instance may have a contract that accepts the data. */
+  #offersElsewhere(send: S, error: unknown, now: number): boolean {
+    const { template, attempt, history } = send
+    if (!hasCode(error, 'ERR_VALIDATION') || attempt === undefined || template.group !== undefined) return false
+    history.rejectedBy = [...(history.rejectedBy ?? []), attempt.peer]
+    if (this.stopped || !this.#components.router.hasUntried(template, now, send.wanted, history.rejectedBy))
+      return false
+    this.#suspend(send, true, 0)
+    return true
   }
 
   #charge(
@@ -353,6 +366,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const now = clock.monotonic()
     history.error = error
     history.member = attempt?.member ?? history.member
+    if (outcome === 'refused' && this.#offersElsewhere(send, error, now)) return
     if (outcome === 'crashed') acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
     if (outcome === 'failed') void resolver.widen(template.name)
     // A gateway that reports a lost worker is alive itself, so each report counts.

@@ -22,6 +22,8 @@ export class Setbacks {
   member: Member | undefined
   /** The nodes that shed it since the last backoff. */
   refusals: RefusedHosts | undefined
+  /** The nodes whose contract has rejected its data, once for each rejection. */
+  rejectedBy: string[] | undefined
   loss: WorkerLoss | undefined
   /** Consecutive attempts that no handler has answered. They set the backoff. */
   misses = 0
@@ -75,8 +77,13 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
 
   get failedOn(): readonly string[] | undefined {
     if (this.setbacks === undefined) return undefined
-    const { charges, refusals } = this.setbacks
-    return refusals === undefined ? charges.failedOn : [...charges.failedOn, ...refusals.peers]
+    const { charges, refusals, rejectedBy: failedOn = charges.failedOn } = this.setbacks
+    return refusals === undefined ? failedOn : [...failedOn, ...refusals.peers]
+  }
+
+  /** Increases in the order of submission. */
+  get position(): number {
+    return this.ticket
   }
 
   /**

@@ -15,6 +15,11 @@ export function mayHandle({ operations, lacks }: Member, operation: Operation, n
   return operation.alternatives?.some((id) => operations.has(id)) === true
 }
 
+/** `tried` lists a node once for each of its instances that has had the job. */
+export function isUntried({ target: { locality, members } }: Member, tried: readonly string[]): boolean {
+  return tried.filter((peer) => peer === locality.peer).length < members.length
+}
+
 /** An instance without handlers keeps what it is sent until its first handler is registered. */
 function supportOf(member: Member, operation: Operation, now: number): number {
   if (mayHandle(member, operation, now)) return Support.possible
@@ -57,10 +62,7 @@ export class Candidates {
   /** Applies all preferences. `failedOn` lists a node once for each of its instances that has failed the job. */
   allowing(failedOn: readonly string[] = []): (member: Member) => boolean {
     if (failedOn.length === 0) return this.#isHealthy
-    const isFresh = (member: Member): boolean => {
-      const { locality, members } = member.target
-      return this.#isHealthy(member) && failedOn.filter((peer) => peer === locality.peer).length < members.length
-    }
+    const isFresh = (member: Member): boolean => this.#isHealthy(member) && isUntried(member, failedOn)
     return this.#someReachable(isFresh) ? isFresh : this.#isHealthy
   }
 

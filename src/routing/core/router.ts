@@ -4,7 +4,7 @@ import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { BoundedMap, BoundedSet } from '../../base/core/bounded-map.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
-import { Candidates, mayHandle } from './candidates.ts'
+import { Candidates, isUntried, mayHandle } from './candidates.ts'
 import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
 import { explainChoice, type RoutingExplanation } from './explain.ts'
 import type { ProbeCandidate } from './failure-streak.ts'
@@ -22,6 +22,8 @@ import type { Waiter, WaitQueue } from './wait-queue.ts'
 const LACK_MEMORY_MS = 5_000
 const MAX_LACKS = 256
 const MAX_DEPARTED = 4_096
+/** The instances that are asked before a job counts as invalid. */
+const MAX_OFFERS = 32
 /** The names, and the operations of each, that are remembered after their instances have gone. */
 const MAX_ANNOUNCED = 4_096
 
@@ -240,6 +242,14 @@ export class Router {
   /** Whether a matching instance handles the type, as far as this node knows. */
   handles({ name, operation }: Route, now: number, constraints: RouteConstraints | undefined): boolean {
     return this.#matching(name, constraints).some((member) => mayHandle(member, operation, now))
+  }
+
+  /** Whether a job that these nodes have rejected can be offered to an instance that has not seen it. */
+  hasUntried(route: Route, now: number, constraints: RouteConstraints | undefined, tried: readonly string[]): boolean {
+    if (isPinned(constraints) || tried.length >= MAX_OFFERS) return false
+    return this.#matching(route.name, constraints).some(
+      (member) => mayHandle(member, route.operation, now) && isUntried(member, tried)
+    )
   }
 
   /** Whether any instance has ever announced the type to this node. */

@@ -49,6 +49,8 @@ export interface Member {
   inFlight: number
   /** It is back after its node had left the view, so that process never died. */
   rejoined: boolean
+  /** Its node has announced that it takes no more jobs, as at the start of a drain. */
+  withdrawn: boolean
   /** The ids of the operations that it has announced. Undefined if they are unknown. */
   operations: ReadonlySet<number> | undefined
   /** The operations that it has refused for lack of a handler, and until when that is believed, in monotonic ms. */
@@ -142,6 +144,7 @@ export class TargetGroup {
       listed,
       inFlight: 0,
       rejoined: false,
+      withdrawn: false,
       operations: undefined,
       lacks: undefined
     }

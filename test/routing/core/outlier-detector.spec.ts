@@ -74,3 +74,95 @@ describe('OutlierDetector', () => {
     assert.equal(ejected(), '')
   })
 })
+
+describe('OutlierDetector as the judge of a pool', () => {
+  const job = (id: string, retriesLeft = 3, more = {}) => ({
+    id,
+    retriesLeft,
+    isOrdered: false,
+    maxRetryDelay: 0,
+    ...more
+  })
+
+  /** The workers in `proven` have finished a job. */
+  function poolOf(pool: string, proven = pool) {
+    const detector = new OutlierDetector<string>()
+    for (const worker of proven) detector.jobSucceeded(worker, 0)
+    const fail = (worker: string, jobs: string, now = 0, began = now): void => {
+      for (const id of jobs) {
+        detector.failed(worker, now, () => pool)
+        detector.jobFailed(worker, id, began, now, () => pool)
+      }
+    }
+    const probe = (now: number, jobs = [job('x')], workers = pool) =>
+      detector.nextProbe(
+        now,
+        () => jobs,
+        (one) => one,
+        () => workers
+      )?.id
+    return { detector, fail, probe }
+  }
+
+  it('needs five different jobs in a row, or three if the pool has never finished one', () => {
+    for (const [proven, before] of [
+      ['a', '11112234'],
+      ['', '1122']
+    ] as const) {
+      const { detector, fail } = poolOf('a', proven)
+      fail('a', before)
+      assert.equal(detector.isFailing(0), false)
+      fail('a', '9')
+      assert.equal(detector.isFailing(0), true)
+    }
+  })
+
+  it('blames one worker of two, and neither once both fail', () => {
+    const { detector, fail } = poolOf('ab')
+    fail('a', '12345678')
+    assert.deepEqual([detector.isFailing(0), detector.isEjected('a', 0)], [false, true])
+    fail('b', '9')
+    assert.equal(detector.isFailing(0), true)
+    detector.jobSucceeded('b', 0)
+    assert.deepEqual([detector.isFailing(0), detector.isEjected('a', 0)], [false, false])
+  })
+
+  it('takes no success of an earlier run for a recovery, and forgets an idle pool', () => {
+    const { detector, fail } = poolOf('a')
+    fail('a', '12345', 1_000)
+    detector.jobSucceeded('a', 999)
+    assert.deepEqual([detector.isFailing(300_999), detector.isFailing(301_000)], [true, false])
+  })
+
+  it('probes with the most retries left, oldest and newest in turn, and passes the probes between workers', () => {
+    const { detector, fail, probe } = poolOf('ab')
+    for (const worker of 'ab') fail(worker, '123')
+    const jobs = [job('tired', 1), job('oldest'), job('stubborn', 100), job('newest'), job('retried', 2)]
+    assert.equal(probe(10, jobs), 'oldest')
+    fail('a', '6', 10)
+    assert.deepEqual([detector.isEjected('a', 10), detector.isEjected('b', 10)], [true, false])
+    assert.equal(probe(2_000, jobs), 'newest')
+    fail('b', '7', 2_000)
+    assert.equal(detector.isEjected('a', 2_000), false)
+  })
+
+  it('runs one probe at a time, unless it has outlasted the failures', () => {
+    const { fail, probe } = poolOf('a')
+    fail('a', '12345')
+    assert.deepEqual([probe(0), probe(2_999), probe(3_000)], ['x', undefined, 'x'])
+    fail('a', '6', 5_500, 3_000)
+    assert.deepEqual([probe(5_500), probe(10_499), probe(10_500)], ['x', undefined, 'x'])
+  })
+
+  it('keeps last retries for 150 s while no worker has finished a job, unless a new one joins', () => {
+    const last = [job('x', 0, { maxRetryDelay: 300_000 })]
+    for (const [now, workers] of [
+      [150_000, 'a'],
+      [1, 'ab']
+    ] as const) {
+      const { fail, probe } = poolOf('a', '')
+      fail('a', '123')
+      assert.deepEqual([probe(now - 1, last), probe(now, last, workers)], [undefined, 'x'])
+    }
+  })
+})
