@@ -241,7 +241,7 @@ describe('the recipes under failures [slow]', () => {
     assert.ok(busiest <= capacity + refillRate * 12 + 2, `${busiest} calls in 10 s`)
   })
 
-  it('sends each type only to the workers that have it, and fails a changed schema without a retry', async () => {
+  it('sends each type only to the workers that have it, and fails data that no schema accepts', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs } = kit
     const summarise = { input: z.string() }
@@ -257,22 +257,21 @@ describe('the recipes under failures [slow]', () => {
 
     await front.send('summariser', ['a'], { ...REPLICATED, type: 'summarise', id: 'changed' })
     await assert.rejects(jobs.result('summariser', 'changed'), { code: 'ERR_VALIDATION' })
-    assert.equal((await jobs.get('summariser', 'changed'))!.attempts, 1)
+    assert.equal((await jobs.get('summariser', 'changed'))!.attempts, 2)
 
     await old.close()
     await front.client(v1).summarise('a', options('old'))
     assert.equal(await jobs.result('summariser', 'old'), 'v2')
   })
 
-  it('fails a job of the new type five minutes after a rollback, and runs it when it is retried', async () => {
+  it('keeps a job of the new type through a rollback', async () => {
     await using mesh = await createMesh({ nodes: 1, disks: true, controlPlane: { voters: [0] } })
     const node = mesh.nodes[0]!
     const agent = await node.agent('summariser', { receive: { summarise: () => 'v1' } })
     await agent.send('summariser', null, { ...REPLICATED, type: 'summariseV2', id: 'new' })
-    await assert.rejects(node.jobs.result('summariser', 'new', { timeout: 6 * MINUTE }), { code: 'ERR_NO_HANDLER' })
-    assert.ok(mesh.now >= 5 * MINUTE)
+    await mesh.advance(6 * MINUTE)
+    assert.equal((await node.jobs.get('summariser', 'new'))!.state, 'waiting')
     agent.receive('summariseV2', () => 'v2')
-    await node.jobs.retry('summariser', 'new')
     assert.equal(await node.jobs.result('summariser', 'new'), 'v2')
   })
 })
