@@ -2,12 +2,13 @@
 
 import type { Message, Priority } from '../envelope/message.ts'
 
-/** The priorities that let a message overtake queued messages. */
-export type Urgency = Extract<Priority, 'high' | 'critical'>
+/** The priorities that have a flow and a queue of their own. */
+export type Urgency = Exclude<Priority, 'normal'>
 
-/** Returns undefined for lower priorities and for ordered messages. */
+/** Returns undefined for normal priority and for ordered messages. Only a replicated job can be `'low'`. */
 export function urgencyOf({ routing, guarantee }: Pick<Message, 'routing' | 'guarantee'>): Urgency | undefined {
   const priority = routing?.priority
+  if (priority === 'low' && guarantee?.job !== undefined) return priority
   if (priority !== 'high' && priority !== 'critical') return undefined
   return (guarantee?.ordering ?? 'none') === 'none' ? priority : undefined
 }

@@ -28,6 +28,8 @@ export interface OfferingQueue {
   /** How many more jobs it would take now. */
   readonly capacity: number
   readonly length: number
+  /** How many of the queued jobs are low. Any other job starts before them. */
+  readonly low?: number
   replyAttributes(type: string): AttributeSet
   /** Takes a job that answers an offer. A `kept` job is not returned while the agent is open. */
   pushOffered(job: Job, kept: boolean): void
@@ -36,7 +38,7 @@ export interface OfferingQueue {
 export interface OpenReservation {
   readonly call: ServedCall
   readonly jobs: number
-  /** 2 for critical jobs, 1 for high priority, otherwise 0. */
+  /** 2 for critical jobs, 1 for high priority, -1 for low, otherwise 0. */
   readonly urgency: number
   /** When the sender's oldest job began to wait, in this node's monotonic ms. */
   readonly since: number
@@ -146,7 +148,7 @@ export class SlotOffers {
   /** Offers the queue's capacity. Call it whenever that may have grown. */
   offer(queue: OfferingQueue): void {
     for (let next = queue.reservations[0]; next !== undefined; next = queue.reservations[0]) {
-      const { capacity } = queue
+      const capacity = queue.capacity + overtakenBy(next.urgency, queue)
       // Jobs that cannot move may keep the queue filled for good. They must not starve the jobs that wait elsewhere.
       const overdue = queue.length > 0 && queue.offered === 0 && next.overtakes <= 0
       if (capacity <= 0 && !overdue) return
@@ -174,8 +176,9 @@ export class SlotOffers {
         throw new MeshError('ERR_LIMIT', `Agent "${call.target}" already has ${MAX_RESERVATIONS} reservations.`)
       }
       const { jobs, age } = parseReservation(call.message.data)
-      const urgency = [undefined, 'high', 'critical'].indexOf(urgencyOf(call.message))
-      const overtakes = urgency > 0 ? 1 : queues[0]!.length + MAX_OVERTAKES
+      const urgency = ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(call.message)) - 1
+      const low = overtakenBy(urgency, queues[0]!)
+      const overtakes = urgency > 0 ? 1 : queues[0]!.length + (low > 0 ? -low : MAX_OVERTAKES)
       return { call, jobs, urgency, since: this.#clock.monotonic() - age, queues, overtakes }
     } catch (error) {
       call.fail(error)
@@ -216,7 +219,13 @@ export class SlotOffers {
 /** Identifies one sender's jobs of one pattern, type and urgency. A reservation has the attributes of its jobs. */
 export function flowOf({ peer, target, message }: Job): string {
   const pattern = message.guarantee?.job === undefined ? message.routing?.pattern : 'job'
-  return `${peer}\0${pattern}\0${urgencyOf(message)}\0${target}\0${message.type}`
+  const urgency = urgencyOf(message)
+  // A leader of an earlier release answers one offer with both low and normal jobs.
+  return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
+}
+
+function overtakenBy(urgency: number, { low = 0 }: OfferingQueue): number {
+  return urgency < 0 ? 0 : low
 }
 
 function precedes(a: OpenReservation, b: OpenReservation): boolean {

@@ -81,7 +81,7 @@ export interface MessageOptions extends WaitOptions {
   trace?: Partial<TraceContext> | undefined
   /**
    * `'critical'` and `'high'` messages overtake the receiver's other queued messages, unless they must keep an order.
-   * Default: set by the message type.
+   * A `'low'` replicated job starts after all others. Default: set by the message type.
    */
   priority?: Priority | undefined
   /**

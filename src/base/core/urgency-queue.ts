@@ -5,15 +5,16 @@ interface Queue<T> {
   shift(): T | undefined
 }
 
-/** A three-level priority queue for one handler: critical, then high, then everything else. Each level is FIFO. */
+/** A priority queue for one handler: critical, high, usual and then low. Each level is FIFO. */
 export class UrgencyQueue<T, Q extends Queue<T>> {
-  /** The queue of non-urgent items. */
+  /** The queue of items without an urgency. */
   readonly usual: Q
   readonly #make: () => Q
   #critical: Q | undefined
   #high: Q | undefined
+  #low: Q | undefined
 
-  /** `make` creates the urgent queues on demand. Most handlers never need them. */
+  /** `make` creates the other queues on demand. Most handlers never need them. */
   constructor(usual: Q, make: () => Q) {
     this.usual = usual
     this.#make = make
@@ -21,11 +22,12 @@ export class UrgencyQueue<T, Q extends Queue<T>> {
 
   for(urgency: Urgency | undefined): Q {
     if (urgency === undefined) return this.usual
+    if (urgency === 'low') return (this.#low ??= this.#make())
     return urgency === 'critical' ? (this.#critical ??= this.#make()) : (this.#high ??= this.#make())
   }
 
   get length(): number {
-    return this.urgent + this.usual.length
+    return this.urgent + this.usual.length + this.low
   }
 
   /** The number of queued urgent items. */
@@ -33,13 +35,18 @@ export class UrgencyQueue<T, Q extends Queue<T>> {
     return (this.#critical?.length ?? 0) + (this.#high?.length ?? 0)
   }
 
+  get low(): number {
+    return this.#low?.length ?? 0
+  }
+
   shift(): T | undefined {
-    return this.#critical?.shift() ?? this.#high?.shift() ?? this.usual.shift()
+    return this.#critical?.shift() ?? this.#high?.shift() ?? this.usual.shift() ?? this.#low?.shift()
   }
 
   *all(): Iterable<Q> {
     if (this.#critical !== undefined) yield this.#critical
     if (this.#high !== undefined) yield this.#high
     yield this.usual
+    if (this.#low !== undefined) yield this.#low
   }
 }

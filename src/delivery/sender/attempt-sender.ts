@@ -14,6 +14,7 @@ import { hasCode } from '../failures.ts'
 import { Attempt, type AttemptListener } from './attempt.ts'
 import type { PendingSend } from './pending-send.ts'
 import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from './send-policy.ts'
+import { limitTypeOf } from './waiting-job.ts'
 
 /** Ends an attempt whose link has no room. Its flow is paused until the link has drained. */
 export const LINK_FULL: MeshError = new MeshError('ERR_BACKPRESSURE', 'The send queue of the link is full.')
@@ -30,7 +31,7 @@ export class AttemptSender<S extends PendingSend> {
   bind(send: S, member: Member, listener: AttemptListener<S>): Attempt<S> {
     const { router, pools, links, limits } = this.#components
     const suspect = send.setbacks?.charges.isSuspect(limits.maxCrashes) === true
-    router.began(member, send.template.attributes.type, 'message')
+    router.began(member, limitTypeOf(send.template), 'message')
     return new Attempt(send, member, suspect, pools.sent(send, member), links.turn.monotonic, listener)
   }
 
@@ -64,7 +65,7 @@ export class AttemptSender<S extends PendingSend> {
     if (send.mark !== undefined && answered) order.settle(send.mark, true)
     pools.ended(template, send.ticket, member)
     if (takenBack) pools.returned(send, member, attempt.previousMark)
-    router.ended(member, template.attributes.type, outcome ?? this.#outcomeOf(attempt, error), now, began, error)
+    router.ended(member, limitTypeOf(template), outcome ?? this.#outcomeOf(attempt, error), now, began, error)
     const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
     if (judged) send.isProbe = false

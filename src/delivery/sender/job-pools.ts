@@ -12,7 +12,7 @@ import { admits, flowAt, type Member, type Target } from '../../routing/core/tar
 import type { Resolver } from '../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../events.ts'
-import { flowKeyOf, routeOf, type WaitingJob } from './waiting-job.ts'
+import { flowKeyOf, limitTypeOf, routeOf, type WaitingJob } from './waiting-job.ts'
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
@@ -295,7 +295,7 @@ class JobPool {
   /** Keeps a worker that makes no offers as busy as the busiest worker that does. */
   #push(target: Target, targets: readonly Target[]): void {
     const { settings } = this.#components.router
-    const flow = target.group.flows.of(this.#template.attributes.type)
+    const flow = target.group.flows.of(limitTypeOf(this.#template))
     const inFlight = (at: Target): number => flowAt(at, flow, settings).throttle.inFlight
     const offering = targets.filter((other) => !this.#isPushOnly(other))
     const limit = offering.length === 0 ? MAX_SLOTS : Math.max(1, ...offering.map(inFlight))

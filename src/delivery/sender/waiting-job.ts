@@ -1,5 +1,6 @@
 /** What the sender's queues know about a message or request that waits for a worker. */
 
+import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Router } from '../../routing/core/router.ts'
@@ -33,6 +34,11 @@ export function isHandled(router: Router, job: WaitingJob, now: number): boolean
   const owner =
     template.group === undefined || wanted?.peer ? undefined : router.group(template.name)?.owner(wanted?.key ?? '')
   return router.handles(template, now, owner === undefined ? wanted : { instance: owner.instance })
+}
+
+/** The type whose concurrency limit a message uses. Low jobs have their own, so that no other job waits behind them. */
+export function limitTypeOf({ attributes, flow, lane }: Template): string {
+  return lane === 'bulk' && urgencyOf(attributes) === 'low' ? flow : attributes.type
 }
 
 /** Identifies the jobs of one pattern, agent, type and urgency. */

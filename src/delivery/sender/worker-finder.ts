@@ -6,7 +6,7 @@ import { codeOf } from '../core/failure-policy.ts'
 import type { JobOwner } from './job-pools.ts'
 import type { PendingSend } from './pending-send.ts'
 import { constraintsFor, type SendingComponents } from './send-policy.ts'
-import { routeOf } from './waiting-job.ts'
+import { limitTypeOf, routeOf } from './waiting-job.ts'
 
 export interface WorkerFinderOwner<S> {
   found(send: S, member: Member): void
@@ -79,25 +79,27 @@ export class WorkerFinder<S extends PendingSend> implements JobOwner<S> {
   #choose(send: S, route: RouteConstraints | undefined): Member | undefined {
     const { router, links } = this.#components
     const { template, setbacks, formerPeer } = send
-    const { name, attributes, flow } = template
+    const { name, flow } = template
+    const type = limitTypeOf(template)
     const now = links.turn.monotonic
     const open = constraintsFor(this.#components, flow, route, setbacks?.refusals)
     if (formerPeer !== undefined && (send.wanted?.peer ?? formerPeer) === formerPeer) {
-      const former = router.choose(name, attributes.type, now, { ...send.wanted, peer: formerPeer })
+      const former = router.choose(name, type, now, { ...send.wanted, peer: formerPeer })
       if (former !== undefined) return former
     }
     const avoid = setbacks?.member
-    return router.choose(name, attributes.type, now, avoid === undefined ? open : { ...open, avoid })
+    return router.choose(name, type, now, avoid === undefined ? open : { ...open, avoid })
   }
 
   #resolve(send: S, route: RouteConstraints | undefined): void {
     const { router, resolver, links } = this.#components
-    const { name, attributes } = send.template
-    send.accepted ||= router.throttled(name, attributes.type, links.turn.monotonic, route)
+    const { name } = send.template
+    const type = limitTypeOf(send.template)
+    send.accepted ||= router.throttled(name, type, links.turn.monotonic, route)
     const failed = (error: unknown): void => {
       send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN'
       if (send.state === 'in-flight') this.#owner.notFound(send, error)
     }
-    resolver.find(name, attributes.type, route, () => this.find(send), failed)
+    resolver.find(name, type, route, () => this.find(send), failed)
   }
 }

@@ -44,9 +44,13 @@ export class Claims {
     })
     this.#ahead = now - this.#claimedAt < BURST_MS ? Math.min(MAX_AHEAD, 2 * this.#ahead + 1) : 0
     this.#claimedAt = now
+    const { type, routing } = run.message
     const behind = this.#unclaimed
       .keys()
-      .filter((other) => other.agent === run.agent && other.message.type === run.message.type)
+      .filter(
+        ({ agent, message }) =>
+          agent === run.agent && message.type === type && message.routing?.priority === routing?.priority
+      )
     for (const next of [run, ...behind.take(this.#ahead)]) {
       if (next.phase !== 'queued') continue
       next.phase = 'claiming'
