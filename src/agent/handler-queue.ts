@@ -95,6 +95,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   #blocking = false
   #hungRuns = 0
   #leaving = false
+  #registering = false
 
   constructor(concurrency: number, host: HandlerQueueHost) {
     this.concurrency = concurrency
@@ -163,7 +164,19 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   }
 
   get #freeSlots(): number {
-    return this.suspended ? 0 : Math.min(this.#blocking ? 1 : this.concurrency, this.unusedSlots)
+    if (this.suspended || this.#registering) return 0
+    return Math.min(this.#blocking ? 1 : this.concurrency, this.unusedSlots)
+  }
+
+  /** Starts no job and offers no slot until the returned function is called. */
+  deferStart(): () => void {
+    this.#registering = true
+    this.pauses++
+    return () => {
+      this.#registering = false
+      this.pauses--
+      this.advance()
+    }
   }
 
   push(job: J): void {

@@ -43,6 +43,13 @@ export class Inbox {
   readonly #earlyCalls: BoundedQueue<ServedCall>
   #state: 'waiting' | 'opening' | 'open' = 'waiting'
   #held = false
+  /** Starts the queues that `deferStart` has paused. */
+  #starts: (() => void)[] = []
+  /**
+   * The jobs that arrive in the turn in which the registration ends. They keep their senders' credit and stay outside
+   * the paused queues, which a burst from the registering code would overflow.
+   */
+  #arrivals: Job[] | undefined
 
   /** `defaults` applies to the mailbox of every `receive` handler. */
   constructor(host: InboxHost, defaults: MailboxOptions = {}, contract?: CompiledContract) {
@@ -62,7 +69,7 @@ export class Inbox {
 
   /** Messages and requests waiting or being handled. */
   get pending(): number {
-    let pending = this.#early.length + this.#earlyCalls.length
+    let pending = this.#early.length + this.#earlyCalls.length + (this.#arrivals?.length ?? 0)
     for (const queue of this.#queues()) pending += queue.length + queue.running
     return pending
   }
@@ -144,6 +151,29 @@ export class Inbox {
     }
   }
 
+  /** Keeps the present handlers from starting until `registered`, because they may use the agent that it returns. */
+  deferStart(): void {
+    this.#starts = Array.from(this.#queues(), (queue) => queue.deferStart())
+  }
+
+  /** Starts the handlers at the end of this turn, by which time the caller of `node.agent()` has resumed. */
+  registered(): void {
+    if (this.#starts.length === 0) return
+    this.#arrivals = []
+    this.#host.clock.endOfTurn(() => this.#start())
+  }
+
+  #start(): void {
+    const arrivals = this.#arrivals
+    if (arrivals === undefined) return
+    this.#arrivals = undefined
+    for (const start of this.#starts.splice(0)) start()
+    for (const job of arrivals) {
+      if (isCall(job)) this.serve(job)
+      else this.deliver(job)
+    }
+  }
+
   #open(): void {
     this.onHandler?.()
     if (this.#state !== 'waiting') return
@@ -162,6 +192,11 @@ export class Inbox {
   }
 
   deliver(inbound: Inbound): void {
+    if (this.#arrivals !== undefined) {
+      inbound.detach()
+      this.#arrivals.push(inbound)
+      return
+    }
     if (this.#state !== 'open') {
       inbound.detach()
       if (this.#early.push(inbound, inbound.bytes)) inbound.release()
@@ -180,6 +215,10 @@ export class Inbox {
   }
 
   serve(call: ServedCall): void {
+    if (this.#arrivals !== undefined) {
+      this.#arrivals.push(call)
+      return
+    }
     if (this.#state !== 'open') {
       if (!this.#earlyCalls.push(call, call.bytes)) {
         call.fail(new MeshError('ERR_QUEUE_FULL', `Agent "${call.target}" has no handler yet, and its queue is full.`))
@@ -256,6 +295,7 @@ export class Inbox {
 
   /** The node is draining. */
   leave(): void {
+    this.#start()
     for (const queue of this.#queues()) queue.leave()
   }
 
@@ -283,6 +323,7 @@ export class Inbox {
 
   /** Rejects queued jobs so that their senders try another instance. Running handlers continue. */
   handBack(reason: MeshError): void {
+    this.#start()
     for (let inbound = this.#early.shift(); inbound !== undefined; inbound = this.#early.shift())
       this.#reject(inbound, reason)
     for (let call = this.#earlyCalls.shift(); call !== undefined; call = this.#earlyCalls.shift()) call.fail(reason)

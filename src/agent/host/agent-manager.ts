@@ -145,6 +145,7 @@ export class AgentManager {
     const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined }
     installHandlers(agent, receive, handle)
     inbox.checkContract()
+    inbox.deferStart()
     if (isEnabled(placed)) local.placed = this.#placed(local, shared!.parts)
     else registry.add(local)
     this.#local.set(agent, local)
@@ -157,6 +158,7 @@ export class AgentManager {
       void agent.close()
       throw error
     }
+    inbox.registered()
     return agent
   }
 
