@@ -108,8 +108,8 @@ describe('a peer that stops reading', () => {
         settlementOf(agent.request('worker', data, { type: 'wait', timeout: 1_000 }))
       )
       await mesh.advance(1_500)
-      // A full local queue says nothing about the peer, so it opens no circuit.
-      assert.deepEqual(new Set(fates.map(({ code }) => code)), new Set(['ERR_TIMEOUT', 'ERR_QUEUE_FULL']))
+      // The requests that do not fit the link wait for room until their timeout.
+      assert.deepEqual(new Set(fates.map(({ code }) => code)), new Set(['ERR_TIMEOUT']))
       assert.equal((await mesh.run(agent.request('caller', 7, { type: 'echo' }))).data, 7)
     })
   })

@@ -8,12 +8,14 @@ import type { Requester } from '../../messaging/client-call.ts'
 import type { Serve } from '../../messaging/served-call.ts'
 import type { Template } from '../../messaging/templates.ts'
 import { type CallOutcome, callOutcomeOf } from '../../routing/core/outcome.ts'
+import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import { isPinned } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import { codeOf, isWorkerFault } from '../core/failure-policy.ts'
 import { hasCode, isSilence } from '../failures.ts'
 import { checkWithin } from '../sender/send-policy.ts'
 import { failOver } from './failover.ts'
+import { LinkFullError } from './link-waiters.ts'
 import { LocalCalls } from './local-calls.ts'
 import {
   type AgentCallOptions,
@@ -131,7 +133,8 @@ export class Caller {
     if (streamOf(request.data) !== undefined) return request
     const backlogged = request.backlogged === true || this.#router.mustWait(request)
     try {
-      return { ...request, data: this.#components.messageBuilder.copy(request.data), backlogged }
+      const data = request.copied ? request.data : this.#components.messageBuilder.copy(request.data)
+      return { ...request, data, copied: true, backlogged }
     } catch (error) {
       throw this.#failed(request, error)
     }
@@ -165,7 +168,7 @@ export class Caller {
       try {
         call = this.#send(member, request, asker)
       } catch (error) {
-        resolve(this.#resolveAndAsk(this.#notSent(request, error), undefined))
+        resolve(this.#resolveAndAsk(this.#notSent(request, member, error), undefined))
         return
       }
       if (signal?.aborted) abort!()
@@ -173,11 +176,16 @@ export class Caller {
     })
   }
 
-  /** Throws, unless the link is full and the request waits for room: a stage's call, or one from a backlog. */
-  #notSent(request: OutgoingRequest, error: unknown): OutgoingRequest {
-    const waits = request.options.stage !== undefined || request.backlogged === true
-    if (!waits || !hasCode(error, 'ERR_QUEUE_FULL')) throw this.#failed(request, error)
-    return { ...request, waitsFor: 'worker', error }
+  /** Throws, unless the link is full. The request then goes to another node, or waits for room if none is left. */
+  #notSent(request: OutgoingRequest, member: Member, error: unknown): OutgoingRequest {
+    if (!(error instanceof LinkFullError)) throw this.#failed(request, error)
+    const { template, options, refusals = new RefusedHosts() } = request
+    if (refusals.add(member, template.attributes.type, this.#components.clock.monotonic(), options.constraints))
+      return { ...request, refusals, waitsFor: undefined }
+    // A pipeline or a backlog has already accepted its requests.
+    const isAccepted = options.stage !== undefined || request.backlogged === true
+    if (!isAccepted && this.#router.links.isFull(error.link)) throw this.#failed(request, error.cause)
+    return { ...request, refusals: undefined, waitsFor: 'link', error }
   }
 
   /** Yields the replies. Leaving the loop early cancels the handler. */
@@ -197,7 +205,7 @@ export class Caller {
       try {
         call = this.#send(member, request, NO_CALLBACKS)
       } catch (error) {
-        request = this.#notSent(request, error)
+        request = this.#beforeWait(this.#notSent(request, member, error))
         member = await this.#find(request, undefined)
         continue
       }

@@ -40,7 +40,7 @@ export function failOver(
   if (streamOf(failed.data) !== undefined || wasThrown(error)) return undefined
   const { router, clock, limits } = components
   const { template, options } = failed
-  const request = { ...failed, waitsFor: undefined }
+  const request = { ...failed, waitsFor: undefined, copied: false }
   const code = codeOf(error)
   const now = clock.monotonic()
   if (code === 'ERR_RETURNED') return { ...request, data: call.data, waitsFor: 'offer', backlogged: true }

@@ -97,10 +97,12 @@ export interface OutgoingRequest {
   readonly ticket: number
   readonly since: number
   /** What the next attempt needs first, and the error that made it wait. */
-  readonly waitsFor?: 'offer' | 'handler' | 'worker' | undefined
+  readonly waitsFor?: 'offer' | 'handler' | 'worker' | 'link' | undefined
   readonly error?: unknown
   /** It has waited for an offer. One offer may release more requests than a link's send queue holds. */
   readonly backlogged?: boolean
+  /** `data` is a private copy. */
+  readonly copied?: boolean
   /** Consecutive attempts that found no worker, and those that found no handler. */
   readonly misses?: number
   readonly lacking?: number

@@ -5,7 +5,9 @@ import type { StreamLink } from '../../links/link.ts'
 import type { ClientCall, Requester } from '../../messaging/client-call.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
+import { hasCode } from '../failures.ts'
 import { isRealTime, laneFor } from '../sender/send-policy.ts'
+import { LinkFullError } from './link-waiters.ts'
 import { type CallerComponents, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
 /** Sends requests to other nodes over links or datagrams. A call fails when its link closes. */
@@ -37,7 +39,12 @@ export class RemoteCalls {
     const link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec)
     messageBuilder.fit(draft, link)
     const bulkLink = transport === forBulk || options.internal ? undefined : this.#bulkLink(peer, template)
-    const call = requests.request(link, draft, asker, { deadline, stream, streamed: source !== undefined, bulkLink })
+    let call: ClientCall
+    try {
+      call = requests.request(link, draft, asker, { deadline, stream, streamed: source !== undefined, bulkLink })
+    } catch (error) {
+      throw hasCode(error, 'ERR_QUEUE_FULL') ? new LinkFullError(error as Error, link, draft.size) : error
+    }
     if (!options.internal) sent.asked(draft, peer, link.transport)
     if (source !== undefined) void this.#pump(call, template, source)
     return call

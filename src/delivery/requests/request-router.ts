@@ -10,6 +10,7 @@ import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
 import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { hasCode } from '../failures.ts'
 import type { WaitingJob } from '../sender/waiting-job.ts'
+import { type LinkFullError, LinkWaiters } from './link-waiters.ts'
 import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
 /** A request waits for capacity until its deadline. Only the call of a pipeline stage waits for an absent worker. */
@@ -17,10 +18,12 @@ export class RequestRouter {
   readonly #components: CallerComponents
   /** The stages that wait for a missing handler: an instance has announced it, or their pool is being replaced. */
   readonly #expected = new WeakSet<Template>()
+  readonly links: LinkWaiters
   stopped = false
 
   constructor(components: CallerComponents) {
     this.#components = components
+    this.links = new LinkWaiters(components.clock, components.limits.linkQueueBytes)
   }
 
   /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
@@ -36,6 +39,7 @@ export class RequestRouter {
     const { waitsFor, error } = request
     if (waitsFor === 'handler') await this.#awaitHandler(request)
     else if (waitsFor === 'worker') await this.#stall(request, error)
+    else if (waitsFor === 'link') await this.links.wait(error as LinkFullError, (room) => this.#bounded(request, room))
     for (let returned = waitsFor === 'offer', waited = returned; ; returned = false, waited = true) {
       const waits = !this.stopped && (returned || this.mustWait(request))
       try {

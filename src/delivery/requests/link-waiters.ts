@@ -1,0 +1,66 @@
+/** Queues the requests that wait for room in the send queue of a link. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { StreamLink } from '../../links/link.ts'
+
+/** The requests that wait for one link may hold this multiple of `limits.linkQueueBytes`. */
+const WAITING_FACTOR = 64
+
+/** A request of `bytes` did not fit the send queue of `link`. Callers never see this error. */
+export class LinkFullError extends MeshError {
+  readonly link: StreamLink
+  readonly bytes: number
+
+  constructor(cause: Error, link: StreamLink, bytes: number) {
+    super('ERR_QUEUE_FULL', cause.message, { cause })
+    this.link = link
+    this.bytes = bytes
+  }
+}
+
+interface Line {
+  readonly waiters: Set<() => void>
+  bytes: number
+}
+
+/** FIFO wait queues. One request is woken per turn, because each that finds the link full again was encoded in vain. */
+export class LinkWaiters {
+  readonly #clock: Clock
+  readonly #maxBytes: number
+  readonly #lines = new Map<StreamLink, Line>()
+
+  constructor(clock: Clock, linkQueueBytes: number) {
+    this.#clock = clock
+    this.#maxBytes = WAITING_FACTOR * linkQueueBytes
+  }
+
+  isFull(link: StreamLink): boolean {
+    return (this.#lines.get(link)?.bytes ?? 0) >= this.#maxBytes
+  }
+
+  /** Resolves when the link has room or has closed. `bound` adds the request's deadline to the wait. */
+  async wait({ link, bytes }: LinkFullError, bound: (room: Promise<void>) => Promise<void>): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const line = this.#lines.get(link) ?? { waiters: new Set(), bytes: 0 }
+    line.waiters.add(resolve)
+    line.bytes += bytes
+    if (!this.#lines.has(link)) void this.#wake(link, line)
+    try {
+      await bound(promise)
+    } finally {
+      line.waiters.delete(resolve)
+      line.bytes -= bytes
+    }
+  }
+
+  async #wake(link: StreamLink, line: Line): Promise<void> {
+    this.#lines.set(link, line)
+    while (line.waiters.size > 0) {
+      await link.drained().catch(() => {})
+      line.waiters.values().next().value?.()
+      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
+    }
+    this.#lines.delete(link)
+  }
+}
