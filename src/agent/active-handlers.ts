@@ -3,6 +3,8 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { IntrusiveSet, type IntrusiveSetMember } from '../base/core/intrusive-set.ts'
+import type { Clock, Timer } from '../base/ports.ts'
+import type { Inbound } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import type { ReceiveContext } from './context.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
@@ -33,6 +35,18 @@ export class ActiveHandlers {
   onCancelled: (() => void) | undefined
   /** Set once the node is stopping. No message starts any more. */
   stopReason: MeshError | undefined
+  readonly #clock: Clock
+  readonly #defaultLease: number
+  /** The runs that are aborted unless a later copy of their message adopts them. */
+  readonly #orphans = new Map<ReceiveContext, { copy: Inbound; timer: Timer }>()
+  /** The latest link that closed with unsettled messages. `at` is in monotonic ms. */
+  #closed: { reason: MeshError; at: number } | undefined
+
+  /** `defaultLease` is in ms, and applies to messages whose timeout is not a lease. */
+  constructor(clock: Clock, defaultLease: number) {
+    this.#clock = clock
+    this.#defaultLease = defaultLease
+  }
 
   get stopped(): boolean {
     return this.stopReason !== undefined
@@ -41,10 +55,15 @@ export class ActiveHandlers {
   add(context: ReceiveContext): void {
     this.#contexts.add(context)
     this.history.started(context)
+    if (this.#closed !== undefined) this.watchOrphan(context)
   }
 
   delete(context: ReceiveContext): void {
     this.#contexts.delete(context)
+    context.aborted = undefined
+    if (this.#orphans.size === 0) return
+    this.#orphans.get(context)?.timer.cancel()
+    this.#orphans.delete(context)
   }
 
   /** The runs of messages that have not ended. */
@@ -65,13 +84,30 @@ export class ActiveHandlers {
     }
   }
 
-  /**
-   * Aborts the handlers whose sender's link has closed. The sender either retries or is gone. A handler that has not
-   * asked for its signal is left alone, so that the retry can adopt its run.
-   */
+  /** A link has closed before its messages were settled. Their sender either retries or is gone. */
   orphaned(reason: MeshError): void {
-    for (const context of this.#contexts.values())
-      if (context.current.orphaned && context.hasSignal) context.abort(reason)
+    this.#closed = { reason, at: this.#clock.monotonic() }
+    for (const context of this.#contexts.values()) this.watchOrphan(context)
+  }
+
+  /**
+   * Aborts a run one lease after its link has closed, unless a retry has adopted it by then. A handler that has not
+   * asked for its signal is left alone, so that a later retry can still adopt its run.
+   */
+  watchOrphan(context: ReceiveContext): void {
+    const copy = context.current
+    const known = this.#orphans.get(context)
+    if (this.#closed === undefined || this.stopped || !copy.orphaned || !context.hasSignal || known?.copy === copy)
+      return
+    const { reason, at } = this.#closed
+    const lease = Math.min(copy.timeout ?? 0, copy.message.guarantee?.lease === true ? Infinity : this.#defaultLease)
+    const left = at + lease - this.#clock.monotonic()
+    const abort = (): void => {
+      if (context.current === copy) context.abort(reason)
+    }
+    known?.timer.cancel()
+    if (left <= 0) abort()
+    else if (context.setIndex >= 0) this.#orphans.set(context, { copy, timer: this.#clock.after(left, abort) })
   }
 
   /** Aborts the handlers whose messages were cancelled by their senders. */
@@ -87,6 +123,7 @@ export class ActiveHandlers {
   /** Aborts all handlers because the node is stopping. */
   stop(reason: MeshError): void {
     this.stopReason = reason
+    for (const { timer } of this.#orphans.values()) timer.cancel()
     for (const context of this.#contexts.values()) {
       context.current.lease?.stop()
       context.abort(reason)

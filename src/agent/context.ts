@@ -22,6 +22,7 @@ export interface ContextHost {
 }
 
 export interface ReceiveHost extends ContextHost {
+  readonly handling: { watchOrphan(context: ReceiveContext): void }
   /** Reports the loss of an at-most-once message that failed in its handler or did not fit the mailbox. */
   dropped(inbound: Inbound, error: unknown): void
 }
@@ -98,9 +99,9 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      // The sender may have disconnected before the handler asked.
-      if (this.current.orphaned) this.#reason ??= new MeshError('ERR_LINK_CLOSED', 'The link to the sender closed.')
       if (this.#reason !== undefined) this.#abort.abort(this.#reason)
+      // The sender may have disconnected before the handler asked.
+      else if (this.current.orphaned) this.#host.handling.watchOrphan(this)
     }
     return this.#abort.signal
   }

@@ -90,7 +90,7 @@ export function createRegistry(
     ...reporting
   })
   const gate = new InboundAuthorizer(authority, clock)
-  const handling = new ActiveHandlers()
+  const handling = new ActiveHandlers(clock, limits.deliveryTimeout)
   const registry = new AgentRegistry(
     host.peer,
     limits.agents,
