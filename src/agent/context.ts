@@ -22,7 +22,8 @@ export interface ContextHost {
 }
 
 export interface ReceiveHost extends ContextHost {
-  readonly handling: { watchOrphan(context: ReceiveContext): void }
+  /** Aborts the run unless its sender, whose link has closed, returns within a lease. */
+  watchOrphan(context: ReceiveContext): void
   /** Reports the loss of an at-most-once message that failed in its handler or did not fit the mailbox. */
   dropped(inbound: Inbound, error: unknown): void
 }
@@ -101,7 +102,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
       this.#abort = new AbortController()
       if (this.#reason !== undefined) this.#abort.abort(this.#reason)
       // The sender may have disconnected before the handler asked.
-      else if (this.current.orphaned) this.#host.handling.watchOrphan(this)
+      else if (this.current.orphaned) this.#host.watchOrphan(this)
     }
     return this.#abort.signal
   }

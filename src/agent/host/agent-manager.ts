@@ -393,6 +393,7 @@ export class AgentManager {
       handling,
       state,
       coordinator,
+      watchOrphan: (context) => handling.watchOrphan(context),
       hasLegacyHost: () => this.#hasLegacyHost(name),
       placed,
       recorder: ownRecorder,
