@@ -1,24 +1,20 @@
 /** Runs exactly-once handlers: retries on commit conflicts and, for coordinated agents, locks each delivery. */
 
-import { parseId } from '../../protocols/envelope/id.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../base/core/machine.ts'
 import { backoff } from '../base/core/retry.ts'
 import type { Coordinator, DeliveryLock } from '../base/ports.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
+import { type DeliveryNamer, deliveryNames } from './delivery-names.ts'
 import { ReplicatedStateBackend } from './state-backend.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, Context, Receiver, StateChange } from './types.ts'
 
-export interface ExactlyOnceHost extends ContextHost {
+export interface ExactlyOnceHost extends ContextHost, DeliveryNamer {
   readonly random: Random
   /** Set if the agent's state and delivery log are replicated. */
   readonly coordinator: Coordinator | undefined
-  /** The agent's name. */
-  readonly name: string
-  /** Whether a node of version 0.1.0 may host the agent too. */
-  hasLegacyHost(): boolean
 }
 
 /** Maximum runs of a handler for one message. Each conflict means that another commit succeeded. */
@@ -84,7 +80,7 @@ async function coordinated(
   context: ReceiveContext
 ): Promise<void> {
   if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
-  const names = deliveryNames(host, context)
+  const names = deliveryNames(host, context.inbound)
   const [delivery] = names
   const timeout = (context.inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION
   const lock = await coordinator.acquire(delivery, { timeout, signal: context.signal })
@@ -95,23 +91,6 @@ async function coordinated(
   } finally {
     await lock.release()
   }
-}
-
-/**
- * The names that the delivery log may have for a message. The first is the one to record.
- *
- * All agents of a group share the log, and a caller's id is unique only per agent, so the name includes the agent.
- * Hosts of version 0.1.0 know only the name without it. They never get an exactly-once replicated job, whose time tells
- * it from a later job that reuses its id.
- */
-function deliveryNames(host: ExactlyOnceHost, { message, inbound }: ReceiveContext): [string, ...string[]] {
-  const { source, id } = message
-  const isGenerated = parseId(id) !== undefined
-  const plain = `${source} ${id}`
-  if (isGenerated && inbound.job === undefined) return [plain]
-  const scope = `${source}#${encodeURIComponent(host.name)}`
-  if (inbound.job !== undefined) return [isGenerated ? `${scope} ${id}` : `${scope} ${message.time}/${id}`]
-  return host.hasLegacyHost() ? [plain, `${scope} ${id}`] : [`${scope} ${id}`, plain]
 }
 
 /** The attempt timeout for messages that carry none. */
