@@ -91,6 +91,7 @@ export function createRegistry(
   })
   const gate = new InboundAuthorizer(authority, clock)
   const handling = new ActiveHandlers(clock, limits.deliveryTimeout)
+  handling.history.lapseSince = (since, timeout) => shedder.lapseSince(since, timeout)
   const registry = new AgentRegistry(
     host.peer,
     limits.agents,

@@ -36,7 +36,7 @@ export function affinityKeyOf({ message: { routing, guarantee }, job }: Job): st
 
 /** Whether any other instance of the agent could take the job. */
 export function isMovable(job: Job): boolean {
-  return isReturnable(job) && !isAddressed(job) && affinityKeyOf(job) === undefined
+  return isReturnable(job) && !isAddressed(job) && (affinityKeyOf(job) === undefined || job.job?.mayLeave === true)
 }
 
 /** Whether the job would go to another instance if its key did. */

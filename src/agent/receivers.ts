@@ -284,6 +284,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #remember(context: ReceiveContext, ms: number): void {
     const { handling, offers, name } = this.#host
     handling.history.ended(context, ms)
+    if (context.refusal !== undefined) handling.history.refused(context, context.startedAt)
     if (context.failed && offers.instances(name).local > 1) handling.history.failed(context.inbound, this)
   }
 

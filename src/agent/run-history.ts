@@ -18,7 +18,7 @@ const INDEX_LIFETIME = 1_024
  */
 export class RunHistory {
   /** See `LoadShedder.lapseSince`. */
-  lapseSince: ((since: number, timeout: number) => number | undefined) | undefined
+  lapseSince: ((since: number | undefined, timeout: number) => number | undefined) | undefined
   readonly #running: () => ReceiveContext[]
   readonly #handled = new BoundedSet<string>(MAX_REMEMBERED)
   readonly #failedBy = new BoundedMap<string, RunOwner[]>(MAX_REMEMBERED)
@@ -46,9 +46,10 @@ export class RunHistory {
 
   /**
    * The handler has refused a message from another node. If it also blocked the event loop, the sender has stopped
-   * waiting, and would repeat the message for free. The next copy therefore gets this answer.
+   * waiting, and would repeat the message for free. The next copy therefore gets this answer. Without `startedAt`, the
+   * handler was synchronous, so only a block that has just ended can be its own.
    */
-  refused(context: ReceiveContext, startedAt: number): void {
+  refused(context: ReceiveContext, startedAt: number | undefined): void {
     const { inbound, current, refusal, failed } = context
     if (inbound.timeout === undefined || inbound.job !== undefined || inbound !== current) return
     const ms = this.lapseSince?.(startedAt, inbound.timeout)

@@ -25,6 +25,8 @@ export interface Lease {
 /** Takes what a handler produces for a replicated job. */
 export interface JobOutput {
   readonly attempt: number
+  /** No local state ties the job's key to this node. */
+  readonly mayLeave: boolean
   /** Throws `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT`. */
   progress(value: unknown): void
   /** Resolves when enough of the progress is committed. Undefined if more may follow now. */

@@ -126,7 +126,7 @@ export class AgentManager {
     const { receive, handle, coordinated, placed, signal, timeout, ...mailbox } = checkHandlers(handlers)
     let options: WaitOptions = { signal, timeout, ...wait }
     checkWait(options)
-    const { registry, clock } = this.#components
+    const { registry, clock, localState } = this.#components
     const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
     const by = isEnabled(placed) ? placed : coordinated
     if (isEnabled(by)) options = await this.#groupOpened(groupOf(by), options)
@@ -142,14 +142,15 @@ export class AgentManager {
       contract
     )
     const agent = this.#agent(name, instance, state, inbox)
-    const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined }
+    const usesLocalState = (): boolean => localState.usesState(name)
+    const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined, usesLocalState }
     installHandlers(agent, receive, handle)
     inbox.checkContract()
     inbox.deferStart()
     if (isEnabled(placed)) local.placed = this.#placed(local, shared!.parts)
     else registry.add(local)
     this.#local.set(agent, local)
-    local.unwatchState = this.#components.localState.watch(name, state)
+    local.unwatchState = localState.watch(name, state)
     try {
       if (local.placed === undefined) await this.#announce(local, options)
       else await withDeadline(this.#offered(name, local.placed), clock, options)

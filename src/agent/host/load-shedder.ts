@@ -64,8 +64,12 @@ export class LoadShedder {
     })
   }
 
-  /** The length in ms of a block of the event loop since that time, if it has cost a message with this `timeout` its lease. */
-  lapseSince(since: number, timeout: number): number | undefined {
+  /**
+   * The length in ms of a block of the event loop since that time, by default the last sample, if it has cost a message
+   * with this `timeout` its lease.
+   */
+  lapseSince(start: number | undefined, timeout: number): number | undefined {
+    const since = start ?? this.#sampledAt
     const { clock, failureTimeout } = this.#components
     const { from, to } = this.#block
     const ms = Math.max(to - Math.max(from, since), clock.monotonic() - Math.max(this.#sampledAt, since))

@@ -93,6 +93,10 @@ export class JobSend extends PendingSend {
     return attributes.guarantee!.job!.turn === true && policy.maxRetries === 0
   }
 
+  override get position(): number {
+    return this.sequence
+  }
+
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
@@ -117,8 +121,8 @@ export class JobSend extends PendingSend {
   override get wanted(): RouteConstraints | undefined {
     const { bound, coordinated } = this
     const needsOwner = this.template.delivery === 'exactly-once' && !coordinated
-    const leavesOwner =
-      this.constraints?.key !== undefined && ((this.recorded.attempt > 0 && !needsOwner) || this.mayMove?.())
+    const wasTried = this.recorded.attempt > 0 || this.setbacks?.rejectedBy !== undefined
+    const leavesOwner = this.constraints?.key !== undefined && ((wasTried && !needsOwner) || this.mayMove?.())
     const constraints = leavesOwner ? { urgent: this.constraints.urgent } : this.constraints
     if (bound === undefined) return constraints
     return coordinated ? { ...constraints, coordinated } : { ...constraints, peer: this.recorded.worker }

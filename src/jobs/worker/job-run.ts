@@ -6,10 +6,12 @@ import { isQuestion, MeshError, type RemoteErrorShape, toRemoteShape } from '../
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type { RunOutcome, RunReport, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/active-handlers.ts'
 import { INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
+import type { Clock } from '../../base/ports.ts'
 import type { CommitRetry, Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import { encodeValue } from '../values.ts'
@@ -29,6 +31,10 @@ export function withoutResult(cause: unknown): RunOutcome {
 
 export interface RunHost {
   readonly messageBytes: number
+  readonly clock: Clock
+  /** See `LoadShedder.lapseSince`. */
+  lapseSince(startedAt: number, timeout: number): number | undefined
+  mayLeave(run: JobRun): boolean
   /** The run has something to report: now, or if it does not end within a moment. */
   changed(run: JobRun, urgent: boolean): void
   /** Resolves once the leader has committed that this worker has the job, or the run is `cancelled`. */
@@ -82,7 +88,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   /** The parts that are not committed yet, and the number of the first. */
   readonly parts: Value[] = []
   firstPart = 0
-  started = false
+  /** In monotonic ms. */
+  #startedAt: number | undefined
+  #blockedMs: number | undefined
   /** The leader knows of the run from a report, so it must hear of its end in the same way. */
   reported = false
   /** The handler's commit is on disk. */
@@ -132,6 +140,24 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     return this
   }
 
+  get started(): boolean {
+    return this.#startedAt !== undefined
+  }
+
+  get mayLeave(): boolean {
+    return this.#host.mayLeave(this)
+  }
+
+  /** How long the event loop was blocked while the handler ran, if that outlasted the lease. */
+  get blockedMs(): number | undefined {
+    if (this.phase === 'running') this.#noteBlock()
+    return this.#blockedMs
+  }
+
+  #noteBlock(): void {
+    this.#blockedMs ??= this.#host.lapseSince(this.#startedAt!, this.timeout!)
+  }
+
   get cancelled(): boolean {
     const hasEnded = this.needsClaim && this.phase === 'ended'
     return this.dropped || this.withdrawn || hasEnded || this.#current.lease?.cancelled === true
@@ -177,7 +203,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
 
   start(): Promise<unknown> | undefined {
     if (this.needsClaim) return this.#host.claim(this).then(() => (this.cancelled ? undefined : this.start()))
-    this.started = true
+    this.#startedAt = this.#host.clock.monotonic()
     this.phase = 'running'
     this.#host.changed(this, false)
     return this.#current.lease?.start()
@@ -269,7 +295,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
-      this.#end({ ok: false, error: boundedError({ ...shape, thrown }), delay })
+      this.#end({
+        ok: false,
+        error: boundedError({ ...shape, thrown }),
+        delay,
+        trace: thrown ? encodeTrace(error) : undefined
+      })
     } else {
       this.phase = 'ended'
       this.#host.forget(this)
@@ -285,6 +316,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
 
   #end(outcome: RunOutcome): void {
     if (this.phase === 'ended') return
+    if (this.phase === 'running') this.#noteBlock()
     this.phase = 'ended'
     this.outcome = outcome
     this.#current.release()

@@ -5,7 +5,7 @@ import { msOf } from '../../../protocols/envelope/iso-time.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import type { BlockedRun, Call, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
 import { RETURNED } from '../../agent/job.ts'
@@ -24,7 +24,7 @@ import { Claims } from './claims.ts'
 import { CommitRecords, runKey } from './commit-records.ts'
 import { JobCall } from './job-call.ts'
 import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run.ts'
-import { Reporter } from './reporter.ts'
+import { Reporter, type WorkerFacts } from './reporter.ts'
 
 export interface JobWorkerComponents {
   readonly clock: Clock
@@ -44,6 +44,7 @@ const MAX_REPORT_INTERVAL_MS = 1_000
 /** Invariant: a job has at most one run here, from its arrival until the leader's verdict on its end. */
 export class JobWorker implements RunHost {
   readonly messageBytes: number
+  readonly clock: Clock
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
   readonly #records: CommitRecords
@@ -59,13 +60,14 @@ export class JobWorker implements RunHost {
     const { clock, client, limits, store } = components
     this.#components = components
     this.messageBytes = limits.messageBytes
+    this.clock = clock
     this.#records = new CommitRecords(store)
     this.#claims = new Claims(clock, (run) => this.#reporter.report(run))
     this.#reporter = new Reporter({
       clock,
       client,
       interval: Math.min(MAX_REPORT_INTERVAL_MS, limits.deliveryTimeout / REPORTS_PER_LEASE),
-      ephemeral: () => !store().durable,
+      describe: (runs) => this.#describe(runs),
       runs: () => this.#runs.values(),
       reporting: (run) => this.#reporting(run),
       judged: (run, report, verdict) => this.#judged(run, report, verdict),
@@ -197,6 +199,21 @@ export class JobWorker implements RunHost {
     return !(run instanceof JobRun && run.dropped)
   }
 
+  #describe(runs: readonly ReportedRun[]): WorkerFacts {
+    const { registry, store } = this.#components
+    const blocked: BlockedRun[] = []
+    const stateful: number[] = []
+    let suspects: number | undefined
+    for (const [position, run] of runs.entries()) {
+      if (run.agent !== runs[position - 1]?.agent && registry.first(run.agent)?.usesLocalState?.())
+        stateful.push(position)
+      if (!isBlocked(run)) continue
+      suspects ??= [...this.#runs.values()].filter(isBlocked).length
+      blocked.push([position, run.blockedMs, Number(suspects === 1 || run.suspect)])
+    }
+    return { ephemeral: !store().durable, stateful, ...(blocked.length > 0 && { blocked }) }
+  }
+
   #judged(run: ReportedRun, { phase, parts }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
     if (run instanceof JobRun && verdict === Verdict.keep) {
@@ -257,6 +274,17 @@ export class JobWorker implements RunHost {
 
   // ---- RunHost -----------------------------------------------------------------------------------------------------
 
+  lapseSince(startedAt: number, timeout: number): number | undefined {
+    return this.#components.handling.history.lapseSince?.(startedAt, timeout)
+  }
+
+  /** The exactly-once jobs of an agent that is not coordinated are there to change its local state. */
+  mayLeave({ agent, message }: JobRun): boolean {
+    const local = this.#components.registry.first(agent)
+    if (local?.coordinated !== undefined) return true
+    return message.guarantee!.mode !== 'exactly-once' && local?.usesLocalState?.() === false
+  }
+
   changed(run: JobRun, urgent: boolean): void {
     if (urgent) this.#reporter.report(run)
     else this.#reporter.reportSoon(run)
@@ -282,4 +310,8 @@ export class JobWorker implements RunHost {
   resultDropped({ agent, id }: ReportedRun, { code, message }: RemoteErrorShape): void {
     this.#components.emit({ kind: 'job-result-dropped', agent, id, code, message })
   }
+}
+
+function isBlocked(run: ReportedRun): run is JobRun & { blockedMs: number } {
+  return run instanceof JobRun && run.blockedMs !== undefined
 }

@@ -2,7 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, ReportHeader, ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
@@ -16,12 +16,15 @@ const RUN_BYTES = 64
 /** The pause after a refusal that a quick retry would not change. */
 const REFUSED_FAILURES = 100
 
+export type WorkerFacts = Pick<ReportHeader, 'ephemeral' | 'blocked' | 'stateful'>
+
 export interface ReporterComponents<R extends ReportedRun> {
   readonly clock: Clock
   readonly client: LeaderClient<Call>
   /** How often all runs are reported, in ms. It renews their leases. */
   readonly interval: number
-  ephemeral(): boolean
+  /** What the leader must know about this worker, given the runs of a report. */
+  describe(runs: readonly R[]): WorkerFacts
   runs(): Iterable<R>
   /** The run is about to be reported. Returns false if it need not be. */
   reporting(run: R): boolean
@@ -150,14 +153,14 @@ export class Reporter<R extends ReportedRun> {
 
   /** Resolves with false if the report has to be repeated. */
   async #send(taken: ReadonlyMap<R, RunReport>): Promise<boolean> {
-    const { client, clock, ephemeral, judged } = this.#components
+    const { client, clock, describe, judged } = this.#components
     const { epoch } = this
     const unknown = this.#unknown
     const complete = unknown?.values().every((run) => taken.has(run)) === true
     if (taken.size === 0 && !complete && !this.#probing) return true
     // Starting from the time keeps the serial rising across restarts of a node with a lasting identity.
     const serial = (this.#serial = Math.max(this.#serial + 1, Math.floor(clock.now()) * 1_000))
-    const call = { op: 'report', epoch, serial, complete, ephemeral: ephemeral() } as const
+    const call = { op: 'report', epoch, serial, complete, ...describe([...taken.keys()]) } as const
     const reply = (await client.attempt(call, encodeRuns([...taken.values()]))) as ReportReply
     this.#probing = false
     this.#serial = Math.max(this.#serial, reply.serial)
