@@ -136,7 +136,8 @@ describe('OutlierDetector as the judge of a pool', () => {
 
   it('probes with the most retries left, oldest and newest in turn, and passes the probes between workers', () => {
     const { detector, fail, probe } = poolOf('ab')
-    for (const worker of 'ab') fail(worker, '123')
+    fail('a', '123')
+    fail('b', '45')
     const jobs = [job('tired', 1), job('oldest'), job('stubborn', 100), job('newest'), job('retried', 2)]
     assert.equal(probe(10, jobs), 'oldest')
     fail('a', '6', 10)
