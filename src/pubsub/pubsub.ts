@@ -142,8 +142,11 @@ class MeshPubSub implements PubSub {
     const { queue, replicated } = this.#assembly
     const statuses = new Map(queue.dispatcher.statuses())
     // The leader of the topics group may also publish to a queue group. Report the view that is stalled for longer.
-    for (const [name, status] of replicated.statuses())
-      if (status.stalledFor >= (statuses.get(name)?.stalledFor ?? 0)) statuses.set(name, status)
+    for (const [name, status] of replicated.statuses()) {
+      const own = statuses.get(name) ?? status
+      const isFailing = own.isFailing || status.isFailing
+      statuses.set(name, { ...(status.stalledFor >= own.stalledFor ? status : own), isFailing })
+    }
     return [...statuses]
   }
 

@@ -77,9 +77,25 @@ export const queueGroups: readonly Mutant[] = [
     name: 'a broken queue member is never ejected',
     guarantee,
     scenario,
-    file: 'src/pubsub/queue/core/queue-health.ts',
-    find: 'return this.#outliers.isEjected(worker, now)',
-    replace: 'return false'
+    file,
+    find: 'if (!judge.isEjected(worker, now) || judge.isFailing(now)) return false',
+    replace: 'if (now >= 0) return false'
+  },
+  {
+    name: 'a queue group runs at full speed while every member fails',
+    guarantee,
+    scenario,
+    file,
+    find: 'member.judge.isFailing(now) ? 0 : ',
+    replace: ''
+  },
+  {
+    name: 'a queue group stays slow after a probe has succeeded',
+    guarantee,
+    scenario,
+    file,
+    find: 'judge.jobSucceeded(worker, job.assignedAt)',
+    replace: 'judge.jobSucceeded(worker, -1)'
   },
   {
     name: 'a queue job that survived an outage runs again',

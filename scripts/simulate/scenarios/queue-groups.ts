@@ -24,6 +24,7 @@ const MAX_CRASHES = 3
  * finishes.
  * At most once, none starts twice. After the faults, each job runs once and none waits behind a long job. A poison
  * job becomes a dead letter. A group collects while it has no member, and a publisher's outage repeats no run.
+ * While every member throws, no job is lost.
  */
 export const queueGroups: Scenario = {
   name: 'queue-groups',
@@ -115,6 +116,7 @@ export const queueGroups: Scenario = {
     await checkPoison(sim, mesh)
     await checkRestart(sim, mesh)
     await checkOutage(sim, mesh, nodes)
+    await checkFailingPool(sim, mesh)
   }
 }
 
@@ -169,6 +171,26 @@ async function checkPoison(sim: SimulationRun, mesh: Mesh): Promise<void> {
   await mesh.advance(2_000)
   sim.must(seen.attempts === ATTEMPTS && seen.reports === 1, 'a poison job is retried maxRetries times', seen)
   sim.must(seen.wasted <= 10, 'a broken member is ejected', seen)
+}
+
+/** Every member throws for a while, from the first job or a later one. */
+async function checkFailingPool(sim: SimulationRun, mesh: Mesh): Promise<void> {
+  const { chance } = sim
+  const total = 60
+  const [healthyRuns, duration] = [chance.below(20), chance.between(2_000, 12_000)]
+  const seen = { finished: 0, upAt: Number.POSITIVE_INFINITY }
+  for (let i = chance.below(3); i >= 0; i--) {
+    await addMember(mesh, i, 'model', async () => {
+      if (seen.finished >= healthyRuns) {
+        seen.upAt = Math.min(seen.upAt, mesh.now + duration)
+        if (mesh.now < seen.upAt) throw new Error('The model is down.')
+      }
+      seen.finished++
+    })
+  }
+  await publishBurst(mesh, 'model', total)
+  const isDone = (): boolean => seen.finished === total
+  await sim.until(mesh, 'no job is lost or slow after every member has failed', isDone, () => seen, duration + 20_000)
 }
 
 async function checkRestart(sim: SimulationRun, mesh: Mesh): Promise<void> {

@@ -78,6 +78,11 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
       groups.map(([queue, { stalledFor }]) => ({ labels: { queue }, value: stalledFor / 1_000 }))
     ),
     gauge(
+      'phoenix_queue_failing',
+      '1 while the members of a queue group fail every publication and get only probes',
+      groups.map(([queue, { isFailing }]) => ({ labels: { queue }, value: Number(isFailing) }))
+    ),
+    gauge(
       'phoenix_queue_members',
       'Members of a queue group, as this node sees them',
       groups.flatMap(([queue, { active, ejected }]) => [

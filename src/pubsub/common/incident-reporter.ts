@@ -7,7 +7,8 @@ import type { PubSubComponents, PubSubEvent } from './types.ts'
 const WAIT_MESSAGES: Readonly<Record<QueueWaitReason, string>> = {
   'no-members': 'The group has no member. Publications are kept for 10 minutes after the last one left.',
   'backlog-full': 'The backlog is full, so publish() waits. Add members or publish more slowly.',
-  'no-progress': 'No member has finished a publication for a minute. Check that their loops are running.'
+  'no-progress': 'No member has finished a publication for a minute. Check that their loops are running.',
+  failing: 'The members fail every publication, so they get one at a time until one succeeds. Check their errors.'
 }
 
 export function waitingEvent(queue: string, reason: QueueWaitReason, messages: number): PubSubEvent {

@@ -12,7 +12,7 @@ export interface QueueGroupLimits {
 
 export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted'
 
-export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress'
+export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress' | 'failing'
 
 export interface QueueGroupStatus {
   /** Members that take work, and members that are ejected. */
@@ -20,4 +20,6 @@ export interface QueueGroupStatus {
   readonly ejected: number
   /** ms for which publications have waited without any being finished. */
   readonly stalledFor: number
+  /** The members of some pattern fail every publication, and get only probes. */
+  readonly isFailing: boolean
 }

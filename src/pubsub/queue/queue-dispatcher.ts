@@ -86,6 +86,8 @@ export class QueueDispatcher {
   #serial = 0
   #session: number | undefined
   #timer: Timer | undefined
+  /** The groups that have asked for a dispatch before the next tick. */
+  readonly #wakeUps = new Map<string, Timer>()
   #handoverAt: number | undefined
   #stopped = false
 
@@ -269,6 +271,7 @@ export class QueueDispatcher {
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
+    for (const timer of this.#wakeUps.values()) timer.cancel()
     for (const group of this.#groups.values()) group.close()
     this.#reportDrops()
     this.#losses.flush(this.#c.clock.monotonic(), this.#c.linked())
@@ -310,6 +313,7 @@ export class QueueDispatcher {
         isolated: this.#c.isolated,
         dropped: (job, reason) => this.#dropped(queue, job, reason),
         gaveUp: (job, code) => this.#c.gaveUp(queue, job, code),
+        dispatchAfter: (delay) => this.#dispatchAfter(queue, delay),
         stalled: (reason, messages) => this.#c.stalled(queue, reason, messages),
         ejected: (peer, duration) => this.#c.ejected(queue, peer, duration),
         vacanciesChanged: () => {
@@ -354,6 +358,15 @@ export class QueueDispatcher {
     if (this.#changed.size === 0) this.#c.clock.endOfTurn(() => this.#dispatch())
     this.#changed.add(group)
     return group
+  }
+
+  #dispatchAfter(queue: string, delay: number): void {
+    if (this.#wakeUps.has(queue)) return
+    const wake = (): void => {
+      this.#wakeUps.delete(queue)
+      if (this.#groups.has(queue)) this.#touch(this.#group(queue))
+    }
+    this.#wakeUps.set(queue, this.#c.clock.after(delay, wake))
   }
 
   #dispatch(): void {

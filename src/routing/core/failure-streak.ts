@@ -48,6 +48,10 @@ export class FailureStreak<Worker> {
     this.#nextProbeAt = this.#probeBeganAt + backoff(FIRST_PROBE_MS, this.#probes - 1, PROBE_INTERVAL_MS)
   }
 
+  probeReturned(began: number): void {
+    if (began >= this.#probeBeganAt) this.#nextProbeAt = 0
+  }
+
   /** Picks the job with the most retries left. Among equals it alternates between the oldest and the newest. */
   nextProbe<J>(
     now: number,

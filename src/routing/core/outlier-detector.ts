@@ -61,6 +61,22 @@ export class OutlierDetector<Worker> {
     return streak?.failingSince !== undefined && now - streak.activeAt < STREAK_MEMORY_MS
   }
 
+  /** For how many ms the pool has been failing, or 0. */
+  failingFor(now: number): number {
+    return this.isFailing(now) ? now - this.#streak!.failingSince! : 0
+  }
+
+  /** Whether the worker has finished a job, and is not on probation. */
+  isProven(worker: Worker): boolean {
+    return this.#proven.has(worker) && !this.#records.get(worker)?.ejections
+  }
+
+  /** Whether the worker has failed jobs recently, and is not proven. */
+  isSuspect(worker: Worker): boolean {
+    const hasFailed = Boolean(this.#records.get(worker)?.outcomes.failures || this.#streak?.workers.has(worker))
+    return hasFailed && !this.isProven(worker)
+  }
+
   isEjected(worker: Worker, now: number): boolean {
     if (this.isFailing(now)) return this.#streak!.probed.has(worker)
     return this.#records.size > 0 && now < (this.#records.get(worker)?.ejectedUntil ?? now)
@@ -112,6 +128,11 @@ export class OutlierDetector<Worker> {
     streak.failingSince = now
     this.#records.clear()
     this.#failing.clear()
+  }
+
+  /** A worker has given back a job without running it. If that was the probe, the next one need not wait. */
+  jobReturned(began: number): void {
+    this.#streak?.probeReturned(began)
   }
 
   /**

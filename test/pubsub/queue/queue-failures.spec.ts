@@ -296,18 +296,30 @@ describe('a broken member of a queue group', () => {
     })
   }
 
-  it('does not use up the retries while the healthy member restarts', async () => {
+  for (const count of [1, 20])
+    it(`does not use up the retries of ${count} publications while the healthy member restarts`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      await join(mesh, 1, fail)
+      const healthy = await join(mesh, 2)
+      await publish(mesh, range(4))
+      await mesh.advance(1_000)
+      await healthy.agent.close()
+      await publish(mesh, range(count))
+      await mesh.advance(45_000)
+      const successor = await join(mesh, 2)
+      await mesh.advance(1_000)
+      assert.deepEqual([successor.finished.length, await lettersOf(mesh)], [count, []])
+    })
+
+  it('gets no share of the backlog of a stopping publisher', async () => {
     await using mesh = await createMesh({ nodes: 3 })
-    await join(mesh, 1, fail)
-    const healthy = await join(mesh, 2)
-    await publish(mesh, range(4))
-    await mesh.advance(1_000)
-    await healthy.agent.close()
+    await join(mesh, 1, () => mesh.sleep(600).then(() => fail()))
+    const healthy = await join(mesh, 2, () => mesh.sleep(300))
     await publish(mesh, range(20))
-    await mesh.advance(45_000)
-    const successor = await join(mesh, 2)
-    await mesh.advance(1_000)
-    assert.deepEqual([successor.finished.length, await lettersOf(mesh)], [20, []])
+    await mesh.advance(700)
+    await mesh.nodes[0]!.stop()
+    await mesh.advance(30_000)
+    assert.ok(healthy.finished.length >= 19, `${healthy.finished.length} finished`)
   })
 
   it('does not hold up a retry after its loop has ended', async () => {
@@ -317,6 +329,74 @@ describe('a broken member of a queue group', () => {
     await publish(mesh, [7])
     await mesh.advance(15_000)
     assert.deepEqual(member.finished, [7])
+  })
+})
+
+describe('a queue group whose members all fail', () => {
+  const failing = (mesh: Mesh) =>
+    mesh.nodes[0]!.metrics().find(({ name }) => name === 'phoenix_queue_failing')!.values[0]!.value
+
+  for (const duration of [10_000, 600_000]) {
+    it(`probes for ${duration} ms and loses nothing${duration > 10_000 ? ' [slow]' : ''}`, async () => {
+      await using mesh = await createMesh({ nodes: 3 })
+      const events = eventsOf(mesh.nodes[0]!)
+      let isDown = false
+      const members = [await join(mesh, 1, () => isDown && fail()), await join(mesh, 2, () => isDown && fail())]
+      const count = (list: 'started' | 'finished'): number => members.flatMap((member) => member[list]).length
+      await publish(mesh, range(600))
+      await mesh.advance(1_000)
+      isDown = true
+      await publish(mesh, range(1_000))
+      await mesh.advance(3_000)
+      const before = count('started')
+      await mesh.advance(duration - 3_000)
+      const probes = count('started') - before
+      assert.ok(Math.abs(probes / (duration / 1_000 - 3) - 1) < 0.2, `${probes} probes`)
+      assert.deepEqual([failing(mesh), events('queue-waiting').map(({ reason }) => reason)], [1, ['failing']])
+      isDown = false
+      await mesh.advance(2_000)
+      assert.deepEqual([count('finished'), failing(mesh), await lettersOf(mesh)], [1_600, 0, []])
+    })
+  }
+
+  it('runs the good publications behind a bad batch, and gives up on the bad ones', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const member = await join(mesh, 1, ({ data }) => data === 'bad' && fail())
+    await publish(mesh, [...Array(30).fill('bad'), ...range(30)])
+    await mesh.advance(3_000)
+    assert.equal(member.finished.length, 30)
+    await mesh.advance(120_000)
+    assert.deepEqual([(await lettersOf(mesh)).length, member.started.length], [30, 30 + 30 * 4])
+  })
+
+  it('judges the members of each pattern separately', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    await join(mesh, 1, fail)
+    const agent = await mesh.nodes[0]!.agent('other')
+    const { all } = record(agent.subscribe('mail', POOL))
+    await publish(mesh, range(20))
+    for (const i of range(100)) {
+      await agent.publish('mail', i)
+      await mesh.advance(50)
+    }
+    assert.deepEqual([all.length, failing(mesh), await lettersOf(mesh)], [100, 1, []])
+  })
+
+  it('does not wait for the probes that a filter rejects', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const agent = await mesh.nodes[1]!.agent('picky')
+    const subscription = agent.subscribe('jobs', { ...POOL, filter: ({ data }) => data % 10 === 0 })
+    await subscription.ready
+    const upAt = mesh.now + 5_000
+    let finished = 0
+    const work = async (): Promise<void> => {
+      for await (const _ of subscription) finished += mesh.now < upAt ? fail() : 1
+    }
+    const again = (): Promise<void> => work().catch(again)
+    void again()
+    await publish(mesh, range(300))
+    await mesh.advance(8_000)
+    assert.equal(finished, 30)
   })
 })
 

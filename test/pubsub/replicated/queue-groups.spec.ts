@@ -97,6 +97,61 @@ describe('queue groups on replicated publications', () => {
     assert.deepEqual([sorted(done), bystander.got], [range(0, 100), range(0, 100)])
   })
 
+  for (const changesLeader of [false, true]) {
+    it(`keep the backlog from a broken first member${changesLeader ? ', also under a new leader [slow]' : ''}`, async () => {
+      await using kit = await topicsMesh({ others: 2 })
+      await kit.publish(range(0, 8))
+      await kit.subscribe(4, { ...SHARED, from: 'start' }, () => assert.fail('broken'))
+      await kit.mesh.advance(25_000)
+      const metrics = kit.mesh.nodes[await kit.leader()]!.metrics()
+      assert.equal(metrics.find(({ name }) => name === 'phoenix_queue_failing')!.values[0]!.value, 1)
+      assert.equal(kit.kinds('queue-waiting')[0]?.reason, 'failing')
+      if (changesLeader) {
+        kit.mesh.crash(await kit.leader())
+        await kit.mesh.advance(30_000)
+      }
+      // Its first run outlasts the patience for a probe.
+      const healthy = await kit.subscribe(5, SHARED, ({ data }) => kit.mesh.sleep(data === healthy.got[0] ? 8_000 : 0))
+      await kit.until(() => healthy.got.length === 8, 15_000)
+      assert.deepEqual(kit.kinds('queue-poisoned'), [])
+    })
+  }
+
+  it('lose nothing in an outage of ten minutes with a change of leader [slow]', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const done = new Set<number>()
+    let upAt = 0
+    const work = ({ data }: { data: number }): void => {
+      assert.ok(kit.mesh.now >= upAt)
+      if (done.add(data).size === 600) upAt = kit.mesh.now + 600_000
+    }
+    for (const i of [4, 5]) await kit.subscribe(i, SHARED, work)
+    await kit.publish(range(0, 1_600))
+    await kit.mesh.advance(300_000)
+    kit.mesh.crash(await kit.leader())
+    await kit.mesh.advance(upAt - kit.mesh.now + 3_000)
+    assert.deepEqual([done.size, kit.kinds('queue-poisoned')], [1_600, []])
+  })
+
+  it('find a good publication behind more bad ones than one read takes [slow]', async () => {
+    await using kit = await topicsMesh()
+    await kit.publish([...Array(2_500).fill('bad'), 'good'])
+    const member = await kit.subscribe(4, { ...SHARED, from: 'start' }, ({ data }) => assert.equal(data, 'good'))
+    await kit.until(() => member.got.includes('good'), 3_000)
+  })
+
+  it('keep the count of failures when the leader changes', async () => {
+    await using kit = await topicsMesh()
+    const member = await kit.subscribe(4, SHARED, () => kit.mesh.sleep(1_000).then(() => assert.fail('bad')))
+    await kit.publish([0])
+    await kit.until(() => member.got.length === 3)
+    await kit.mesh.advance(500)
+    kit.mesh.crash(await kit.leader())
+    await kit.until(() => kit.kinds('queue-poisoned').length > 0)
+    // The third attempt ran during the change, and was not counted.
+    assert.equal(member.got.length, 5)
+  })
+
   it('tell one member about publications that were evicted unread', async () => {
     await using kit = await topicsMesh({ limits: { topicBytes: 10_000 } })
     await (await kit.subscribe(4, SHARED)).subscription.close()

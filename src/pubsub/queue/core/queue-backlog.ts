@@ -18,7 +18,8 @@ export interface Job {
   declined: string[] | undefined
   /** Undefined until an attempt ends without success. */
   charges: Charges | undefined
-  /** When a loop last threw on it. */
+  /** When it was last assigned, and when a loop last threw on it. */
+  assignedAt: number
   failedAt: number
   /** It was lost with a member or on its way to one, so it is assigned by itself. */
   unbatched: boolean
@@ -65,6 +66,12 @@ export class QueueBacklog {
     if (ticket === undefined) return undefined
     this.#release(ticket, line)
     return ticket.job
+  }
+
+  /** The jobs of these lanes, oldest first. */
+  jobsOf(...lanes: string[]): Job[] {
+    const jobs = lanes.flatMap((lane) => Array.from(this.#lanes.get(lane) ?? [], ({ job }) => job))
+    return jobs.sort((a, b) => a.serial - b.serial)
   }
 
   /** Returns false if the job is not in the backlog. */

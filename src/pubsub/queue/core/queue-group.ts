@@ -2,12 +2,15 @@
 
 import { MAX_BATCH_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
+import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
 import { covers, matches } from '../../../base/core/topic-pattern.ts'
 import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
+import type { ProbeCandidate } from '../../../routing/core/failure-streak.ts'
+import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
 import type { QueueInterest } from '../../core/interest.ts'
 import type { QueueDropReason, QueueGroupLimits, QueueGroupStatus, QueueWaitReason } from '../../core/queue-types.ts'
 import { type Job, QueueBacklog } from './queue-backlog.ts'
-import { preferring, QueueHealth } from './queue-health.ts'
+import { WorkerIdentities } from './worker-identities.ts'
 
 export interface QueueGroupPorts {
   /** Returns a number above all that it returned before, for any group. */
@@ -20,6 +23,10 @@ export interface QueueGroupPorts {
   dropped(job: Job, reason: QueueDropReason): void
   /** The job is not assigned again, and must become a dead letter. */
   gaveUp(job: Job, code: QueueFailure): void
+  /** The job's `charges` may have changed. */
+  charged?(job: Job): void
+  /** `dispatch` must be called again within `delay` ms. */
+  dispatchAfter(delay: number): void
   stalled(reason: QueueWaitReason, messages: number): void
   ejected(peer: string, duration: number): void
   vacanciesChanged(): void
@@ -33,7 +40,8 @@ export interface QueueMember extends QueueInterest {
 
 interface MemberState extends QueueMember {
   readonly key: string
-  /** Its identity in `QueueHealth`. */
+  /** The judge of the members with its pattern, and its identity there. */
+  readonly judge: OutlierDetector<string>
   readonly worker: string
   /** Unfinished assignments by tag. */
   readonly inFlight: Map<number, Job>
@@ -62,7 +70,13 @@ interface Vacancy {
   readonly isFirstHand: boolean
 }
 
+/** How often a member is asked what it holds. This frame is unrelated to the probes of a failing pool. */
 const PROBE_INTERVAL_MS = 5_000
+/** How often the judge of a failing pool is asked for a probe. */
+const FAILING_POLL_MS = 50
+/** A pool that fails for a shorter time has met a few bad jobs in a row, and is not reported. */
+const REPORT_FAILING_MS = 1_000
+const NEVER = Number.POSITIVE_INFINITY
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
@@ -81,6 +95,9 @@ export function memberKey(peer: string, member: number): string {
  * member grants credit only while one of its loops is idle. The failure policy judges every attempt that does not
  * succeed.
  *
+ * The members with one pattern are a pool, which an `OutlierDetector` judges. An ejected member gets no new jobs, and
+ * the members of a failing pool get only probes.
+ *
  * A job that was lost with a member is no longer batched. Before the deciding crash it is a suspect, and its member
  * gets no further work, so that one poison job does not take others with it.
  *
@@ -91,7 +108,9 @@ export class QueueGroup {
   readonly #ports: QueueGroupPorts
   /** Has a lane for each pattern, and one for each member for the jobs that other members failed or declined. */
   readonly #backlog = new QueueBacklog()
-  readonly #health: QueueHealth
+  readonly #identities = new WorkerIdentities()
+  /** By pattern. A judge outlasts its members while the pattern is vacant. */
+  readonly #judges = new Map<string, OutlierDetector<string>>()
   /** The member that was served longest ago comes first. */
   readonly #members = new Map<string, MemberState>()
   /** The assignments of members that were declared dead. If a member returns, its runs are adopted. */
@@ -99,7 +118,7 @@ export class QueueGroup {
   readonly #vacant = new Map<string, Vacancy>()
   #patterns: string[] = []
   /** When the jobs in `REVIEW_LANE` must be given new lanes. */
-  #reviewAt = Number.POSITIVE_INFINITY
+  #reviewAt = NEVER
   /** When a job last ended, or arrived in an empty backlog. */
   #progressAt = 0
   readonly #reportedAt = new Map<QueueWaitReason, number>()
@@ -110,7 +129,6 @@ export class QueueGroup {
   constructor(limits: QueueGroupLimits, ports: QueueGroupPorts) {
     this.#limits = limits
     this.#ports = ports
-    this.#health = new QueueHealth(limits.retention)
   }
 
   get waiting(): number {
@@ -131,7 +149,14 @@ export class QueueGroup {
   status(now: number): QueueGroupStatus {
     const members = this.#present()
     const ejected = members.filter((member) => this.#isEjected(member, now)).length
-    return { active: members.length - ejected, ejected, stalledFor: this.waiting > 0 ? now - this.#progressAt : 0 }
+    const stalledFor = this.waiting > 0 ? now - this.#progressAt : 0
+    const isFailing = members.some(({ judge }) => judge.failingFor(now) >= REPORT_FAILING_MS)
+    return { active: members.length - ejected, ejected, stalledFor, isFailing }
+  }
+
+  /** Whether some members get only probes. */
+  isProbing(now: number): boolean {
+    return this.#judges.values().some((judge) => judge.isFailing(now))
   }
 
   /** The current members whose pattern matches the topic. */
@@ -188,7 +213,8 @@ export class QueueGroup {
     return this.waiting >= this.#limits.messages || this.#backlog.bytes >= this.#limits.bytes
   }
 
-  push(topic: string, bytes: Uint8Array, now: number, settled?: Job['settled']): void {
+  /** `charges` are those that an earlier dispatcher has counted. */
+  push(topic: string, bytes: Uint8Array, now: number, settled?: Job['settled'], charges?: Charges): void {
     if (this.waiting === 0) this.#progressAt = now
     this.latestTopic = topic
     // A replay must not displace other jobs. The number of dead letters bounds the excess.
@@ -202,11 +228,12 @@ export class QueueGroup {
       topic,
       bytes,
       settled,
-      redelivered: false,
+      redelivered: charges !== undefined,
       declined: undefined,
-      charges: undefined,
+      charges,
+      assignedAt: 0,
       failedAt: 0,
-      unbatched: false,
+      unbatched: charges !== undefined && charges.crashes > 0,
       alone: false,
       ticket: undefined
     }
@@ -220,10 +247,13 @@ export class QueueGroup {
     const known = this.#members.get(key)
     if (known !== undefined && known.removeAt === undefined) return
     const inFlight = known?.inFlight ?? new Map<number, Job>()
+    const judge = this.#judges.get(member.pattern) ?? new OutlierDetector<string>()
+    this.#judges.set(member.pattern, judge)
     this.#members.set(key, {
       ...member,
       key,
-      worker: this.#health.join(member.peer),
+      judge,
+      worker: this.#identities.join(member.peer),
       inFlight,
       credit: inFlight.size > 0 ? 0 : 1,
       pulled: false,
@@ -247,7 +277,9 @@ export class QueueGroup {
     const collects = delivery === 'at-least-once'
     member.removeAt = failed ? now : now + LAST_REPORT_MS
     member.lostAt = failed && collects ? now : undefined
-    this.#health.leave(worker, now)
+    this.#identities.leave(worker, now, (gone) => {
+      for (const judge of this.#judges.values()) judge.forget(gone)
+    })
     if (!this.#present().some((other) => other.pattern === pattern)) {
       this.#vacant.set(pattern, { until: now + this.#limits.retention, collects, isFirstHand: true })
       this.#ports.vacanciesChanged()
@@ -280,7 +312,10 @@ export class QueueGroup {
     const lost = [...this.#lost.values()]
     const own = lost.filter(({ member }) => member.peer === peer)
     for (const { member, runs } of own) {
-      for (const [, job] of runs) job.charges?.acquit((worker) => worker === member.key)
+      for (const [, job] of runs) {
+        job.charges?.acquit((worker) => worker === member.key)
+        this.#ports.charged?.(job)
+      }
       this.#lost.delete(member.key)
     }
     for (const { member, runs } of new Set([...own, ...lost])) {
@@ -331,6 +366,7 @@ export class QueueGroup {
       member.inFlight.delete(tag)
       if (outcome === 'declined') job.declined = [...(job.declined ?? []), member.key]
       if (outcome === 'failed') this.#failed(member, job, now)
+      else if (outcome !== 'done') member.judge.jobReturned(job.assignedAt)
       if ((outcome === 'failed' || outcome === 'interrupted') && !this.#judge(job, outcome, member, now)) continue
       if (outcome !== 'done') returned.push(job)
       else this.#done(member, job, now)
@@ -339,21 +375,30 @@ export class QueueGroup {
     return held
   }
 
-  #done(member: MemberState, job: Job, now: number): void {
+  #done({ judge, worker }: MemberState, job: Job, now: number): void {
     this.#progressAt = now
-    if (this.#health.succeeded(member, job.charges?.failedOn, now)) this.#reviewAt = now
+    if (!judge.isProven(worker)) this.#reviewAt = now
+    judge.jobSucceeded(worker, job.assignedAt)
+    judge.succeeded(worker, now)
     job.settled?.()
   }
 
   #failed(member: MemberState, job: Job, now: number): void {
+    const { judge, worker, peer } = member
+    const pool = (): Set<string> => this.#poolOf(member)
+    const wasFailing = judge.isFailing(now)
     job.failedAt = now
     // A job that has failed before says little about the member.
-    if (job.charges !== undefined && job.charges.failedOn.length > 0) return
-    const peers = this.#present().filter(({ pattern, state }) => pattern === member.pattern && state === 'active')
-    const duration = this.#health.failed(member, now, peers)
-    if (duration === undefined) return
-    this.#reviewAt = now
-    this.#ports.ejected(member.peer, duration)
+    const duration = job.charges?.retries ? undefined : judge.failed(worker, now, pool)
+    judge.jobFailed(worker, job.serial, job.assignedAt, now, pool)
+    if (duration !== undefined || judge.isFailing(now) !== wasFailing) this.#reviewAt = now
+    if (duration !== undefined && !judge.isFailing(now)) this.#ports.ejected(peer, duration)
+  }
+
+  /** The identities of the member and of the active members with its pattern. */
+  #poolOf({ worker, pattern }: MemberState): Set<string> {
+    const active = this.#present().filter((one) => one.pattern === pattern && one.state === 'active')
+    return new Set([worker, ...active.map((one) => one.worker)])
   }
 
   /** Charges an attempt that may have started. Returns whether the job runs again. */
@@ -363,6 +408,7 @@ export class QueueGroup {
     // The free losses bound an assignment that never arrives. Crashes have their own limit, and may be taken back.
     const limits = { maxRetries, maxCrashes, durable: outcome === 'crashed', repeatable: true }
     const verdict = (job.charges ??= new Charges()).judge(outcome, outcome === 'failed' ? worker : key, now, limits)
+    this.#ports.charged?.(job)
     // A job in a batch may only have been prefetched, so that crash cannot be the deciding one.
     if (verdict !== 'exhausted' && (verdict !== 'poison' || !job.alone)) return true
     this.#progressAt = now
@@ -374,9 +420,10 @@ export class QueueGroup {
   dispatch(now: number, avoid?: string): void {
     if (now >= this.#reviewAt) this.#review(now)
     const members = this.#eligible(avoid)
+    if (this.waiting > 0 && this.isProbing(now)) this.#probePools(members, now)
     const share = Math.ceil(this.waiting / members.length)
     for (const member of members) {
-      const limit = Math.min(member.credit, share)
+      const limit = member.judge.isFailing(now) ? 0 : Math.min(member.credit, share)
       const messages = limit > 0 && this.#mayTake(member) ? this.#take(member, limit, true, now) : []
       if (messages.length > 0) this.#send(member, 'work', messages, now)
       else if (member.pulled) this.#send(member, 'empty', [], now)
@@ -387,6 +434,26 @@ export class QueueGroup {
     }
   }
 
+  /** A probe comes from its member's own lanes, so it follows the rules for retries. */
+  #probePools(members: MemberState[], now: number): void {
+    const describe = ({ charges }: Job): ProbeCandidate => ({
+      retriesLeft: Math.max(0, this.#limits.maxRetries - (charges?.retries ?? 0)),
+      isOrdered: false,
+      maxRetryDelay: charges?.retries ? NEVER : 0
+    })
+    const idle = members.filter((one) => one.judge.isFailing(now) && one.credit > 0 && this.#mayTake(one))
+    const hadTurn = ({ judge, worker }: MemberState): number => Number(judge.isEjected(worker, now))
+    for (const member of idle.sort((a, b) => hadTurn(a) - hadTurn(b))) {
+      const jobs = (): Job[] => this.#backlog.jobsOf(member.key, member.pattern)
+      const job = member.judge.nextProbe(now, jobs, describe, () => this.#poolOf(member))
+      if (job === undefined) continue
+      this.#backlog.remove(job)
+      this.#send(member, 'work', [this.#assign(member, job, now)], now)
+      job.alone = true
+    }
+    this.#ports.dispatchAfter(FAILING_POLL_MS)
+  }
+
   /**
    * Splits the backlog among the members regardless of credit, because the publisher `self` is stopping. Returns the
    * number of jobs whose handover is unconfirmed; call it again until that is 0.
@@ -395,7 +462,7 @@ export class QueueGroup {
     const members = this.#eligible(self)
     // These jobs cannot move again, so they avoid the members that are likely to fail them.
     const isFit = (one: MemberState): boolean =>
-      one.state === 'active' && !this.#health.isDistrusted(one) && !this.#isEjected(one, now)
+      one.state === 'active' && !one.judge.isSuspect(one.worker) && !this.#isEjected(one, now)
     const takers = members.filter(
       (one) => isFit(one) || !members.some((other) => other.pattern === one.pattern && isFit(other))
     )
@@ -426,8 +493,13 @@ export class QueueGroup {
       this.#ports.vacanciesChanged()
       this.#reindex(now)
     }
+    const isFailing = this.waiting > 0 && this.status(now).isFailing
+    if (isFailing) this.#reportWait('failing', now)
     const reason = this.#waitReason(now)
-    if (reason === undefined) return
+    if (reason !== undefined && !(isFailing && reason === 'no-progress')) this.#reportWait(reason, now)
+  }
+
+  #reportWait(reason: QueueWaitReason, now: number): void {
     const reportedAt = this.#reportedAt.get(reason) ?? Number.NEGATIVE_INFINITY
     if (reportedAt >= this.#progressAt || now - reportedAt < STALL_LIMIT_MS) return
     this.#reportedAt.set(reason, now)
@@ -463,10 +535,10 @@ export class QueueGroup {
   }
 
   /** An ejection applies only while another member can do the work. */
-  #isEjected(member: MemberState, now: number): boolean {
-    if (!this.#health.isEjected(member, now)) return false
+  #isEjected({ judge, worker, pattern }: MemberState, now: number): boolean {
+    if (!judge.isEjected(worker, now) || judge.isFailing(now)) return false
     return this.#present().some(
-      (other) => other.pattern === member.pattern && other.state === 'active' && !this.#health.isEjected(other, now)
+      (other) => other.pattern === pattern && other.state === 'active' && !judge.isEjected(other.worker, now)
     )
   }
 
@@ -492,14 +564,19 @@ export class QueueGroup {
         this.#enqueue(job, 'front', now)
         break
       }
-      const tag = this.#ports.serial()
-      member.inFlight.set(tag, job)
-      messages.push({ tag, redelivered: job.redelivered, topic: job.topic, bytes: job.bytes })
-      job.alone = false
+      messages.push(this.#assign(member, job, now))
       if (isolated) break
     }
     if (messages.length === 1) member.inFlight.get(messages[0]!.tag)!.alone = true
     return messages
+  }
+
+  #assign(member: MemberState, job: Job, now: number): AssignedMessage {
+    const tag = this.#ports.serial()
+    member.inFlight.set(tag, job)
+    job.assignedAt = now
+    job.alone = false
+    return { tag, redelivered: job.redelivered, topic: job.topic, bytes: job.bytes }
   }
 
   #send(member: MemberState, mode: QueueAssignment['mode'], messages: AssignedMessage[], now: number): void {
@@ -576,21 +653,61 @@ export class QueueGroup {
     const failedOn = charges?.failedOn ?? []
     const { members, until } =
       failedOn.length > 0
-        ? this.#health.chooseForRetry(able, failedOn, failedAt, now)
-        : { members: preferring(able, (one) => !this.#health.isEjected(one, now)), until: Number.POSITIVE_INFINITY }
+        ? this.#chooseForRetry(able, failedOn, failedAt, now)
+        : { members: preferring(able, (one) => !this.#isEjected(one, now)), until: NEVER }
     this.#reviewAt = Math.min(this.#reviewAt, until)
     // A handover cannot wait for the retry delay.
     return [REVIEW_LANE, ...(takers !== undefined && members.length === 0 ? able : members).map(({ key }) => key)]
   }
 
+  /**
+   * Returns the members that may retry a job now, and when to choose again. The job waits for a member that has not
+   * failed it, even a busy one. Each wait is bounded, and doubles with every failure of the job.
+   */
+  #chooseForRetry(
+    members: MemberState[],
+    failedOn: readonly string[],
+    failedAt: number,
+    now: number
+  ): { members: MemberState[]; until: number } {
+    const after = (base: number, max?: number): number => failedAt + backoff(base, failedOn.length - 1, max)
+    const isProven = ({ judge, worker }: MemberState): boolean => judge.isProven(worker)
+    const admitted = preferring(members, (one) => !this.#isEjected(one, now))
+    // Until another member has finished a job, an ejection may be the fault of the jobs.
+    const usable = admitted.some(isProven) ? admitted : members
+    const untried = usable.filter(({ worker }) => !failedOn.includes(worker))
+    if (untried.length > 0) {
+      const until = after(this.#limits.retention)
+      if (now >= until) return { members: usable, until: NEVER }
+      const isOnOtherHost = ({ peer }: MemberState): boolean => !failedOn.some((one) => one.startsWith(`${peer} `))
+      const preferred = preferring(untried, (one) => admitted.includes(one))
+      return { members: preferring(preferred, isOnOtherHost), until }
+    }
+    let until = after(RETRY_BASE, RETRY_MAX)
+    if (!usable.some(isProven)) {
+      // The member that did the work may be restarting.
+      for (const [worker, leftAt] of this.#identities.departed)
+        if (usable.some(({ judge }) => judge.isProven(worker))) until = Math.max(until, leftAt + STALL_LIMIT_MS)
+    }
+    return now < until ? { members: [], until } : { members: preferring(usable, isProven), until: NEVER }
+  }
+
   #review(now: number, takers?: MemberState[]): void {
-    this.#reviewAt = Number.POSITIVE_INFINITY
+    this.#reviewAt = NEVER
     const jobs = Array.from({ length: this.#backlog.lengthOf(REVIEW_LANE) }, () => this.#backlog.take(REVIEW_LANE)!)
     for (const job of jobs) this.#enqueue(job, 'back', now, takers)
   }
 
   #reindex(now: number): void {
     this.#patterns = [...new Set(this.#present().map(({ pattern }) => pattern))]
+    const isKnown = (pattern: string): boolean => this.#patterns.includes(pattern) || this.#vacant.has(pattern)
+    for (const pattern of this.#judges.keys()) if (!isKnown(pattern)) this.#judges.delete(pattern)
     for (const job of this.#backlog.clear()) this.#enqueue(job, 'back', now)
   }
+}
+
+/** The items that pass the test, or all items if none does. */
+function preferring<T>(items: T[], test: (item: T) => boolean): T[] {
+  const passed = items.filter(test)
+  return passed.length > 0 ? passed : items
 }

@@ -17,7 +17,7 @@ export interface Consumer {
   /** The log index and time of the last change of members. */
   generation: number
   changedAt: number
-  /** A subscription's stored cursors, which the group does not interpret. */
+  /** A subscription's cursors, or a queue group's failure counts. The table does not interpret them. */
   readonly entries: Map<string, Uint8Array>
   entryBytes: number
   /** A queue group reads the publications above this one. */

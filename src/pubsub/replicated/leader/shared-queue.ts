@@ -12,6 +12,7 @@ import type {
   PullReply,
   StoredPublication
 } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Timer } from '../../../base/ports.ts'
 import { waitingEvent } from '../../common/incident-reporter.ts'
 import { randomId } from '../../common/random-id.ts'
 import type { QueueDropReason, QueueGroupStatus } from '../../core/queue-types.ts'
@@ -21,6 +22,7 @@ import { poisonedEvent } from '../../queue/queue-letters.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { HeldCalls } from './held-calls.ts'
 import { type MemoryShare, SCARCE_BYTES } from './memory-budget.ts'
+import { QueueCharges } from './queue-charges.ts'
 import { QueueWindow } from './queue-window.ts'
 import type { Term } from './types.ts'
 
@@ -58,6 +60,7 @@ export class SharedQueue {
   readonly #consumer: Consumer
   readonly #isSettled: () => boolean
   readonly #window: QueueWindow
+  readonly #charges: QueueCharges
   readonly #group: QueueGroup
   /** The interest is a member's key. */
   readonly #pulls: HeldCalls<string>
@@ -79,6 +82,7 @@ export class SharedQueue {
   #activeAt: number
   #commitAt = 0
   #readAt = 0
+  #wakeUp: Timer | undefined
   #filling = false
   #scheduled = false
   #stopped = false
@@ -91,6 +95,7 @@ export class SharedQueue {
     this.#isSettled = isSettled
     this.session = randomId(term.rng) + 1
     this.#window = new QueueWindow(term, consumer)
+    this.#charges = new QueueCharges(term, consumer)
     this.#pulls = new HeldCalls(term.clock)
     this.#backlog = term.budgets.backlogs.share()
     this.#replies = term.budgets.replies.share()
@@ -102,8 +107,13 @@ export class SharedQueue {
       isolated: () => false,
       dropped: (job, reason) => this.#dropped(job, reason),
       gaveUp: (job, code) => void this.#gaveUp(job, code),
+      charged: (job) => this.#charged(job),
+      dispatchAfter: (delay) => {
+        this.#wakeUp?.cancel()
+        this.#wakeUp = term.clock.after(delay, () => this.#schedule())
+      },
       stalled: (reason, messages) => {
-        if (reason === 'no-progress') term.emit(waitingEvent(queue, reason, messages))
+        if (reason === 'no-progress' || reason === 'failing') term.emit(waitingEvent(queue, reason, messages))
       },
       ejected: (peer, duration) => term.emit({ kind: 'queue-member-ejected', queue, peer, duration }),
       vacanciesChanged: () => {}
@@ -181,6 +191,7 @@ export class SharedQueue {
     this.#group.leave(member, hasCrashed, now)
     if (!hasCrashed) this.#group.recall(member, now)
     const outbox = this.#outboxes.get(member)
+    if (outbox !== undefined) this.#charges.commit(member)
     this.#endGap(outbox, false)
     this.#replies.add(-sizeOf(outbox?.assignments) - sizeOf(outbox?.last?.assignments))
     this.#outboxes.delete(member)
@@ -196,6 +207,7 @@ export class SharedQueue {
     for (const report of decoded) this.#group.report(peer, { ...report, member: id }, clock.monotonic())
     for (const { after: sequence } of done.filter((one) => log.continues(one))) {
       this.#window.finish(sequence)
+      this.#charges.delete(sequence)
       this.#takeWithheld(sequence)
     }
     const member = memberKey(peer, id)
@@ -231,11 +243,12 @@ export class SharedQueue {
     return this.#held.size > 0 && this.#held.values().some((sequences) => sequences.has(sequence))
   }
 
-  /** Reads more of the log if the backlog is short. */
+  /** Reads more of the log if the backlog is short, or if a probe may find good publications behind bad ones. */
   fill(): void {
     const { waiting } = this.#group
     const { bytes, room } = this.#backlog
-    const hasRoom = room !== 'none' && (waiting === 0 || (waiting < LOW_MESSAGES && bytes < LOW_BYTES))
+    const isShort = waiting === 0 || (waiting < LOW_MESSAGES && bytes < LOW_BYTES)
+    const hasRoom = isShort ? room !== 'none' : room === 'ample' && this.#group.isProbing(this.#term.clock.monotonic())
     if (this.#filling || this.#stopped || this.#outboxes.size === 0 || !hasRoom || !this.#window.hasMore) return
     if (!this.#isSettled() || this.#term.clock.monotonic() < this.#readAt) return
     this.#filling = true
@@ -277,10 +290,19 @@ export class SharedQueue {
   }
 
   #push(publication: StoredPublication): void {
-    const { topic, bytes } = publication
+    const { topic, bytes, sequence } = publication
     this.#jobs.set(bytes, publication)
     this.#backlog.add(bytes.length + JOB_BYTES)
-    this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes))
+    this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes), this.#charges.get(sequence))
+  }
+
+  /** A new leader must find out again that the pool is failing. One retry is kept for that, so that it costs no job. */
+  #charged({ bytes, charges }: Job): void {
+    const { clock, limits } = this.#term
+    const publication = this.#jobs.get(bytes)
+    if (publication === undefined || charges === undefined) return
+    const most = Math.max(0, limits.queue.maxRetries - Number(this.#group.isProbing(clock.monotonic())))
+    this.#charges.set(publication.sequence, Math.min(charges.retries, most), charges.crashes)
   }
 
   #finish(bytes: Uint8Array): void {
@@ -289,6 +311,7 @@ export class SharedQueue {
     this.#jobs.delete(bytes)
     this.#backlog.add(-bytes.length - JOB_BYTES)
     this.#window.finish(publication.sequence)
+    this.#charges.delete(publication.sequence)
   }
 
   /** A publication that every member has declined is no loss, unless a former member left it unfinished. */
@@ -339,6 +362,8 @@ export class SharedQueue {
     for (const [reason, messages] of this.#drops)
       emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason, messages })
     this.#drops.clear()
+    const [member] = this.#outboxes.keys()
+    if (member !== undefined) this.#charges.commit(member)
     if (!this.#window.hasProgress && now < this.#commitAt) return
     this.#commitAt = now + IDLE_COMMIT_MS
     this.#window.commit().catch(() => {})
@@ -347,6 +372,7 @@ export class SharedQueue {
   /** The unfinished publications stay in the log. */
   stop(): void {
     this.#stopped = true
+    this.#wakeUp?.cancel()
     this.#pulls.stop()
     this.#backlog.close()
     this.#replies.close()
