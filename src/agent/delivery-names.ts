@@ -13,17 +13,17 @@ export interface DeliveryNamer {
 /**
  * The names that the delivery log may have for a message. The first is the one to record.
  *
- * All agents of a group share the log, and a caller's id is unique only per agent, so the name includes the agent.
+ * All agents of a group share the log, and a caller's id is unique only per agent, so the name includes the agent. That
+ * holds for a UUIDv7 too, because a caller may supply one or forward a generated id.
+ *
  * Hosts of version 0.1.0 know only the name without it. They never get an exactly-once replicated job, whose time tells
  * it from a later job that reuses its id.
  */
 export function deliveryNames(host: DeliveryNamer, inbound: Inbound): [string, ...string[]] {
   const { message } = inbound
   const { source, id } = message
-  const isGenerated = parseId(id) !== undefined
   const plain = `${source} ${id}`
-  if (isGenerated && inbound.job === undefined) return [plain]
   const scope = `${source}#${encodeURIComponent(host.name)}`
-  if (inbound.job !== undefined) return [isGenerated ? `${scope} ${id}` : `${scope} ${message.time}/${id}`]
+  if (inbound.job !== undefined) return [parseId(id) ? `${scope} ${id}` : `${scope} ${message.time}/${id}`]
   return host.hasLegacyHost() ? [plain, `${scope} ${id}`] : [`${scope} ${id}`, plain]
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import type { Agent, Receiver } from '../../src/index.ts'
+import { newId } from '../../protocols/envelope/id.ts'
+import type { Agent, Node, Receiver } from '../../src/index.ts'
 import { assemble } from '../../src/node/assemble.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { World } from '../../src/testing/world.ts'
@@ -13,6 +14,7 @@ async function fixture(receive: (host: number) => Receiver) {
   const labels = ['host-0', 'host-1', 'host-2']
   const voters = await Promise.all(labels.map(async (label) => (await world.identity(label)).peer))
   const agents: Agent[] = []
+  const nodes: Node[] = []
   const producers: TestProducer[] = []
   const bootstrap: string[] = []
   for (const [host, label] of labels.entries()) {
@@ -20,6 +22,7 @@ async function fixture(receive: (host: number) => Receiver) {
     const config = resolveConfig({ name: label, bootstrap: [...bootstrap], controlPlane: { voters } })
     const node = await time.run(assemble(config, place), 60_000)
     bootstrap.push(address)
+    nodes.push(node)
     if (host === 2) await time.run(node.ready({ peers: 2 }), 60_000)
     else {
       agents.push(await time.run(node.agent('counter', { receive: receive(host), coordinated: true }), 60_000))
@@ -37,7 +40,7 @@ async function fixture(receive: (host: number) => Receiver) {
   const send = (host: number, id: string, number: number, timeout = 5_000) =>
     producers[host]!.send('counter', 1, { number, id, timeout, source: 'urn:tests:sender' })
   const total = () => time.run(agents[0]!.state.get('total'), 60_000)
-  return { world, time, agents, send, total, cut }
+  return { world, time, nodes, agents, send, total, cut }
 }
 
 const add: Receiver = async ({ data }, ctx) => {
@@ -54,6 +57,28 @@ describe('a coordinated agent', () => {
     assert.equal(await time.run(send(1, 'c', 3), 60_000), 'again')
     assert.equal(await total(), 3)
     assert.equal(await time.run(agents[1]!.state.get('total'), 60_000), 3)
+  })
+
+  it('handles one UUIDv7 once at each agent of the group', async () => {
+    const { time, nodes, send, total } = await fixture(() => add)
+    const id = newId(Date.now())
+    assert.equal(await time.run(send(0, id, 1), 60_000), 'done')
+    assert.equal(await time.run(send(1, id, 1), 60_000), 'again')
+    assert.equal(await total(), 1)
+
+    const ran: string[] = []
+    const names = ['billing', 'shipping']
+    const forward = async (): Promise<void> => {
+      for (const name of names) await nodes[2]!.agent(name, { coordinated: true, receive: () => void ran.push(name) })
+      const front: Agent = await nodes[2]!.agent('front', {
+        receive: async ({ id }) => {
+          for (const name of names) await front.send(name, 1, { id, delivery: 'exactly-once' })
+        }
+      })
+      await front.send('front', 1, { delivery: 'at-least-once' })
+    }
+    await time.run(forward(), 60_000)
+    assert.deepEqual(ran, names)
   })
 
   it('detects on another node a duplicate acknowledged without a commit', async () => {

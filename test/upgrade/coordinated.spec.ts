@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
+import { newId } from '../../protocols/envelope/id.ts'
 import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
@@ -37,10 +38,11 @@ needs('git', 'tar').describe('a coordinated agent on two versions [slow]', () =>
         await shop.send({ name: 'ledger', peer: String(peerId) }, 1, options)
       }
     }
-    await send(['at-current', current], ['at-old', old])
-    await send(['at-current', old])
+    const [atCurrent, atOld] = [newId(Date.now()), newId(Date.now())]
+    await send(['at-current', current], ['at-old', old], [atCurrent, current], [atOld, old])
+    await send(['at-current', old], [atCurrent, old])
     await old.stop()
-    await send(['at-old', current])
-    assert.deepEqual(handled, ['at-current', 'at-old'])
+    await send(['at-old', current], [atOld, current])
+    assert.deepEqual(handled, ['at-current', 'at-old', atCurrent, atOld])
   })
 })
