@@ -304,7 +304,7 @@ export class CallContext implements Context {
   }
 
   get #currentTransaction(): Transaction {
-    this.#transaction ??= new Transaction(this.#host.state, undefined, false)
+    this.#transaction ??= new Transaction(this.#host.state, this.#host.state.backendFor(this), false)
     return this.#transaction
   }
 }

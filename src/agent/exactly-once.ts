@@ -45,7 +45,7 @@ async function repeat(
 ): Promise<void> {
   for (let runs = 1; ; runs++) {
     const deliveryRecord = shared && new Transaction(host.state, shared)
-    const run = new Run(context, new Transaction(host.state, shared), deliveryRecord)
+    const run = new Run(context, new Transaction(host.state, shared ?? host.state.backendFor(context)), deliveryRecord)
     let result: unknown
     try {
       result = await handler(context.message, run)
@@ -81,15 +81,21 @@ async function coordinated(
 ): Promise<void> {
   if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
   const names = deliveryNames(host, context.inbound)
-  const [delivery] = names
+  const [delivery, ...aliases] = names
   const timeout = (context.inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION
-  const lock = await coordinator.acquire(delivery, { timeout, signal: context.signal })
+  const wait = { timeout, signal: context.signal }
+  const lock = await coordinator.acquire(delivery, { ...wait, aliases })
+  let aliasLock: DeliveryLock | undefined
   try {
+    // A host that has seen the last 0.1.0 host leave locks only the other name.
+    if (aliases[0] !== undefined && host.hasLegacyHost()) aliasLock = await coordinator.acquire(aliases[0], wait)
     const recorded = await Promise.all(names.map((name) => coordinator.delivered(name)))
     if (recorded.includes(true)) context.again()
-    else if (!context.settled) await repeat(handler, host, context, sharedBackendOf(coordinator, delivery, lock))
+    else if (!context.settled)
+      await repeat(handler, host, context, sharedBackendOf(coordinator.during(context), delivery, lock))
   } finally {
     await lock.release()
+    await aliasLock?.release()
   }
 }
 

@@ -114,6 +114,11 @@ export class ReplicatedStateBackend implements Backend {
     this.#lock = lock
   }
 
+  /** The backend for one run of a handler, which waits for a quorum for as long as the run may last. */
+  during(run: { readonly signal: AbortSignal }): ReplicatedStateBackend {
+    return new ReplicatedStateBackend(this.#coordinator.during(run), this.#delivery, this.#lock)
+  }
+
   read(key: string): Promise<SharedValue> {
     return this.#coordinator.read(key, this.#lock)
   }

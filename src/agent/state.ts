@@ -47,6 +47,11 @@ export class AgentStateStore implements AgentState {
     }
   }
 
+  /** The backend for the transactions of one run of a handler. */
+  backendFor(run: { readonly signal: AbortSignal }): StateBackend {
+    return this.stateBackend.ordered ? this.stateBackend : this.stateBackend.during(run)
+  }
+
   // The methods below serve transactions, which fail together with any unsynced write that they have read.
 
   /** Includes writes that are not yet on disk. */

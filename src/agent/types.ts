@@ -166,8 +166,8 @@ export interface AgentHandlers extends MailboxOptions, WaitOptions {
    * `receive` handler becomes exactly-once. Use the same value on every node that hosts the agent.
    *
    * `true` uses the control plane (`ERR_NO_CONSENSUS` if there is none), and `{ group }` a group from
-   * `node.consensus()`. Without a quorum, handlers and `agent.state` fail with the retryable
-   * `ERR_COORDINATION_TIMEOUT`. A commit is limited to 1 MiB.
+   * `node.consensus()`. Without a quorum, a running handler's reads and commit wait until its `signal` is aborted.
+   * New attempts and `agent.state` fail with the retryable `ERR_COORDINATION_TIMEOUT`. A commit is limited to 1 MiB.
    *
    * Without a `timeout`, registration waits for as long as the control plane is forming.
    *

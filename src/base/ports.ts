@@ -231,11 +231,16 @@ export interface DeliveryLock {
   release(): Promise<void>
 }
 
+export interface LockWait extends WaitOptions {
+  readonly timeout: number
+  readonly aliases?: readonly string[]
+}
+
 /** One atomic commit to the replicated log. */
 export interface CoordinatedStep {
   /** The delivery to record as handled, if any. */
   readonly delivery: string | undefined
-  /** The delivery's lock. If it has been lost, the commit fails with `ERR_COORDINATION_TIMEOUT`. */
+  /** The delivery's lock. If it has been lost and cannot be taken again, the commit fails with `ERR_COORDINATION_TIMEOUT`. */
   readonly lock: DeliveryLock | undefined
   /** Versions that keys must still have, else `ERR_CONFLICT`. */
   readonly reads: ReadonlyMap<string, number>
@@ -256,8 +261,10 @@ export interface SharedValue {
  * committed before the call. All methods reject with `ERR_COORDINATION_TIMEOUT` if there is no quorum.
  */
 export interface Coordinator {
-  /** Waits up to `timeout` ms for the lock. */
-  acquire(delivery: string, options: WaitOptions & { timeout: number }): Promise<DeliveryLock>
+  /** A coordinator whose `record`, `read` and `list` wait for a quorum until the run's signal is aborted. */
+  during(run: { readonly signal: AbortSignal }): Coordinator
+  /** Waits up to `timeout` ms for the lock. `aliases` are other names under which the delivery may be recorded. */
+  acquire(delivery: string, options: LockWait): Promise<DeliveryLock>
   /** The caller must hold the delivery's lock. Rejects with `ERR_GAP` if the log no longer covers it. */
   delivered(delivery: string): Promise<boolean>
   /** Recording a delivery also releases its lock. Rejects with `ERR_CONFLICT`. */

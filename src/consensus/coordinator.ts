@@ -1,33 +1,58 @@
 /** Implements coordinated delivery and shared agent state on a consensus group. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import type { CoordinatedStep, Coordinator, DeliveryLock, SharedValue, WaitOptions } from '../base/ports.ts'
-import type { Consistency } from './client/types.ts'
+import type { CoordinatedStep, Coordinator, DeliveryLock, LockWait, SharedValue } from '../base/ports.ts'
+import type { Consistency, Wait } from './client/types.ts'
 import { lockOf } from './core/state/delivery-log.ts'
+import type { GroupEvent } from './events.ts'
 import type { GroupComponents } from './group.ts'
 import { acquire, type LockLease } from './lock-lease.ts'
 
 /** Longer than an election, but shorter than a delivery attempt, so that a retry finds a dead host's lock free. */
 const LOCK_TTL_MS = 2_000
-/** Timeout for a step or a read. */
+/** Timeout for a step or a read outside a run. Within a run, the wait is reported after this time and continues. */
 const TIMEOUT_MS = 5_000
+
+interface CoordinatorComponents extends Pick<GroupComponents, 'client' | 'clock' | 'nonce'> {
+  /** A run has waited `TIMEOUT_MS` for the group. */
+  stalled(): void
+}
 
 /** Uses the group's `locks` and `deliveries` parts. */
 export class GroupCoordinator implements Coordinator {
-  readonly #components: Pick<GroupComponents, 'client' | 'clock' | 'nonce'>
+  readonly #components: CoordinatorComponents
+  readonly #run: { readonly signal: AbortSignal } | undefined
 
-  constructor(components: Pick<GroupComponents, 'client' | 'clock' | 'nonce'>) {
+  constructor(components: CoordinatorComponents, run?: { readonly signal: AbortSignal }) {
     this.#components = components
+    this.#run = run
   }
 
-  async acquire(delivery: string, { signal, timeout }: WaitOptions & { timeout: number }): Promise<DeliveryLock> {
+  /** Creates the coordinator of a group. It reports waiting runs at most once per `TIMEOUT_MS`. */
+  static of(group: GroupComponents, emit: (event: GroupEvent) => void): GroupCoordinator {
+    const { name, client, clock, nonce } = group
+    let quietUntil = 0
+    const stalled = (): void => {
+      if (clock.monotonic() < quietUntil) return
+      quietUntil = clock.monotonic() + TIMEOUT_MS
+      emit({ kind: 'state-stalled', group: name })
+    }
+    return new GroupCoordinator({ client, clock, nonce, stalled })
+  }
+
+  during(run: { readonly signal: AbortSignal }): Coordinator {
+    return new GroupCoordinator(this.#components, run)
+  }
+
+  async acquire(delivery: string, { aliases = [], ...wait }: LockWait): Promise<DeliveryLock> {
+    return new HeldDelivery(await this.#lock(delivery, wait), aliases)
+  }
+
+  #lock(delivery: string, { signal, timeout }: LockWait): Promise<LockLease> {
     const { client, clock, nonce } = this.#components
-    const name = lockOf(delivery)
-    return new HeldDelivery(
-      await mapTimeout(
-        acquire({ client, clock, name, waiter: nonce(), ttl: LOCK_TTL_MS, signal, timeout }),
-        'Acquiring the delivery lock'
-      )
+    return mapTimeout(
+      acquire({ client, clock, name: lockOf(delivery), waiter: nonce(), ttl: LOCK_TTL_MS, signal, timeout }),
+      'Acquiring the delivery lock'
     )
   }
 
@@ -35,18 +60,39 @@ export class GroupCoordinator implements Coordinator {
     return this.#ask({ delivered: delivery }, 'session') as Promise<boolean>
   }
 
+  /**
+   * The step is one proposal however long it waits, so its session applies it once. It is proposed again only after the
+   * group has refused it.
+   */
   async record({ delivery, lock, reads, changes }: CoordinatedStep): Promise<void> {
     const held = lock as HeldDelivery | undefined
-    const step = {
-      ...(delivery === undefined ? {} : { delivery, token: held?.token }),
-      reads: [...reads],
-      changes: changes.map(({ key, value }) => [key, value])
+    const update = { reads: [...reads], changes: changes.map(({ key, value }) => [key, value]) }
+    const propose = (): Promise<unknown> => {
+      const step = delivery === undefined ? update : { delivery, token: held?.lease.token, ...update }
+      return this.#wait("Committing the agent's state", (wait) =>
+        this.#components.client.propose('deliveries', { step }, wait)
+      )
     }
-    await mapTimeout(
-      this.#components.client.propose('deliveries', { step }, { timeout: TIMEOUT_MS }),
-      "Committing the agent's state"
-    )
-    if (delivery !== undefined) held?.recorded()
+    if (delivery === undefined || held === undefined) return void (await propose())
+    try {
+      await propose()
+    } catch (error) {
+      // A timeout has a cause, and its outcome is unknown. The group's refusal has none.
+      const isLockLost = error instanceof MeshError && error.code === 'ERR_COORDINATION_TIMEOUT' && !error.cause
+      if (!isLockLost || !(await this.#retake(delivery, held))) throw error
+      await propose()
+    }
+    // Recording the delivery has released the lock.
+    held.lease.gone()
+  }
+
+  /** Takes a lock again that has expired, as in an outage. Returns false if the run or the delivery is over. */
+  async #retake(delivery: string, held: HeldDelivery): Promise<boolean> {
+    const signal = this.#run?.signal
+    if (signal?.aborted !== false) return false
+    held.lease.gone()
+    held.lease = await this.#lock(delivery, { signal, timeout: TIMEOUT_MS })
+    return !(await Promise.all([delivery, ...held.aliases].map((name) => this.delivered(name)))).includes(true)
   }
 
   async read(key: string, lock: DeliveryLock | undefined): Promise<SharedValue> {
@@ -59,10 +105,33 @@ export class GroupCoordinator implements Coordinator {
   }
 
   #ask(question: object, consistency: Consistency): Promise<unknown> {
-    return mapTimeout(
-      this.#components.client.read('deliveries', question, consistency, { timeout: TIMEOUT_MS }),
-      'Reading the shared state'
+    return this.#wait('Reading the shared state', (wait) =>
+      this.#components.client.read('deliveries', question, consistency, wait)
     )
+  }
+
+  /** Gives a call `TIMEOUT_MS`, and then the rest of the run. A run that was aborted can so still store its work. */
+  async #wait<T>(what: string, call: (wait: Wait) => Promise<T>): Promise<T> {
+    const run = this.#run
+    if (run === undefined) return mapTimeout(call({ timeout: TIMEOUT_MS }), what)
+    const { clock, stalled } = this.#components
+    const over = new AbortController()
+    const giveUp = (): void => over.abort()
+    let signal: AbortSignal | undefined
+    const timer = clock.after(TIMEOUT_MS, () => {
+      signal = run.signal
+      if (signal.aborted) return giveUp()
+      signal.addEventListener('abort', giveUp)
+      stalled()
+    })
+    try {
+      return await mapTimeout(call({ signal: over.signal, timeout: Number.POSITIVE_INFINITY }), what)
+    } catch (error) {
+      throw over.signal.aborted ? timedOut(what, signal!.reason) : error
+    } finally {
+      timer.cancel()
+      signal?.removeEventListener('abort', giveUp)
+    }
   }
 }
 
@@ -72,24 +141,17 @@ function consistencyFor(lock: DeliveryLock | undefined): Consistency {
 }
 
 class HeldDelivery implements DeliveryLock {
-  readonly #holding: LockLease
+  lease: LockLease
+  readonly aliases: readonly string[]
 
-  constructor(holding: LockLease) {
-    this.#holding = holding
-  }
-
-  get token(): number {
-    return this.#holding.token
-  }
-
-  /** Recording the delivery has released the lock. */
-  recorded(): void {
-    this.#holding.gone()
+  constructor(lease: LockLease, aliases: readonly string[]) {
+    this.lease = lease
+    this.aliases = aliases
   }
 
   /** Does not wait, because the lock expires if the release fails. */
   async release(): Promise<void> {
-    this.#holding.release({ timeout: LOCK_TTL_MS }).catch(() => {})
+    this.lease.release({ timeout: LOCK_TTL_MS }).catch(() => {})
   }
 }
 
@@ -99,8 +161,11 @@ async function mapTimeout<T>(asked: Promise<T>, what: string): Promise<T> {
     return await asked
   } catch (error) {
     if (!(error instanceof MeshError) || (error.code !== 'ERR_NO_QUORUM' && error.code !== 'ERR_TIMEOUT')) throw error
-    throw new MeshError('ERR_COORDINATION_TIMEOUT', `${what} timed out. Check that the consensus group has a quorum.`, {
-      cause: error
-    })
+    throw timedOut(what, error)
   }
+}
+
+function timedOut(what: string, cause: unknown): MeshError {
+  const message = `${what} timed out. Check that the consensus group has a quorum.`
+  return new MeshError('ERR_COORDINATION_TIMEOUT', message, { cause })
 }

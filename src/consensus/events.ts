@@ -24,6 +24,8 @@ export type GroupEvent =
    * registered it. Emitted on the control plane's leader.
    */
   | { kind: 'placement-orphaned'; group: string; agent: string; peer: string }
+  /** A handler's read or commit has waited five seconds for the group. It waits on for as long as its run may last. */
+  | { kind: 'state-stalled'; group: string }
   /** Emitted on each member once per term, when it learns the leader. */
   | { kind: 'consensus-leader'; group: string; term: number; leader: string }
   /** The voters or learners in this member's log have changed. */

@@ -231,7 +231,8 @@ export class ConsensusGroups implements OrderingGroups {
   coordinator(group: unknown): { coordinator: Coordinator; parts: GroupComponents } {
     const parts = this.named(group)
     let coordinator = this.#coordinators.get(parts.name)
-    if (coordinator === undefined) this.#coordinators.set(parts.name, (coordinator = new GroupCoordinator(parts)))
+    coordinator ??= GroupCoordinator.of(parts, this.#components.emit)
+    this.#coordinators.set(parts.name, coordinator)
     return { coordinator, parts }
   }
 

@@ -86,6 +86,8 @@ export function messageOf(event: NodeEvent): string {
       )
     case 'send-cycle':
       return cycleMessage(event)
+    case 'state-stalled':
+      return `state-stalled: handlers are waiting for group "${event.group}". Check that a majority of its voters is up.`
     case 'state-split':
       return (
         `state-split: agent "${event.agent}" uses state that is local to this node, but ${event.peer} hosts the agent ` +
