@@ -52,6 +52,7 @@ export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from 
 export type {
   AgentHandlers,
   AgentState,
+  CommitOptions,
   Context,
   HandlerOptions,
   MailboxOptions,

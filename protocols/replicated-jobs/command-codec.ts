@@ -99,8 +99,8 @@ function readUpdate(input: ByteReader, tag: number, agent: string, worker: strin
 }
 
 function setbacksOf(map: Record<string, unknown>): Setbacks {
-  const { retries = 0, crashes = 0, closed = 0, failedOn = [], error, bound, coordinated = '' } = map
-  const hasTexts = Array.isArray(failedOn) && [...failedOn, coordinated].every((text) => typeof text === 'string')
+  const { retries = 0, crashes = 0, closed = 0, failedOn = [], error, bound, coordinated = '', home = '' } = map
+  const hasTexts = Array.isArray(failedOn) && [...failedOn, coordinated, home].every((text) => typeof text === 'string')
   const isBound = bound === undefined || bound === 'persistent' || bound === 'ephemeral'
   if (![retries, crashes, closed].every(isCount) || !hasTexts || !isBound) throw malformed('setbacks')
   if (error !== undefined) errorOf(error)

@@ -24,9 +24,18 @@ export interface JobAttempt {
   readonly endedAt: number
   /**
    * `'crashed'` means that the worker died or that contact with it was lost, and `'blocked'` that the cause was a
-   * blocked event loop. `'interrupted'` is a graceful stop.
+   * blocked event loop. `'interrupted'` is a graceful stop. `'unfinished'` means that an exactly-once job has
+   * committed, but its handler did not return.
    */
-  readonly outcome: 'succeeded' | 'failed' | 'postponed' | 'interrupted' | 'crashed' | 'blocked' | 'cancelled'
+  readonly outcome:
+    | 'succeeded'
+    | 'unfinished'
+    | 'failed'
+    | 'postponed'
+    | 'interrupted'
+    | 'crashed'
+    | 'blocked'
+    | 'cancelled'
   readonly error?: AttemptError | undefined
 }
 

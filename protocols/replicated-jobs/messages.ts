@@ -48,6 +48,8 @@ export interface Setbacks {
   readonly bound?: 'persistent' | 'ephemeral' | undefined
   /** The consensus group that coordinates that worker's agent. */
   readonly coordinated?: string | undefined
+  /** The worker whose local state an at-least-once job has changed. */
+  readonly home?: string | undefined
 }
 
 export const UPDATE_KINDS = [
@@ -154,12 +156,24 @@ export interface Command {
   readonly items: readonly (Change | SubmittedJob)[]
 }
 
-/** `trace` is from `encodeTrace`, for an error that the handler threw. */
-export type RunOutcome = { readonly trace?: string | undefined } & /** `error` says why the result could not be kept. */
-(
-  | { readonly ok: true; readonly result: Value; readonly error: RemoteErrorShape | undefined }
-  | { readonly ok: false; readonly error: RemoteErrorShape; readonly delay: number | undefined }
-)
+export type RunOutcome = RunSuccess | RunFailure
+
+export interface RunSuccess {
+  readonly ok: true
+  readonly result: Value
+  /** Says why the result could not be kept, or is `ERR_UNFINISHED`. */
+  readonly error: RemoteErrorShape | undefined
+  /** From `encodeTrace`, for an error that the handler threw. */
+  readonly trace?: string | undefined
+}
+
+export interface RunFailure extends Pick<RunSuccess, 'trace'> {
+  readonly ok: false
+  readonly error: RemoteErrorShape
+  readonly delay: number | undefined
+  /** The job has changed the local state of this worker, so its retry belongs there. */
+  readonly isHome?: boolean | undefined
+}
 
 /** What a worker says about one attempt that it holds. */
 export interface RunReport {

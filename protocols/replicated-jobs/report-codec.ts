@@ -27,7 +27,10 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
 
 function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
   const { ok, error, trace } = outcome
-  out.number(Number(ok)).bytes(error === undefined ? EMPTY : packMap({ ...error, ...(trace && { trace }) }))
+  const isHome = !ok && outcome.isHome
+  out
+    .number(Number(ok))
+    .bytes(error === undefined ? EMPTY : packMap({ ...error, ...(trace && { trace }), ...(isHome && { isHome }) }))
   if (outcome.ok) writeValue(out, outcome.result)
   else out.number(outcome.delay === undefined ? 0 : Math.ceil(outcome.delay) + 1)
 }
@@ -71,5 +74,11 @@ function readOutcome(input: ByteReader): RunOutcome {
   if (ok) return { ok, error, ...trace, result: readValue(input) }
   if (error === undefined) throw malformed('an error')
   const delay = input.number(MAX_DELAY_MS + 1)
-  return { ok, error, ...trace, delay: delay === 0 ? undefined : delay - 1 }
+  return {
+    ok,
+    error,
+    ...trace,
+    ...(map!.isHome === true && { isHome: true }),
+    delay: delay === 0 ? undefined : delay - 1
+  }
 }

@@ -3,19 +3,22 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
-import type { Clock } from '../base/ports.ts'
-import type { Inbound } from '../messaging/inbound.ts'
+import type { Clock, Coordinator } from '../base/ports.ts'
+import type { Inbound, JobOutput } from '../messaging/inbound.ts'
 import { checkDelay } from '../messaging/options.ts'
-import type { ServedCall } from '../messaging/served-call.ts'
+import type { JobControl, ServedCall } from '../messaging/served-call.ts'
 import { agentOf, authorOf } from '../messaging/source.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
+import { DEFAULT_ATTEMPT_MS, ifUndelivered } from './delivery-lock.ts'
+import { jobDeliveryName } from './delivery-names.ts'
 import { INTERRUPTED, type Job, RETURNED, type RunOwner } from './job.ts'
 import type { AgentStateStore } from './state.ts'
-import { Transaction } from './transaction.ts'
-import type { AgentState, Context, StateChange } from './types.ts'
+import { type CommitGuard, Transaction } from './transaction.ts'
+import type { AgentState, CommitOptions, Context, StateChange } from './types.ts'
 
 export interface ContextHost {
+  readonly name: string
   readonly clock: Clock
   readonly work: AgentStats
   readonly state: AgentStateStore
@@ -38,6 +41,8 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   #reason: MeshError | undefined
   /** A later copy of the message that shares the outcome of this run. */
   #adopter: Inbound | undefined
+  /** An exactly-once job has a commit that is stored or in flight. */
+  #hasCommitted = false
   settled = false
   /** The message was acknowledged or committed, and no aborted signal can have cut the handler short. */
   handled = false
@@ -120,7 +125,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   }
 
   ack(): void {
-    if (this.settled) return
+    if (this.settled || this.inbound.job?.awaitsReturn === true) return
     this.settled = true
     this.inbound.done()
     this.#succeeded()
@@ -137,16 +142,16 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
 
   nak(delay?: number): void {
     checkDelay(delay)
-    this.fail(new MeshError('ERR_HANDLER', 'the handler asked for redelivery'), delay, false)
+    this.fail(redelivery(), delay, false)
   }
 
   postpone(ms: number): void {
-    checkDelay(ms ?? Number.NaN, 'ctx.postpone(ms)')
+    const error = postponed(ms)
     if (this.inbound.timeout === undefined) {
       const message = 'An at-most-once message cannot be postponed. Send it with delivery: "at-least-once".'
       throw new MeshError('ERR_UNSUPPORTED', message)
     }
-    this.#reject(new MeshError('ERR_POSTPONED', `The handler postponed the message by ${ms} ms.`), ms, false)
+    this.#reject(error, ms, false)
   }
 
   /** Reports a failure of the handler. After a stop has aborted its signal, the stop is to blame. */
@@ -164,8 +169,8 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     else this.#reject(INTERRUPTED, undefined, false)
   }
 
-  term(reason = 'the handler terminated the message'): void {
-    this.refuse(new MeshError('ERR_TERMINATED', String(reason)))
+  term(reason?: string): void {
+    this.refuse(terminated(reason))
   }
 
   working(): void {
@@ -180,8 +185,8 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return this.#currentTransaction
   }
 
-  commit(changes: readonly StateChange[] = []): Promise<void> {
-    return this.complete(this.#currentTransaction, changes)
+  commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
+    return this.complete(this.#currentTransaction, changes, options)
   }
 
   get #currentTransaction(): Transaction {
@@ -189,9 +194,10 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return this.#transaction
   }
 
-  /** Settles the message with a commit. A conflict leaves it unsettled. */
-  async complete(transaction: Transaction, changes: readonly StateChange[]): Promise<void> {
-    if (this.settled) throw settledAlready()
+  /** Settles the message with a commit, unless it is a replicated job. A conflict leaves it unsettled. */
+  async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
+    if (this.settled || this.#hasCommitted) throw settledAlready()
+    if (this.inbound.job !== undefined) return this.#commitJob(this.inbound.job, transaction, changes, options?.result)
     // From here on, neither the handler nor its timeout may settle the message.
     this.settled = true
     try {
@@ -201,6 +207,24 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
       this.#succeeded()
     } catch (error) {
       this.#commitFailed(transaction, error as MeshError)
+      throw error
+    }
+  }
+
+  async #commitJob(
+    job: JobOutput,
+    transaction: Transaction,
+    changes: readonly StateChange[],
+    result: unknown
+  ): Promise<void> {
+    this.#hasCommitted = job.commitsOnce
+    try {
+      const stored = transaction.commitJob(job, changes, result)
+      if (transaction.ordered) this.committed?.()
+      await stored
+    } catch (error) {
+      this.#hasCommitted = false
+      if (!RECOVERABLE_CODES.has((error as MeshError).code)) this.refuse(this.#reason ?? error)
       throw error
     }
   }
@@ -240,11 +264,15 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   }
 }
 
-/** The context of a request handler. */
+const NOT_RECORDED = Promise.resolve(false)
+
+/** The context of a `handle` handler, which runs a request or a replicated job. */
 export class CallContext implements Context {
   readonly call: ServedCall
   readonly #host: ContextHost
   #transaction: Transaction | undefined
+  /** Whether this run has recorded its job in the group's delivery log, once its commits so far have ended. */
+  #isRecorded = NOT_RECORDED
 
   constructor(call: ServedCall, host: ContextHost) {
     this.call = call
@@ -271,19 +299,25 @@ export class CallContext implements Context {
   }
 
   ack(): void {
-    throw onlyReceive()
+    this.#control.ack()
   }
-  nak(): void {
-    throw onlyReceive()
+  nak(delay?: number): void {
+    checkDelay(delay)
+    this.#control.refuse(redelivery(), delay)
   }
-  postpone(): void {
-    throw onlyReceive()
+  postpone(ms: number): void {
+    this.#control.refuse(postponed(ms), ms)
   }
-  term(): void {
-    throw onlyReceive()
+  term(reason?: string): void {
+    this.#control.refuse(terminated(reason), undefined)
   }
   working(): void {
-    throw onlyReceive()
+    this.#control.working()
+  }
+
+  get #control(): JobControl {
+    if (this.call.control === undefined) throw onlyReceive()
+    return this.call.control
   }
 
   progress(value: unknown): void {
@@ -294,13 +328,46 @@ export class CallContext implements Context {
     return this.#currentTransaction
   }
 
-  async commit(changes: readonly StateChange[] = []): Promise<void> {
+  async commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
     const own = this.#currentTransaction
+    const { job } = this.call
     try {
-      await own.commit(changes, undefined)
+      await (job === undefined ? own.commit(changes, undefined) : this.#commitJob(job, changes, options?.result))
     } finally {
       own.reset()
     }
+  }
+
+  async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
+    if (!job.commitsOnce) return this.#currentTransaction.commitJob(job, changes, result)
+    if (this.call.finished) throw settledAlready()
+    const { coordinator } = this.#host.state.stateBackend
+    const guard: CommitGuard | undefined = coordinator && ((store) => this.#storeOnce(job, coordinator, store))
+    try {
+      await this.#currentTransaction.commitJob(job, changes, result, guard)
+    } catch (error) {
+      // The write may have taken effect, so the leader must not take this for the handler's own failure.
+      if (!RECOVERABLE_CODES.has((error as MeshError).code)) this.call.fail(error)
+      throw error
+    }
+  }
+
+  /** The first commit of the run records the job in the group's delivery log. Later ones only change the state. */
+  async #storeOnce(job: JobOutput, coordinator: Coordinator, store: Parameters<CommitGuard>[0]): Promise<void> {
+    const { message, signal } = this.call
+    const names = [jobDeliveryName(this.#host.name, message)] as const
+    const stored = this.#isRecorded.then((isRecorded) =>
+      isRecorded
+        ? store().then(() => true)
+        : ifUndelivered(coordinator, names, { timeout: DEFAULT_ATTEMPT_MS, signal }, (shared) =>
+            store(shared.during(this))
+          )
+    )
+    const before = this.#isRecorded
+    this.#isRecorded = stored.catch(() => before)
+    if (await stored) return
+    await job.committedBefore(coordinator)
+    throw settledAlready()
   }
 
   get #currentTransaction(): Transaction {
@@ -315,7 +382,26 @@ function senderOf({ peer, message: { source }, job }: Job): { peer: string; agen
 }
 
 /** Commit errors that a handler can fix: a stale read, an invalid change, or a change for which the group has no room. */
-const RECOVERABLE_CODES = new Set(['ERR_CONFLICT', 'ERR_CONFIG', 'ERR_UNREPRESENTABLE', 'ERR_LIMIT'])
+const RECOVERABLE_CODES = new Set([
+  'ERR_CONFLICT',
+  'ERR_CONFIG',
+  'ERR_UNREPRESENTABLE',
+  'ERR_LIMIT',
+  'ERR_MESSAGE_TOO_LARGE'
+])
+
+function redelivery(): MeshError {
+  return new MeshError('ERR_HANDLER', 'the handler asked for redelivery')
+}
+
+function postponed(ms: number): MeshError {
+  checkDelay(ms ?? Number.NaN, 'ctx.postpone(ms)')
+  return new MeshError('ERR_POSTPONED', `The handler postponed the message by ${ms} ms.`)
+}
+
+function terminated(reason = 'the handler terminated the message'): MeshError {
+  return new MeshError('ERR_TERMINATED', String(reason))
+}
 
 function settledAlready(): MeshError {
   return new MeshError(
@@ -327,6 +413,6 @@ function settledAlready(): MeshError {
 function onlyReceive(): MeshError {
   return new MeshError(
     'ERR_UNSUPPORTED',
-    '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for `receive` handlers. Answer a request by returning or throwing.'
+    '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for messages and replicated jobs. Answer a request by returning or throwing.'
   )
 }

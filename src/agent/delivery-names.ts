@@ -1,6 +1,7 @@
 /** Names the messages of coordinated agents in their group's delivery log. */
 
 import { parseId } from '../../protocols/envelope/id.ts'
+import type { Message } from '../../protocols/envelope/message.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 
 export interface DeliveryNamer {
@@ -24,6 +25,10 @@ export function deliveryNames(host: DeliveryNamer, inbound: Inbound): [string, .
   const { source, id } = message
   const plain = `${source} ${id}`
   const scope = `${source}#${encodeURIComponent(host.name)}`
-  if (inbound.job !== undefined) return [parseId(id) ? `${scope} ${id}` : `${scope} ${message.time}/${id}`]
+  if (inbound.job !== undefined) return [jobDeliveryName(host.name, message)]
   return host.hasLegacyHost() ? [plain, `${scope} ${id}`] : [`${scope} ${id}`, plain]
+}
+
+export function jobDeliveryName(agent: string, { source, id, time }: Message): string {
+  return `${source}#${encodeURIComponent(agent)} ${parseId(id) ? id : `${time}/${id}`}`
 }

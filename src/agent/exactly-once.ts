@@ -4,12 +4,13 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../base/core/machine.ts'
 import { backoff } from '../base/core/retry.ts'
-import type { Coordinator, DeliveryLock } from '../base/ports.ts'
+import type { Coordinator } from '../base/ports.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
+import { DEFAULT_ATTEMPT_MS, ifUndelivered } from './delivery-lock.ts'
 import { type DeliveryNamer, deliveryNames } from './delivery-names.ts'
-import { ReplicatedStateBackend } from './state-backend.ts'
+import type { ReplicatedStateBackend } from './state-backend.ts'
 import { Transaction } from './transaction.ts'
-import type { AgentState, Context, Receiver, StateChange } from './types.ts'
+import type { AgentState, CommitOptions, Context, Receiver, StateChange } from './types.ts'
 
 export interface ExactlyOnceHost extends ContextHost, DeliveryNamer {
   readonly random: Random
@@ -44,7 +45,8 @@ async function repeat(
   shared?: ReplicatedStateBackend
 ): Promise<void> {
   for (let runs = 1; ; runs++) {
-    const deliveryRecord = shared && new Transaction(host.state, shared)
+    // A replicated job without a commit has had no effect, so it may run again.
+    const deliveryRecord = context.inbound.job === undefined ? shared && new Transaction(host.state, shared) : undefined
     const run = new Run(context, new Transaction(host.state, shared ?? host.state.backendFor(context)), deliveryRecord)
     let result: unknown
     try {
@@ -69,10 +71,6 @@ async function repeat(
   }
 }
 
-/**
- * The message may also reach other nodes. The lock lets one node handle it at a time, and the delivery log lets only
- * one commit.
- */
 async function coordinated(
   handler: Receiver,
   host: ExactlyOnceHost,
@@ -80,33 +78,21 @@ async function coordinated(
   context: ReceiveContext
 ): Promise<void> {
   if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
-  const names = deliveryNames(host, context.inbound)
-  const [delivery, ...aliases] = names
-  const timeout = (context.inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION
-  const wait = { timeout, signal: context.signal }
-  const lock = await coordinator.acquire(delivery, { ...wait, aliases })
-  let aliasLock: DeliveryLock | undefined
-  try {
-    // A host that has seen the last 0.1.0 host leave locks only the other name.
-    if (aliases[0] !== undefined && host.hasLegacyHost()) aliasLock = await coordinator.acquire(aliases[0], wait)
-    const recorded = await Promise.all(names.map((name) => coordinator.delivered(name)))
-    if (recorded.includes(true)) context.again()
-    else if (!context.settled)
-      await repeat(handler, host, context, sharedBackendOf(coordinator.during(context), delivery, lock))
-  } finally {
-    await lock.release()
-    await aliasLock?.release()
+  const { inbound, signal } = context
+  const wait = {
+    timeout: (inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION,
+    signal,
+    locksAlias: host.hasLegacyHost()
   }
+  const run = (shared: ReplicatedStateBackend): unknown =>
+    context.settled || repeat(handler, host, context, shared.during(context))
+  if (await ifUndelivered(coordinator, deliveryNames(host, inbound), wait, run)) return
+  await inbound.job?.committedBefore(coordinator)
+  context.again()
 }
 
-/** The attempt timeout for messages that carry none. */
-const DEFAULT_ATTEMPT_MS = 5_000
 /** The fraction of an attempt spent waiting for the lock, so the sender gets the error before it times out. */
 const LOCK_WAIT_FRACTION = 0.6
-
-function sharedBackendOf(coordinator: Coordinator, delivery: string, lock: DeliveryLock): ReplicatedStateBackend {
-  return new ReplicatedStateBackend(coordinator, delivery, lock)
-}
 
 /** The context of one run of a handler. It cannot settle the message after the run has ended. */
 class Run implements Context {
@@ -176,19 +162,19 @@ class Run implements Context {
     if (!this.#finished) this.#context.progress(value)
   }
 
-  commit(changes: readonly StateChange[] = []): Promise<void> {
-    this.#commit = this.#complete(changes)
+  commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
+    this.#commit = this.#complete(changes, options)
     return this.#commit
   }
 
-  async #complete(changes: readonly StateChange[]): Promise<void> {
+  async #complete(changes: readonly StateChange[], options: CommitOptions | undefined): Promise<void> {
     if (this.#finished)
       throw new MeshError(
         'ERR_SETTLED',
         'Cannot commit after the handler has returned. Await `ctx.commit()` inside the handler.'
       )
     try {
-      await this.#context.complete(this.#transaction, changes)
+      await this.#context.complete(this.#transaction, changes, options)
       this.#conflicted = false
     } catch (error) {
       if ((error as MeshError).code === 'ERR_CONFLICT') this.#conflicted = !this.#context.settled

@@ -36,6 +36,7 @@ export function affinityKeyOf({ message: { routing, guarantee }, job }: Job): st
 
 /** Whether any other instance of the agent could take the job. */
 export function isMovable(job: Job): boolean {
+  if (job.job?.isHome === true) return false
   return isReturnable(job) && !isAddressed(job) && (affinityKeyOf(job) === undefined || job.job?.mayLeave === true)
 }
 

@@ -276,8 +276,6 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     const thrown = !isRejection(error, context.message)
     if (thrown) this.reportFailure(context.message, context.attempt, error, context.signal)
     context.fail(error, undefined, thrown)
-    // A job that has committed has succeeded, whatever its handler did afterwards.
-    context.inbound.job?.returned(undefined)
   }
 
   /** Records a run that has ended after `ms`, in case its message arrives again. */
@@ -410,7 +408,6 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #expire(context: ReceiveContext, limit: number, error: MeshError): void {
     context.fail(error, undefined, false)
     context.abort(error)
-    context.inbound.job?.returned(undefined)
     const { id, source, guarantee } = context.message
     let retries = (guarantee?.maxRetries ?? 0) + 1 - context.attempt
     const until = this.#host.clock.monotonic() + retries * (2 * limit + RETRY_MAX)

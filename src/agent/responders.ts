@@ -222,7 +222,13 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   /** Holds a slot until the handler has returned and its reply was written or dropped. */
   #occupy(work: PromiseLike<void>, run: Run, began: number, startedAt: number): void {
     const { call } = run
-    const timer = this.#limit(run)
+    let timer = this.#limit(run)
+    if (call.control !== undefined) {
+      call.control.renew = () => {
+        timer?.cancel()
+        timer = this.#limit(run)
+      }
+    }
     let finished = false
     let returned: (() => void) | undefined
     this.running++

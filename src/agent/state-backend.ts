@@ -10,6 +10,9 @@ import { isRetryableWrite, WRITE_RETRY_MS } from '../storage/write-retry.ts'
 /** How long a message's commit is retried on a disk that refuses it, before its handler is told. */
 const COMMIT_RETRY_MS = 30_000
 
+/** What a commit acknowledges. */
+export type Committed = Pick<Inbound, 'commit' | 'done'>
+
 export type StateBackend = LocalStateBackend | ReplicatedStateBackend
 
 interface Backend {
@@ -23,13 +26,14 @@ interface Backend {
    * Fails with `ERR_CONFLICT` (synchronously if `ordered`), `ERR_STORAGE` or, if replicated,
    * `ERR_COORDINATION_TIMEOUT`.
    */
-  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Inbound | undefined): Promise<void>
+  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Committed | undefined): Promise<void>
 }
 
 /** Keeps state in the node's store, alongside the delivery records. One instance serves all agents of a node. */
 export class LocalStateBackend implements Backend {
   /** Writes are visible immediately and reach the disk in order. If one fails, so do all that follow it. */
   readonly ordered = true
+  readonly coordinator = undefined
   readonly #store: Store
   readonly #clock: Clock
   /** The latest write. Once it is on disk, so are all earlier ones. */
@@ -52,7 +56,7 @@ export class LocalStateBackend implements Backend {
     return this.#store.entries(prefix)
   }
 
-  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Inbound | undefined): Promise<void> {
+  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Committed | undefined): Promise<void> {
     for (const [key, version] of reads)
       if (this.#store.version(key) !== version) {
         throw new MeshError('ERR_CONFLICT', `${key} has changed since it was read`, { details: { key } })
@@ -104,28 +108,28 @@ export class LocalStateBackend implements Backend {
 /** Keeps state in a consensus group. With `delivery` and `lock`, a commit also records that delivery. */
 export class ReplicatedStateBackend implements Backend {
   readonly ordered = false
-  readonly #coordinator: Coordinator
+  readonly coordinator: Coordinator
   readonly #delivery: string | undefined
   readonly #lock: DeliveryLock | undefined
 
   constructor(coordinator: Coordinator, delivery?: string, lock?: DeliveryLock) {
-    this.#coordinator = coordinator
+    this.coordinator = coordinator
     this.#delivery = delivery
     this.#lock = lock
   }
 
   /** The backend for one run of a handler, which waits for a quorum for as long as the run may last. */
   during(run: { readonly signal: AbortSignal }): ReplicatedStateBackend {
-    return new ReplicatedStateBackend(this.#coordinator.during(run), this.#delivery, this.#lock)
+    return new ReplicatedStateBackend(this.coordinator.during(run), this.#delivery, this.#lock)
   }
 
   read(key: string): Promise<SharedValue> {
-    return this.#coordinator.read(key, this.#lock)
+    return this.coordinator.read(key, this.#lock)
   }
 
   /** A consistent snapshot, in key order. */
   list(prefix: string): Promise<(readonly [key: string, shared: SharedValue])[]> {
-    return this.#coordinator.list(prefix, this.#lock)
+    return this.coordinator.list(prefix, this.#lock)
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
@@ -140,10 +144,9 @@ export class ReplicatedStateBackend implements Backend {
   async store(
     reads: ReadonlyMap<string, number>,
     changes: readonly Change[],
-    inbound: Inbound | undefined
+    inbound: Committed | undefined
   ): Promise<void> {
-    await this.#coordinator.record({ delivery: this.#delivery, lock: this.#lock, reads, changes })
-    if (inbound?.job === undefined) inbound?.done()
-    else inbound.job.tookEffect()
+    await this.coordinator.record({ delivery: this.#delivery, lock: this.#lock, reads, changes })
+    inbound?.done()
   }
 }

@@ -1,8 +1,11 @@
 import type { Payload } from '../../protocols/envelope/message.ts'
-import type { Inbound } from '../messaging/inbound.ts'
+import type { Change } from '../base/core/change.ts'
+import type { JobOutput } from '../messaging/inbound.ts'
 import type { AgentStateStore } from './state.ts'
-import type { StateBackend } from './state-backend.ts'
+import type { Committed, StateBackend } from './state-backend.ts'
 import type { AgentState, StateChange } from './types.ts'
+
+export type CommitGuard = (store: (stateBackend?: StateBackend) => Promise<void>) => Promise<void>
 
 /**
  * An optimistic transaction on agent state. It commits only if nothing that it read has changed (Kung and Robinson, "On
@@ -63,13 +66,26 @@ export class Transaction implements AgentState {
   }
 
   /** May throw synchronously; see the backend's `store`. */
-  commit(changes: readonly StateChange[], inbound: Inbound | undefined): Promise<void> {
+  commit(changes: readonly StateChange[], inbound: Committed | undefined): Promise<void> {
     const stateBackend = this.#stateBackend
     return stateBackend.store(
       this.#reads,
       this.#space.encode(changes, stateBackend.ordered ? stateBackend : this),
       inbound
     )
+  }
+
+  /** Commits for a replicated job, and starts a new transaction. `guard` may supply a backend that records the delivery. */
+  commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown, guard?: CommitGuard): Promise<void> {
+    const own = this.#stateBackend
+    const encoded = this.#space.encode(changes, own.ordered ? own : this)
+    const reads = new Map(this.#reads)
+    this.reset()
+    const write = (record: Change[]): Promise<void> => {
+      const store = (stateBackend = own): Promise<void> => stateBackend.store(reads, [...encoded, ...record], NOTHING)
+      return guard === undefined ? store() : guard(store)
+    }
+    return job.commitWith(write, this.#space.stateBackend.coordinator, result)
   }
 
   /** The version that was read, if any. */
@@ -92,6 +108,9 @@ export class Transaction implements AgentState {
     this.#reads.set(storeKey, known === undefined || known === version ? version : CHANGED)
   }
 }
+
+/** A job ends when its handler does, so its commit acknowledges nothing. */
+const NOTHING: Committed = { done() {} }
 
 /** A version that no key has. */
 const CHANGED = Number.MAX_SAFE_INTEGER

@@ -22,22 +22,22 @@ export interface Context {
   readonly sender: { readonly peer: string; readonly agent: string }
   /** When the sender stops waiting, in ms since the Unix epoch. Undefined if there is no deadline. */
   readonly deadline: number | undefined
-  /** Acknowledges the message now, regardless of what the handler does afterwards. Only for `receive`. */
+  /** Acknowledges the message now, regardless of what the handler does afterwards. Not for requests. */
   ack(): void
   /**
    * Requests redelivery after `delay` ms, or by default according to the sender's retry strategy. Throws `ERR_CONFIG`
-   * if `delay` exceeds one day. It costs a retry. Only for `receive`.
+   * if `delay` exceeds one day. It costs a retry. Not for requests.
    */
   nak(delay?: number): void
   /**
    * Hands the message back to its sender, which delivers it again after `ms`. It costs no retry, and other messages can
    * use the slot once the handler returns. Throws `ERR_CONFIG` if `ms` exceeds one day, and `ERR_UNSUPPORTED` for an
-   * at-most-once message. Only for `receive`.
+   * at-most-once message. Not for requests.
    */
   postpone(ms: number): void
-  /** Rejects the message permanently. The send fails with `ERR_TERMINATED` and is not retried. Only for `receive`. */
+  /** Rejects the message permanently. The send fails with `ERR_TERMINATED` and is not retried. Not for requests. */
   term(reason?: string): void
-  /** Restarts `maxDuration` and an explicit attempt timeout. Only for `receive`. */
+  /** Restarts `maxDuration` and an explicit attempt timeout. Not for requests. */
   working(): void
   /**
    * Stores a value as the progress of a replicated job, for `jobs.get()` and `jobs.watch()`. It does nothing for any
@@ -50,7 +50,8 @@ export interface Context {
   /**
    * Applies state changes atomically, and resolves when they are on disk (if the node has a `dataDir`). In a `receive`
    * handler, the same write marks the message as handled, and nothing the handler does later can undo it. In a request
-   * handler, it only changes the state and may be called repeatedly.
+   * handler, it only changes the state and may be called repeatedly. So it does for a replicated job, which ends when
+   * its handler does. An exactly-once job is never run again once it has committed.
    *
    * Rejects with:
    * - `ERR_CONFLICT` if a value changed after it was read. Read it and commit again.
@@ -59,7 +60,16 @@ export interface Context {
    *   and the message is redelivered once the disk works.
    * - `ERR_CONFIG` or `ERR_UNREPRESENTABLE` if a change is invalid.
    */
-  commit(changes?: readonly StateChange[]): Promise<void>
+  commit(changes?: readonly StateChange[], options?: CommitOptions): Promise<void>
+}
+
+/** Options of `ctx.commit()`. */
+export interface CommitOptions {
+  /**
+   * The result of a replicated job, unless its handler returns another. An exactly-once job stores it in the same write,
+   * so that it outlasts the worker. It does nothing for any other message or request.
+   */
+  result?: unknown
 }
 
 /**

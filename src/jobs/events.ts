@@ -3,6 +3,8 @@
 export type JobEvent =
   /** Raised on the group's leader when a job has failed for good. `jobs.retry()` queues it again. */
   | { kind: 'job-failed'; agent: string; id: string; attempts: number; code: string; message: string }
+  /** Raised on the leader when an exactly-once job has committed, but its handler did not return. */
+  | { kind: 'job-unfinished'; agent: string; id: string; attempts: number; code: string; message: string }
   /** Raised on the worker when a handler has succeeded, but its return value cannot be stored. */
   | { kind: 'job-result-dropped'; agent: string; id: string; code: string; message: string }
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */

@@ -3,6 +3,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { ProducerSequence } from '../../protocols/point-to-point/codec.ts'
 import type { Change } from '../base/core/change.ts'
+import type { Coordinator } from '../base/ports.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
@@ -27,14 +28,29 @@ export interface JobOutput {
   readonly attempt: number
   /** No local state ties the job's key to this node. */
   readonly mayLeave: boolean
+  /** An earlier attempt has changed the local state of this node. */
+  readonly isHome: boolean
+  /** The job is exactly-once. */
+  readonly commitsOnce: boolean
   /** Throws `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT`. */
   progress(value: unknown): void
   /** Resolves when enough of the progress is committed. Undefined if more may follow now. */
   whenWritable(): Promise<void> | undefined
   /** The handler has returned this value. Call it before `done`. */
   returned(value: unknown): void
-  /** The handler's commit is stored. The job has succeeded, and its outcome only waits for `returned`. */
-  tookEffect(): void
+  /** The handler has begun to commit and has not returned. An acknowledgement must not end the job then. */
+  readonly awaitsReturn: boolean
+  /**
+   * Follows a commit of the handler, which does not end the job. `write` must store `record` with the handler's changes:
+   * in the group of `coordinator`, or on this node if that is undefined. Throws if `result` cannot be encoded.
+   */
+  commitWith(
+    write: (record: Change[]) => Promise<void>,
+    coordinator: Coordinator | undefined,
+    result: unknown
+  ): Promise<void>
+  /** Ends an exactly-once job that an earlier run has committed in this group. */
+  committedBefore(coordinator: Coordinator): Promise<void>
 }
 
 /** Invariant: it is settled once, by `done`, `again`, `commit` or `refuse`. */

@@ -32,6 +32,7 @@ export interface ServedCall {
   readonly blocksLink?: boolean
   /** Set for a replicated job. Its handler may both yield parts and return a value. */
   readonly job?: JobOutput | undefined
+  readonly control?: JobControl | undefined
   /** The handler is about to start. */
   start?(): void
   /** Returns the sender's credit when the call leaves the queue or is rejected. */
@@ -54,3 +55,13 @@ export interface ServedCall {
 
 /** Accepts an incoming request. */
 export type Serve = (call: ServedCall) => void
+
+/** Lets the `handle` handler of a replicated job end or extend its attempt, as a `receive` handler can. */
+export interface JobControl {
+  ack(): void
+  /** `delay` overrides the retry delay, in ms. */
+  refuse(error: MeshError, delay: number | undefined): void
+  working(): void
+  /** Set by the handler's queue, to restart `maxDuration`. */
+  renew: (() => void) | undefined
+}

@@ -198,7 +198,7 @@ describe('replicated jobs under failures', () => {
     assert.equal(await jobs.cancel('worker', id), true)
     await mesh.advance(5_000)
     await jobs.retry('worker', id)
-    await jobs.result('worker', id)
+    await assert.rejects(jobs.result('worker', id), { code: 'ERR_UNFINISHED', message: /cancelled/ })
     assert.equal(commits, 1)
   })
 

@@ -143,7 +143,15 @@ export class AgentManager {
     )
     const agent = this.#agent(name, instance, state, inbox)
     const usesLocalState = (): boolean => localState.usesState(name)
-    const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined, usesLocalState }
+    const local: Hosted = {
+      name,
+      instance,
+      inbox,
+      coordinated: shared?.parts.name,
+      coordinator: shared?.coordinator,
+      placed: undefined,
+      usesLocalState
+    }
     installHandlers(agent, receive, handle)
     inbox.checkContract()
     inbox.deferStart()

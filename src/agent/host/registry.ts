@@ -9,6 +9,7 @@ import { affinityKeyOf, isCall, isMovable, type Job } from '../../agent/job.ts'
 import type { RunHistory } from '../../agent/run-history.ts'
 import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
+import type { Coordinator } from '../../base/ports.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import type { ServedCall } from '../../messaging/served-call.ts'
 import { noAgentError } from '../../routing/errors.ts'
@@ -22,6 +23,7 @@ export interface LocalAgent {
   readonly inbox: Inbox
   /** The name of the consensus group that holds its state and delivery log. */
   readonly coordinated?: string | undefined
+  readonly coordinator?: Coordinator | undefined
   usesLocalState?(): boolean
 }
 

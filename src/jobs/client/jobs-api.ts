@@ -7,6 +7,7 @@ import { readDataWithin } from '../../../protocols/envelope/read-data.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import {
   type Call,
   JOB_STATES,
@@ -81,15 +82,18 @@ export class JobsApi implements TurnJobs {
       const message = `Job "${id}" has the type "${found}", not "${type}". Ask that operation for its result.`
       throw new MeshError('ERR_NO_JOB', message, { details: { agent, id } })
     }
-    if (error !== undefined) throw new RemoteError(error)
+    if (error !== undefined && !hasCommittedResult(error, result)) throw new RemoteError(error)
     return this.#decode(result) as T
   }
 
-  /** Waits for the end of a job. Rejects unless it has succeeded. */
+  /** Waits for the end of a job. Rejects unless its handler has returned, or has committed a result. */
   async succeeded(agent: string, id: string, options: WaitOptions = {}): Promise<WireRecord> {
     const poll = this.#poller(agent, id, options)
     for (;;) {
       const { record } = await poll(undefined)
+      const { error, result } = record
+      if (error?.code === 'ERR_UNFINISHED' && record.state === 'succeeded' && !hasCommittedResult(error, result))
+        throw new RemoteError(error)
       if (record.state === 'succeeded') return record
       if (record.state === 'failed') throw fromAnswerShape(record.error!)
       if (record.state === 'cancelled')
@@ -317,4 +321,8 @@ function positionOf(cursor: unknown): ListReply['before'] {
 
 function mayHaveApplied({ code }: MeshError): boolean {
   return code !== 'ERR_NOT_LEADER' && code !== 'ERR_OVERLOADED'
+}
+
+function hasCommittedResult(error: NonNullable<WireRecord['error']>, result: WireRecord['result']): boolean {
+  return error.code === 'ERR_UNFINISHED' && result !== undefined && result.code !== NO_VALUE.code
 }

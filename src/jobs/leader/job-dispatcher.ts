@@ -223,14 +223,19 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#record(send, 'waiting', send.attempts - 1)
   }
 
-  /** `send.error` is kept with the result. It says why there is none. */
+  /** `send.error` is kept with the result. It says why there is none, or that the handler did not finish. */
   succeeded(send: JobSend, result: Value, trace?: string): void {
-    const { attempt } = send
-    if (send.attempts > 1 || (send.log ?? send.error) !== undefined) this.#log(send, 'succeeded', send.error, trace)
+    const { attempt, error } = send
+    const unfinished = error?.code === 'ERR_UNFINISHED'
+    if (send.attempts > 1 || (send.log ?? error) !== undefined)
+      this.#log(send, unfinished ? 'unfinished' : 'succeeded', error, trace)
+    // A handler that throws after its commit is as broken as one that throws before it.
+    if (unfinished && trace !== undefined && attempt?.ended === false) this.#runner.end(attempt, error)
     if (attempt?.ended === false) this.#runner.acknowledged(attempt)
     else this.#runner.traceOutcome(send, undefined)
     this.#settle(send)
-    this.#record(send, 'succeeded', send.attempts, result)
+    const index = this.#record(send, 'succeeded', send.attempts, result)
+    if (unfinished) this.#announce('job-unfinished', send, index)
   }
 
   /** The holder has reported that its attempt failed or never started. */
@@ -365,9 +370,17 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.fail(send, BLOCKS_WORKERS)
       return
     }
+    if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
     if (!this.#runner.begin(send)) return
     if (send.hasData) this.#runner.route(send)
     else void this.#reload(send)
+  }
+
+  /** A retry finds its committed state only on the same worker. That worker may be broken, so the last of several moves. */
+  #staysHome({ template, home, history }: JobSend): boolean {
+    const { retries } = history.charges
+    const isInPool = this.#components.sending.router.group(template.name)?.targets.has(home!) === true
+    return isInPool && (retries <= 1 || retries < template.policy.maxRetries)
   }
 
   async #reload(send: JobSend): Promise<void> {
@@ -440,6 +453,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined, trace?: string): void {
     const { send, run } = attempt
     if (!this.#runner.end(attempt, error)) return
+    if (attempt.loss !== undefined || outcomeOfError(error) === 'not-started') send.home = undefined
     if (send.constraints?.key !== undefined && hasCode(error, 'ERR_RETURNED')) this.#offerToOthers(attempt)
     const mayHaveRun = STARTED_RUNS.includes(run) || send.recorded.kind === 'running'
     if (attempt.loss !== undefined && mayHaveRun) this.#log(send, run === 'stopped' ? 'interrupted' : 'crashed', error)
@@ -473,23 +487,20 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   givenUp(send: JobSend, error: unknown): void {
     if (this.#stopped) return
-    const { proposer, emit } = this.#components
     const shape = boundedError(toAnswerShape(finalError(send, error as MeshError)))
-    const { template, id, attempts } = send
+    const { attempts } = send
     this.#settle(send)
     send.error = shape
     send.closed = attempts
-    const index = this.#record(send, 'failed', attempts)
-    const failed = {
-      kind: 'job-failed',
-      agent: template.name,
-      id,
-      attempts,
-      code: shape.code,
-      message: shape.message
-    } as const
+    this.#announce('job-failed', send, this.#record(send, 'failed', attempts))
+  }
+
+  /** Raises the event once the update at `index` has taken effect. */
+  #announce(kind: 'job-failed' | 'job-unfinished', { template, id, attempts, error }: JobSend, index: number): void {
+    const { proposer, emit } = this.#components
+    const event = { kind, agent: template.name, id, attempts, code: error!.code, message: error!.message }
     proposer.committed.then(
-      ({ results }) => results[index] === 1 && emit(failed),
+      ({ results }) => results[index] === 1 && emit(event),
       () => {}
     )
   }

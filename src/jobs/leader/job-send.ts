@@ -47,6 +47,8 @@ export class JobSend extends PendingSend {
   bound: StoredSetbacks['bound']
   /** The group of the last worker that claimed the job, if its agent is coordinated. It outlasts the claim. */
   coordinated: string | undefined
+  /** The worker whose local state the job has changed. */
+  home: string | undefined
   error: RemoteErrorShape | undefined
   /** The encoded history of its attempts, and when the current one started, in ms since 1970. */
   log: string | undefined
@@ -79,6 +81,7 @@ export class JobSend extends PendingSend {
     this.closed = setbacks?.closed ?? 0
     this.bound = setbacks?.bound
     this.coordinated = setbacks?.coordinated
+    this.home = setbacks?.home
     this.error = setbacks?.error
     this.log = setbacks?.history
     if (setbacks === undefined) return
@@ -100,8 +103,8 @@ export class JobSend extends PendingSend {
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
-    const { worker, closed, bound, coordinated, error, log, startedAt, hasData, setbacks } = this
-    return Object.assign(copy, { worker, closed, bound, coordinated, error, log, startedAt, hasData, setbacks })
+    const { worker, closed, bound, coordinated, home, error, log, startedAt, hasData, setbacks } = this
+    return Object.assign(copy, { worker, closed, bound, coordinated, home, error, log, startedAt, hasData, setbacks })
   }
 
   /** The worker that has the job now, as far as this leader knows. */
@@ -119,7 +122,8 @@ export class JobSend extends PendingSend {
    * needs that worker's state, unless a coordinated group has it. Once claimed, it stays with its node or that group.
    */
   override get wanted(): RouteConstraints | undefined {
-    const { bound, coordinated } = this
+    const { bound, coordinated, home } = this
+    if (home !== undefined) return { ...this.constraints, peer: home }
     const needsOwner = this.template.delivery === 'exactly-once' && !coordinated
     const wasTried = this.recorded.attempt > 0 || this.setbacks?.rejectedBy !== undefined
     const leavesOwner = this.constraints?.key !== undefined && ((wasTried && !needsOwner) || this.mayMove?.())
@@ -148,10 +152,10 @@ export class JobSend extends PendingSend {
 
   /** Undefined if there are none, which is the common case. */
   get storedSetbacks(): StoredSetbacks | undefined {
-    const { closed, error, bound, coordinated, log } = this
+    const { closed, error, bound, coordinated, home, log } = this
     if (closed === 0 && (this.setbacks ?? bound ?? error ?? log) === undefined) return undefined
     const { retries, crashes, blocks, failedOn } = this.history.charges
-    return { retries, crashes, blocks, failedOn, closed, error, bound, coordinated, history: log }
+    return { retries, crashes, blocks, failedOn, closed, error, bound, coordinated, home, history: log }
   }
 }
 

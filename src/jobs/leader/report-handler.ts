@@ -133,6 +133,7 @@ export class ReportHandler {
     }
     const error = fromAnswerShape(outcome.error)
     if (isConfirmedUnhandled(error)) send.bound = undefined
+    send.home = outcome.isHome ? send.worker : undefined
     dispatcher.refused(send, error, outcome.delay, outcome.trace)
   }
 }

@@ -1,14 +1,33 @@
-/** The worker's records of jobs whose handler has called `ctx.commit()`. */
+/** The worker's records of exactly-once jobs whose handler has called `ctx.commit()`. */
 
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
+import type { RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import type { Change } from '../../base/core/change.ts'
+import type { Coordinator } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
-import type { RunAddress } from './job-run.ts'
+
+/** What identifies a run in a report. */
+export type RunAddress = Pick<RunReport, 'agent' | 'id' | 'time' | 'attempt'>
 
 const PREFIX = 'jobs/committed/'
-const NO_RESULT: RunOutcome = { ok: true, result: NO_VALUE, error: undefined }
+
+/** The outcome of an exactly-once job whose handler has committed, and has then ended with `cause` instead of returning. */
+export function unfinished(result: Value, cause: unknown, thrown: boolean): RunSuccess {
+  const message = `The job has committed, but its handler did not finish. ${toRemoteShape(cause).message}`
+  const error = boundedError(toRemoteShape(new MeshError('ERR_UNFINISHED', message)))
+  return { ok: true, result, error, trace: thrown ? encodeTrace(cause) : undefined }
+}
+
+/** What a commit record says until the handler has ended. */
+export const UNFINISHED: RunSuccess = unfinished(
+  NO_VALUE,
+  new Error('Its worker was lost before it reported the end.'),
+  false
+)
 
 /** Consecutive jobs usually share their agent and time, and formatting the time is slow. */
 let last = { agent: '', time: -1, prefix: '' }
@@ -20,7 +39,8 @@ export function runKey(agent: string, id: string, time: number): string {
 
 /**
  * A record is written atomically with the handler's changes, in the format of a report. It stays until the leader has
- * committed the job's success or forgotten the job, so that no later attempt commits again.
+ * committed the job's success or forgotten the job, so that no later attempt commits again. The record of a coordinated
+ * agent is in its group, under the same key.
  */
 export class CommitRecords {
   readonly #store: () => Store
@@ -46,23 +66,27 @@ export class CommitRecords {
     for await (const [, bytes] of this.#store().entries(PREFIX)) yield* decodeRuns(new Uint8Array(bytes))
   }
 
-  commit(run: RunAddress, changes: readonly Change[]): Promise<void> {
-    return this.#store().write([...changes, recordOf(run, NO_RESULT)])
+  async readShared(key: string, coordinator: Coordinator): Promise<RunOutcome | undefined> {
+    const { value } = await coordinator.read(PREFIX + key, undefined)
+    return value && decodeRuns(new Uint8Array(value))[0]?.outcome
   }
 
-  addResult(run: RunAddress, outcome: RunOutcome): void {
-    if (outcome.ok && outcome.result !== NO_VALUE && this.has(runKey(run.agent, run.id, run.time)))
-      this.#store()
-        .write([recordOf(run, outcome)])
-        .catch(() => {})
+  /** If this write is lost, the record still says that the handler did not finish. */
+  update(run: RunAddress, outcome: RunOutcome): void {
+    this.#store()
+      .write([recordOf(run, outcome)])
+      .catch(() => {})
   }
 
-  delete(key: string): void {
-    if (this.has(key)) this.#store().writeLater([{ key: PREFIX + key, value: undefined }])
+  delete(key: string, where: 'store' | Coordinator): void {
+    const changes = [{ key: PREFIX + key, value: undefined }]
+    if (where !== 'store')
+      where.record({ delivery: undefined, lock: undefined, reads: new Map(), changes }).catch(() => {})
+    else if (this.has(key)) this.#store().writeLater(changes)
   }
 }
 
-function recordOf({ agent, id, time, attempt }: RunAddress, outcome: RunOutcome): Change {
+export function recordOf({ agent, id, time, attempt }: RunAddress, outcome: RunOutcome): Change {
   const value = encodeRuns([{ agent, id, time, attempt, phase: 'ended', firstPart: 0, parts: [], outcome }])
   return { key: PREFIX + runKey(agent, id, time), value }
 }

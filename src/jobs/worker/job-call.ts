@@ -6,11 +6,11 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { CANCELLED } from '../../agent/active-handlers.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobOutput } from '../../messaging/inbound.ts'
-import type { ServedCall } from '../../messaging/served-call.ts'
+import type { JobControl, ServedCall } from '../../messaging/served-call.ts'
 import type { JobRun } from './job-run.ts'
 
 /** The reply is the job's result, and the parts of a stream are its progress. */
-export class JobCall implements ServedCall {
+export class JobCall implements ServedCall, JobControl {
   readonly instance = undefined
   readonly stream: boolean
   readonly returnable = true
@@ -22,6 +22,7 @@ export class JobCall implements ServedCall {
   onCancel: (() => void) | undefined
   /** Called once the call has ended in any way. */
   onFinished: (() => void) | undefined
+  renew: (() => void) | undefined
   readonly #run: JobRun
   readonly #clock: Clock
   #controller: AbortController | undefined
@@ -51,6 +52,11 @@ export class JobCall implements ServedCall {
     return this.#run
   }
 
+  /** A turn's handler sees a request. */
+  get control(): JobControl | undefined {
+    return this.stream ? undefined : this
+  }
+
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
     if (this.#reason !== undefined) this.#controller.abort(this.#reason)
@@ -58,11 +64,15 @@ export class JobCall implements ServedCall {
   }
 
   start(): void {
+    void this.#run.start()
+    this.#limit()
+  }
+
+  #limit(): void {
     const run = this.#run
     const leased = run.message.guarantee?.lease === true ? undefined : run.timeout
     const expiry = run.isTurn ? run.message.qos?.deadline : undefined
     const limit = expiry === undefined ? leased : Math.max(0, expiry - this.#clock.now())
-    void run.start()
     if (limit === undefined) return
     const bound = expiry === undefined ? `job's guarantee.timeout of ${limit} ms` : "task's time to live"
     const message = `A handler of agent "${run.target}" took longer than the ${bound}.`
@@ -91,6 +101,21 @@ export class JobCall implements ServedCall {
 
   end(): void {
     if (this.#finish()) this.#run.done()
+  }
+
+  ack(): void {
+    if (!this.#run.awaitsReturn) this.end()
+  }
+
+  refuse(error: MeshError, delay: number | undefined): void {
+    if (this.#finish()) this.#run.refuse(error, delay)
+  }
+
+  working(): void {
+    if (this.finished) return
+    this.#stopTimer?.()
+    this.#limit()
+    this.renew?.()
   }
 
   /** An error of the node while the handler runs, such as a part that is too large, must cost a retry too. */

@@ -7,23 +7,24 @@ import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import type { RunOutcome, RunReport, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/active-handlers.ts'
 import { INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { Clock } from '../../base/ports.ts'
-import type { CommitRetry, Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
+import type { Clock, Coordinator } from '../../base/ports.ts'
+import type { Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import { encodeValue } from '../values.ts'
+import { type CommitRecords, type RunAddress, recordOf, UNFINISHED, unfinished } from './commit-records.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
 const MAX_OPEN_BYTES = 1_048_576
 
-const SUCCESS: RunOutcome = { ok: true, result: NO_VALUE, error: undefined }
+const SUCCESS: RunSuccess = { ok: true, result: NO_VALUE, error: undefined }
 
 /** The outcome of a job that has succeeded, but whose result cannot be stored. */
-export function withoutResult(cause: unknown): RunOutcome {
+export function withoutResult(cause: unknown): RunSuccess {
   const shape = toRemoteShape(cause)
   const message = `The job succeeded, but its result was not stored. ${shape.message}`
   return { ok: true, result: NO_VALUE, error: boundedError({ ...shape, message }) }
@@ -41,15 +42,9 @@ export interface RunHost {
   claim(run: JobRun): Promise<void>
   /** The run is over without a report. */
   forget(run: JobRun): void
-  /** Stores the changes together with a record that the job has taken effect. */
-  commit(run: JobRun, changes: readonly Change[]): Promise<void>
-  /** The handler has returned after its commit. */
-  returnedAfterCommit(run: JobRun): void
+  readonly records: CommitRecords
   resultDropped(run: JobRun, error: RemoteErrorShape): void
 }
-
-/** What identifies a run in a report. */
-export type RunAddress = Pick<RunReport, 'agent' | 'id' | 'time' | 'attempt'>
 
 /** The part of a run that the reporter needs. A run that is restored from disk has no more than this. */
 export interface ReportedRun extends RunAddress {
@@ -77,6 +72,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   readonly suspect: boolean
   /** The job is one turn of a task. Its progress is what a stream request would receive, and nothing else. */
   readonly isTurn: boolean
+  readonly commitsOnce: boolean
   readonly instance = undefined
   readonly position = undefined
   readonly bounded = true
@@ -93,8 +89,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   #blockedMs: number | undefined
   /** The leader knows of the run from a report, so it must hear of its end in the same way. */
   reported = false
-  /** The handler's commit is on disk. */
-  committed = false
+  /** Where the job's commit record is, if it has one. */
+  recordedIn: 'store' | Coordinator | undefined
+  isHome = false
   /** The leader has no use for the run any more. */
   dropped = false
   /** Set for an exactly-once job until the leader has granted the claim. */
@@ -111,6 +108,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   #writable: PromiseWithResolvers<void> | undefined
   #result = SUCCESS
   #hasReturned = false
+  /** The handler's return value replaces the result of a commit. */
+  #hasOwnResult = false
+  #hasCommitted = false
+  /** The commits in flight, and the end of the run that waits for them. */
+  #commits = 0
+  #deferred: (() => void) | undefined
 
   constructor(inbound: Inbound, key: string, time: number, host: RunHost) {
     this.#current = inbound
@@ -125,6 +128,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     this.bytes = inbound.bytes
     this.timeout = inbound.timeout
     this.suspect = inbound.lease?.suspect === true
+    this.commitsOnce = inbound.message.guarantee!.mode === 'exactly-once'
     this.isTurn = inbound.message.guarantee!.job!.turn === true
   }
 
@@ -195,7 +199,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
 
   /** An earlier attempt has committed on this node, with this outcome. */
   recover(outcome: RunOutcome): void {
-    this.committed = true
+    this.recordedIn = 'store'
     this.#end(outcome)
   }
 
@@ -244,16 +248,58 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   returned(value: unknown): void {
     if (this.phase === 'ended' || this.#hasReturned) return
     this.#hasReturned = true
+    if (value === undefined) return
+    this.#hasOwnResult = true
     try {
-      if (value !== undefined)
-        this.#result = { ok: true, result: encodeValue(value, 'result', this.#host.messageBytes), error: undefined }
+      this.#result = { ok: true, result: encodeValue(value, 'result', this.#host.messageBytes), error: undefined }
     } catch (cause) {
       this.#result = withoutResult(cause)
       this.#host.resultDropped(this, this.#result.error!)
     }
-    if (!this.committed) return
-    this.#end(this.#result)
-    this.#host.returnedAfterCommit(this)
+  }
+
+  get awaitsReturn(): boolean {
+    return !this.#hasReturned && (this.#commits > 0 || this.#hasCommitted)
+  }
+
+  commitWith(
+    write: (record: Change[]) => Promise<void>,
+    coordinator: Coordinator | undefined,
+    result: unknown
+  ): Promise<void> {
+    const kept = result === undefined ? this.#result.result : encodeValue(result, 'result', this.#host.messageBytes)
+    // The group's delivery log shows the commit, so a record there is needed only for a result.
+    const needsRecord = this.commitsOnce && (coordinator === undefined || kept !== NO_VALUE)
+    const stored = write(needsRecord ? [recordOf(this, { ...UNFINISHED, result: kept })] : [])
+    this.#commits++
+    stored.then(
+      () => {
+        this.#hasCommitted = true
+        if (needsRecord) this.recordedIn = coordinator ?? 'store'
+        if (!this.commitsOnce && coordinator === undefined) this.isHome = true
+        if (kept !== NO_VALUE && !this.#hasOwnResult) this.#result = { ...SUCCESS, result: kept }
+        this.#commitEnded()
+      },
+      (error: unknown) => {
+        // The handler has ended without waiting for its commit.
+        if (this.#deferred !== undefined) this.#deferred = () => this.refuse(error)
+        this.#commitEnded()
+      }
+    )
+    return stored
+  }
+
+  #commitEnded(): void {
+    if (--this.#commits > 0) return
+    const end = this.#deferred
+    this.#deferred = undefined
+    end?.()
+  }
+
+  async committedBefore(coordinator: Coordinator): Promise<void> {
+    const outcome = await this.#host.records.readShared(this.key, coordinator)
+    if (outcome !== undefined) this.recordedIn = coordinator
+    this.#end(outcome ?? UNFINISHED)
   }
 
   // ---- Inbound -----------------------------------------------------------------------------------------------------
@@ -271,27 +317,20 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   }
 
   done(): void {
-    this.#end(this.#result)
-  }
-
-  tookEffect(): void {
-    this.committed = true
-    if (this.#hasReturned || this.dropped) this.done()
+    if (this.#commits > 0) this.#deferred ??= () => this.done()
+    else this.#succeed(this.#result)
   }
 
   again(): void {
     this.done()
   }
 
-  async commit(changes: readonly Change[], retry: CommitRetry = (write) => write()): Promise<void> {
-    await retry(() => this.#host.commit(this, changes))
-    this.tookEffect()
-  }
-
   refuse(reason: unknown, delay?: number, thrown = false): void {
     if (this.phase === 'ended') return
     const error = this.withdrawn ? RETURNED : reason
-    if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
+    if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)
+    else if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
+    else if (this.commitsOnce && this.#hasCommitted) this.#succeed(unfinished(this.#result.result, error, thrown))
     else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
@@ -299,7 +338,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
         ok: false,
         error: boundedError({ ...shape, thrown }),
         delay,
-        trace: thrown ? encodeTrace(error) : undefined
+        trace: thrown ? encodeTrace(error) : undefined,
+        isHome: this.isHome
       })
     } else {
       this.phase = 'ended'
@@ -311,7 +351,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   /** A question is a normal end of a turn. A stored error is cut short, so the result has the whole text. */
   #ask(question: RemoteErrorShape): void {
     this.returned(question.message)
-    this.#end({ ok: true, result: this.#result.ok ? this.#result.result : NO_VALUE, error: boundedError(question) })
+    this.#succeed({ ok: true, result: this.#result.result, error: boundedError(question) })
+  }
+
+  #succeed(outcome: RunSuccess): void {
+    if (this.phase !== 'ended' && this.recordedIn === 'store') this.#host.records.update(this, outcome)
+    this.#end(outcome)
   }
 
   #end(outcome: RunOutcome): void {

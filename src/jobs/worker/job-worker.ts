@@ -7,9 +7,11 @@ import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protoc
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { BlockedRun, Call, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
+import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../../agent/delivery-lock.ts'
+import { jobDeliveryName } from '../../agent/delivery-names.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
 import { RETURNED } from '../../agent/job.ts'
-import type { Change } from '../../base/core/change.ts'
+import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -40,20 +42,23 @@ export interface JobWorkerComponents {
 /** Reports within a lease. */
 const REPORTS_PER_LEASE = 5
 const MAX_REPORT_INTERVAL_MS = 1_000
+const MAX_HOMES = 16_384
 
 /** Invariant: a job has at most one run here, from its arrival until the leader's verdict on its end. */
 export class JobWorker implements RunHost {
   readonly messageBytes: number
   readonly clock: Clock
+  readonly records: CommitRecords
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
-  readonly #records: CommitRecords
   readonly #claims: Claims
   readonly #reporter: Reporter<ReportedRun>
   /** For each attribute set of a leader, the set with the submitter's source. */
   readonly #submitted = new WeakMap<AttributeSet, AttributeSet>()
   /** Jobs for `handle` handlers that are suspected of crashing workers. Only the first is running. */
   readonly #suspects: JobCall[] = []
+  /** The jobs that have failed after changing local state. */
+  readonly #homes = new BoundedSet<string>(MAX_HOMES)
   #stopping = false
 
   constructor(components: JobWorkerComponents) {
@@ -61,7 +66,7 @@ export class JobWorker implements RunHost {
     this.#components = components
     this.messageBytes = limits.messageBytes
     this.clock = clock
-    this.#records = new CommitRecords(store)
+    this.records = new CommitRecords(store)
     this.#claims = new Claims(clock, (run) => this.#reporter.report(run))
     this.#reporter = new Reporter({
       clock,
@@ -77,7 +82,7 @@ export class JobWorker implements RunHost {
 
   /** Reports the jobs that had committed when this node last stopped. */
   async load(): Promise<void> {
-    for await (const { agent, id, time, attempt, outcome } of this.#records.all()) {
+    for await (const { agent, id, time, attempt, outcome } of this.records.all()) {
       const key = runKey(agent, id, time)
       const run: ReportedRun = { key, agent, id, time, attempt, phase: 'ended', outcome, parts: [], firstPart: 0 }
       this.#runs.set(key, run)
@@ -120,10 +125,11 @@ export class JobWorker implements RunHost {
     }
     message.vouchedAs(this.#submittedAttributes(message.attributes))
     const run = new JobRun(inbound, key, time, this)
-    const isExclusive = message.guarantee!.mode === 'exactly-once'
+    const isExclusive = run.commitsOnce
+    run.isHome = run.attempt > 1 && this.#homes.has(key)
     this.#runs.set(key, run)
     this.#reporter.keepLeases()
-    if (known !== undefined || ((isExclusive || run.attempt > 1) && this.#records.has(key))) void this.#repeat(run)
+    if (known !== undefined || ((isExclusive || run.attempt > 1) && this.records.has(key))) void this.#repeat(run)
     else {
       if (isExclusive || (run.isTurn && message.guarantee!.maxRetries === 0)) this.#claims.add(run)
       this.#deliver(run)
@@ -153,7 +159,7 @@ export class JobWorker implements RunHost {
   async #repeat(run: JobRun): Promise<void> {
     run.detach()
     try {
-      const outcome = await this.#records.read(run.key)
+      const outcome = await this.records.read(run.key)
       if (outcome === undefined) run.refuse(RETURNED)
       else run.recover(outcome)
     } catch (cause) {
@@ -169,7 +175,25 @@ export class JobWorker implements RunHost {
     }
     run.detach()
     // A request cannot wait once it is in its queue. Such handlers have many slots, so it is about to start anyway.
-    if (run.needsClaim) void this.claim(run).then(() => (run.cancelled ? run.refuse(RETURNED) : this.#serve(run)))
+    if (run.needsClaim) void this.claim(run).then(() => this.#serveClaimed(run))
+    else this.#serve(run)
+  }
+
+  /** A retry does not start if another instance of a coordinated agent has committed the job. */
+  async #serveClaimed(run: JobRun): Promise<void> {
+    const coordinator = this.#components.registry.first(run.agent)?.coordinator
+    try {
+      if (coordinator !== undefined && run.commitsOnce && run.attempt > 1) {
+        const name = jobDeliveryName(run.agent, run.message)
+        if (!(await ifUndelivered(coordinator, [name], { timeout: DEFAULT_ATTEMPT_MS }, () => {})))
+          return await run.committedBefore(coordinator)
+      }
+    } catch (cause) {
+      return run.refuse(
+        new MeshError('ERR_NO_QUORUM', `The delivery log of job "${run.id}" cannot be read.`, { cause })
+      )
+    }
+    if (run.cancelled) run.refuse(RETURNED)
     else this.#serve(run)
   }
 
@@ -223,7 +247,9 @@ export class JobWorker implements RunHost {
     } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run)
     else {
       this.forget(run)
-      if (verdict === Verdict.done && !(run instanceof JobRun && !run.committed)) this.#records.delete(run.key)
+      const recordedIn = run instanceof JobRun ? run.recordedIn : 'store'
+      if (verdict === Verdict.done && recordedIn !== undefined) this.records.delete(run.key, recordedIn)
+      if (run.outcome?.ok === false && run.outcome.isHome) this.#homes.add(run.key)
       if (run instanceof JobRun) run.answer(verdict === Verdict.done)
     }
   }
@@ -245,8 +271,7 @@ export class JobWorker implements RunHost {
   #drop(run: JobRun): void {
     run.dropped = true
     this.#claims.delete(run)
-    if (run.committed) run.done()
-    else this.#components.handling.abortCancelled()
+    this.#components.handling.abortCancelled()
   }
 
   /** Aborts the `handle` handlers whose jobs were cancelled. */
@@ -265,7 +290,6 @@ export class JobWorker implements RunHost {
       run.refuse(RETURNED)
     }
     this.#components.handling.end(reason, ({ job }) => job !== undefined)
-    for (const run of this.#runs.values()) if (run instanceof JobRun && run.committed) run.done()
   }
 
   stop(): void {
@@ -279,10 +303,10 @@ export class JobWorker implements RunHost {
   }
 
   /** The exactly-once jobs of an agent that is not coordinated are there to change its local state. */
-  mayLeave({ agent, message }: JobRun): boolean {
+  mayLeave({ agent, commitsOnce }: JobRun): boolean {
     const local = this.#components.registry.first(agent)
     if (local?.coordinated !== undefined) return true
-    return message.guarantee!.mode !== 'exactly-once' && local?.usesLocalState?.() === false
+    return !commitsOnce && local?.usesLocalState?.() === false
   }
 
   changed(run: JobRun, urgent: boolean): void {
@@ -297,14 +321,6 @@ export class JobWorker implements RunHost {
   forget(run: ReportedRun): void {
     if (run instanceof JobRun && run.needsClaim) this.#claims.delete(run)
     if (this.#runs.get(run.key) === run) this.#runs.delete(run.key)
-  }
-
-  commit(run: JobRun, changes: readonly Change[]): Promise<void> {
-    return this.#records.commit(run, changes)
-  }
-
-  returnedAfterCommit(run: JobRun): void {
-    this.#records.addResult(run, run.outcome!)
   }
 
   resultDropped({ agent, id }: ReportedRun, { code, message }: RemoteErrorShape): void {
