@@ -1,6 +1,7 @@
 /** Applies the failure policy to requests: decides whether a failed attempt is repeated, and where it waits. */
 
 import { type MeshError, wasThrown } from '../../../protocols/errors.ts'
+import { isUntried } from '../../routing/core/candidates.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import { Charges, codeOf, type Outcome, outcomeOfError } from '../core/failure-policy.ts'
@@ -48,6 +49,14 @@ export function failOver(
     router.lacks(member, template, template.instance !== undefined, now)
     const lacking = (request.lacking ?? 0) + 1
     return lacking > MAX_LACKING ? undefined : { ...request, data: call.data, lacking, waitsFor: 'handler', error }
+  }
+  if (code === 'ERR_VALIDATION') {
+    // During a deployment, another instance may have a contract that accepts the data. Routing repeats an instance only
+    // if the others are unreachable.
+    const { rejectedBy: before = [] } = request
+    const rejectedBy = [...before, member.target.locality.peer]
+    const elsewhere = isUntried(member, before) && router.hasUntried(template, now, options.constraints, rejectedBy)
+    return elsewhere ? { ...request, data: call.data, rejectedBy } : undefined
   }
   if (code === 'ERR_QUEUE_FULL' || code === 'ERR_OVERLOADED' || code === 'ERR_BACKPRESSURE') {
     const refusals = request.refusals ?? new RefusedHosts()

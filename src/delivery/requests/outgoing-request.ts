@@ -93,6 +93,8 @@ export interface OutgoingRequest {
   readonly began: number
   /** The nodes that rejected it for capacity. */
   readonly refusals?: RefusedHosts | undefined
+  /** The nodes whose contract has rejected its data, once for each rejection. */
+  readonly rejectedBy?: readonly string[]
   /** Its position in the order of sending, and the monotonic ms at which it was made. */
   readonly ticket: number
   readonly since: number

@@ -162,7 +162,7 @@ export function timedCallOf({ template, options }: OutgoingRequest): TimedCall {
   return { source, type, timeout: options.timeout ?? Number.POSITIVE_INFINITY }
 }
 
-function failedOnOf({ options, refusals }: OutgoingRequest): readonly string[] | undefined {
-  const failedOn = options.stage?.failedOn
+function failedOnOf({ options, refusals, rejectedBy }: OutgoingRequest): readonly string[] | undefined {
+  const failedOn = rejectedBy ?? options.stage?.failedOn
   return refusals === undefined ? failedOn : [...(failedOn ?? []), ...refusals.peers]
 }
