@@ -18,7 +18,7 @@ export const PLAIN_FORM: unique symbol = Symbol('plain form')
  * traversal.
  */
 export function plainForm(value: unknown, kinds: number, format: string, root?: string, useToJson = true): unknown {
-  const form = new PlainForm(useToJson)
+  const form = new PlainForm(useToJson, isOutput ? [] : undefined)
   try {
     const plain = form.of(value)
     if (form.converted) return plain
@@ -28,15 +28,20 @@ export function plainForm(value: unknown, kinds: number, format: string, root?: 
   return refuse(value, kinds, format, root)
 }
 
+/** True during `asOutput`. A flag spares every encoder a parameter, and ordinary output a search for errors. */
+let isOutput = false
+
 /**
- * Returns a copy of a handler's output in which each `Error` is a plain object, which every format and version can read.
- * Never throws. Any other value that cannot be encoded stays in place, so that the encoder reports its path.
+ * Runs a synchronous function that encodes or copies a handler's output. Each `Error` in it becomes a plain object,
+ * which every format and version can read.
  */
-export function withPlainErrors(value: unknown): unknown {
+export function asOutput<T>(encode: () => T): T {
+  const before = isOutput
+  isOutput = true
   try {
-    return new PlainForm(true, []).of(value)
-  } catch {
-    return value
+    return encode()
+  } finally {
+    isOutput = before
   }
 }
 
@@ -71,8 +76,10 @@ class PlainForm {
     if (isAnyBytes(value)) return this.#begin(value, new Uint8Array(value.buffer, value.byteOffset, value.length))
     if (isDate(value)) return this.#begin(value, new Date(value.getTime()))
     if (PLAIN_FORM in value) return this.#replace(value, value[PLAIN_FORM] as () => unknown)
-    if (this.#outerErrors !== undefined && (value instanceof Error || isNativeError(value)))
+    if (this.#outerErrors !== undefined && (value instanceof Error || isNativeError(value))) {
+      this.converted = true
       return plainError(value, this.#outerErrors)
+    }
     return this.#useToJson && needsToJson(value) ? this.#replace(value, value.toJSON) : this.#copy(value)
   }
 

@@ -3,6 +3,7 @@
 import { isGeneratorFunction } from 'node:util/types'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Priority } from '../../protocols/envelope/message.ts'
+import { asOutput } from '../../protocols/envelope/plain-form.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
@@ -350,10 +351,10 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const attributes = this.#host.attributes(call.message.type)
     try {
       if (call.stream) {
-        call.part(attributes, value)
+        asOutput(() => call.part(attributes, value))
         call.end()
       } else {
-        call.reply(attributes, value)
+        asOutput(() => call.reply(attributes, value))
       }
     } catch (error) {
       // Sending the reply failed. This is not a handler error.
@@ -381,7 +382,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       if (done === true) return call.job === undefined ? call.end() : call.reply(attributes, value)
       try {
         for (let wait = call.whenWritable(); wait !== undefined; wait = call.whenWritable()) await wait
-        call.part(attributes, value)
+        asOutput(() => call.part(attributes, value))
       } catch (error) {
         call.fail(error)
       }

@@ -1,11 +1,10 @@
 /** Encodes the data, results and progress of jobs. */
 
 import { isDeepStrictEqual } from 'node:util'
-import { isBytes, Kind, survey } from '../../protocols/envelope/kinds.ts'
+import { isBytes } from '../../protocols/envelope/kinds.ts'
 import { pack } from '../../protocols/envelope/messagepack.ts'
-import { writePlain } from '../../protocols/envelope/messagepack-plain-writer.ts'
 import { DataCode } from '../../protocols/envelope/outgoing.ts'
-import { withPlainErrors } from '../../protocols/envelope/plain-form.ts'
+import { asOutput } from '../../protocols/envelope/plain-form.ts'
 import { readData } from '../../protocols/envelope/read-data.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
@@ -15,17 +14,13 @@ import type { Value } from '../../protocols/replicated-jobs/messages.ts'
 export function encodeValue(value: unknown, what: string, messageBytes: number): Value {
   if (value === undefined) return NO_VALUE
   const isRaw = typeof value === 'object' && value !== null && isBytes(value)
-  const data = isRaw ? value : what === 'result' || what === 'progress' ? packOutput(value, what) : pack(value)
+  const isOutput = what === 'result' || what === 'progress'
+  const data = isRaw ? value : isOutput ? asOutput(() => pack(value, what)) : pack(value)
   if (data.length > messageBytes) {
     const summary = `The ${what} has ${data.length} bytes, more than limits.messageBytes.`
     throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Store it elsewhere, and pass a reference.`)
   }
   return isRaw ? { code: DataCode.bytes, data: new Uint8Array(data) } : { code: DataCode.messagepack, data }
-}
-
-/** A handler's output may contain errors. Plain data is encoded without a search for them. */
-function packOutput(value: unknown, root: string): Uint8Array {
-  return writePlain(value) ?? pack(survey(value) & Kind.refused ? withPlainErrors(value) : value, root)
 }
 
 /** A job's time as a whole number, which workers derive from the message in the same way. */

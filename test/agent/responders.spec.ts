@@ -399,10 +399,34 @@ for (const [where, caller] of [
 
     it('reports an unrepresentable reply', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
-        const handle = { bad: () => ({ list: [1, () => 2] }) }
+        const handle = { bad: () => ({ list: [new Error('x'), () => 2] }) }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
-        await assert.rejects(mesh.run(agent.request('worker', 1, { type: 'bad' })), { code: 'ERR_UNREPRESENTABLE' })
+        const refused = { code: 'ERR_UNREPRESENTABLE', message: /a function at \$\.list\[1\]$/ }
+        await assert.rejects(mesh.run(agent.request('worker', 1, { type: 'bad' })), refused)
+      })
+    })
+
+    it('keeps the name, message, code and cause of an error in a reply or a part', async () => {
+      await withMesh({ nodes: 2 }, async (mesh) => {
+        const cause = Object.assign(new RangeError('inner'), { code: 'E_INNER', token: 'secret' })
+        const errors = [new TypeError('outer', { cause }), new MeshError('ERR_LIMIT', 'full', { cause })]
+        const plain = { name: 'RangeError', message: 'inner', code: 'E_INNER' }
+        const expected = [
+          { name: 'TypeError', message: 'outer', cause: plain },
+          { ...new MeshError('ERR_LIMIT', 'full').toJSON(), cause: plain }
+        ]
+        const worker = await mesh.nodes[0]!.agent('worker')
+        worker.handle('one', ({ data }) => ({ reason: errors[data] }))
+        worker.handle('all', async function* () {
+          yield* errors
+        })
+        const agent = await mesh.nodes[caller]!.agent('caller')
+        for (const [i, reason] of expected.entries())
+          assert.deepEqual((await agent.request('worker', i, { type: 'one' })).data, { reason })
+        const parts = agent.stream('worker', 0, { type: 'all' })
+        assert.deepEqual(await mesh.run(Array.fromAsync(parts, ({ data }) => data)), expected)
+        await assert.rejects(agent.request('worker', cause, { type: 'one' }), { code: 'ERR_UNREPRESENTABLE' })
       })
     })
 
