@@ -8,6 +8,7 @@ import type { Coordinator } from '../base/ports.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from './delivery-lock.ts'
 import { type DeliveryNamer, deliveryNames } from './delivery-names.ts'
+import { type KeyLocks, keyLocksOf } from './key-locks.ts'
 import type { ReplicatedStateBackend } from './state-backend.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, CommitOptions, Context, Receiver, StateChange } from './types.ts'
@@ -18,7 +19,7 @@ export interface ExactlyOnceHost extends ContextHost, DeliveryNamer {
   readonly coordinator: Coordinator | undefined
 }
 
-/** Maximum runs of a handler for one message. Each conflict means that another commit succeeded. */
+/** Maximum runs of a handler for one message. A rerun conflicts only with commits that ignore its key locks. */
 const MAX_RUNS = 32
 /** The range of the backoff between runs. A read and a commit normally take under 1 ms. */
 const FIRST_DELAY_MS = 1
@@ -33,8 +34,13 @@ export function exactlyOnce(handler: Receiver, host: ExactlyOnceHost): Runner {
   return async (_message, context) => {
     // The handler may commit synchronously. Let the queue install its `committed` callback first.
     await undefined
-    if (coordinator === undefined) await repeat(handler, host, context)
-    else await coordinated(handler, host, coordinator, context)
+    const locks = keyLocksOf(host, context)
+    try {
+      if (coordinator === undefined) await repeat(handler, host, context, locks)
+      else await coordinated(handler, host, coordinator, context, locks)
+    } finally {
+      void locks.release()
+    }
   }
 }
 
@@ -42,12 +48,14 @@ async function repeat(
   handler: Receiver,
   host: ExactlyOnceHost,
   context: ReceiveContext,
+  locks: KeyLocks,
   shared?: ReplicatedStateBackend
 ): Promise<void> {
   for (let runs = 1; ; runs++) {
     // A replicated job without a commit has had no effect, so it may run again.
     const deliveryRecord = context.inbound.job === undefined ? shared && new Transaction(host.state, shared) : undefined
-    const run = new Run(context, new Transaction(host.state, shared ?? host.state.backendFor(context)), deliveryRecord)
+    const transaction = new Transaction(host.state, locks.guard(shared ?? host.state.backendFor(context)))
+    const run = new Run(context, transaction, deliveryRecord, locks)
     let result: unknown
     try {
       result = await handler(context.message, run)
@@ -66,7 +74,8 @@ async function repeat(
         `The commit conflicted with other commits in all ${runs} runs of the handler.`
       )
     const delay = backoff(FIRST_DELAY_MS, runs - 1, MAX_DELAY_MS) * host.random()
-    await new Promise<void>((resolve) => void host.clock.after(delay, resolve))
+    if (runs > 1) await new Promise<void>((resolve) => void host.clock.after(delay, resolve))
+    if (!context.settled) await locks.lock(transaction.lastReads)
     if (context.settled) return
   }
 }
@@ -75,9 +84,10 @@ async function coordinated(
   handler: Receiver,
   host: ExactlyOnceHost,
   coordinator: Coordinator,
-  context: ReceiveContext
+  context: ReceiveContext,
+  locks: KeyLocks
 ): Promise<void> {
-  if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
+  if (context.message.guarantee?.mode !== 'exactly-once') return repeat(handler, host, context, locks)
   const { inbound, signal } = context
   const wait = {
     timeout: (inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION,
@@ -85,7 +95,7 @@ async function coordinated(
     locksAlias: host.hasLegacyHost()
   }
   const run = (shared: ReplicatedStateBackend): unknown =>
-    context.settled || repeat(handler, host, context, shared.during(context))
+    context.settled || repeat(handler, host, context, locks, shared.during(context))
   if (await ifUndelivered(coordinator, deliveryNames(host, inbound), wait, run)) return
   await inbound.job?.committedBefore(coordinator)
   context.again()
@@ -100,12 +110,19 @@ class Run implements Context {
   readonly #transaction: Transaction
   /** Records the delivery in the shared log before the sender gets its acknowledgement. */
   readonly #deliveryRecord: Transaction | undefined
+  readonly #locks: KeyLocks
   #finished = false
   /** A commit conflicted, and none has succeeded since. */
   #conflicted = false
   #commit: Promise<void> | undefined
 
-  constructor(context: ReceiveContext, transaction: Transaction, deliveryRecord: Transaction | undefined) {
+  constructor(
+    context: ReceiveContext,
+    transaction: Transaction,
+    deliveryRecord: Transaction | undefined,
+    locks: KeyLocks
+  ) {
+    this.#locks = locks
     this.#context = context
     this.#transaction = transaction
     this.#deliveryRecord = deliveryRecord
@@ -174,7 +191,13 @@ class Run implements Context {
         'Cannot commit after the handler has returned. Await `ctx.commit()` inside the handler.'
       )
     try {
-      await this.#context.complete(this.#transaction, changes, options)
+      const admitted = this.#context.settled ? undefined : this.#locks.admit(changes)
+      if (admitted !== undefined) await admitted
+      const stored = this.#context.complete(this.#transaction, changes, options)
+      // A local commit is visible before it is on disk.
+      if (this.#transaction.ordered && this.#context.settled) void this.#locks.release()
+      await stored
+      void this.#locks.release()
       this.#conflicted = false
     } catch (error) {
       if ((error as MeshError).code === 'ERR_CONFLICT') this.#conflicted = !this.#context.settled

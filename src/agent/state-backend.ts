@@ -15,6 +15,9 @@ export type Committed = Pick<Inbound, 'commit' | 'done'>
 
 export type StateBackend = LocalStateBackend | ReplicatedStateBackend
 
+/** The FIFO queue of each locked key of a node's local state. The first entry holds the lock. */
+export type LockTable = Map<string, (() => void)[]>
+
 interface Backend {
   get(key: string): Promise<Uint8Array | undefined>
   /** Resolves once everything readable so far is on disk. Resolves with false if one of those writes failed. */
@@ -34,6 +37,7 @@ export class LocalStateBackend implements Backend {
   /** Writes are visible immediately and reach the disk in order. If one fails, so do all that follow it. */
   readonly ordered = true
   readonly coordinator = undefined
+  readonly locks: LockTable = new Map()
   readonly #store: Store
   readonly #clock: Clock
   /** The latest write. Once it is on disk, so are all earlier ones. */
@@ -111,9 +115,10 @@ export class ReplicatedStateBackend implements Backend {
   readonly coordinator: Coordinator
   readonly #delivery: string | undefined
   readonly #lock: DeliveryLock | undefined
+  #recorder: Pick<Coordinator, 'record'>
 
   constructor(coordinator: Coordinator, delivery?: string, lock?: DeliveryLock) {
-    this.coordinator = coordinator
+    this.coordinator = this.#recorder = coordinator
     this.#delivery = delivery
     this.#lock = lock
   }
@@ -121,6 +126,13 @@ export class ReplicatedStateBackend implements Backend {
   /** The backend for one run of a handler, which waits for a quorum for as long as the run may last. */
   during(run: { readonly signal: AbortSignal }): ReplicatedStateBackend {
     return new ReplicatedStateBackend(this.coordinator.during(run), this.#delivery, this.#lock)
+  }
+
+  /** A copy that hands its commits to `recorder`. */
+  through(recorder: Pick<Coordinator, 'record'>): ReplicatedStateBackend {
+    const copy = new ReplicatedStateBackend(this.coordinator, this.#delivery, this.#lock)
+    copy.#recorder = recorder
+    return copy
   }
 
   read(key: string): Promise<SharedValue> {
@@ -146,7 +158,7 @@ export class ReplicatedStateBackend implements Backend {
     changes: readonly Change[],
     inbound: Committed | undefined
   ): Promise<void> {
-    await this.coordinator.record({ delivery: this.#delivery, lock: this.#lock, reads, changes })
+    await this.#recorder.record({ delivery: this.#delivery, lock: this.#lock, reads, changes })
     inbound?.done()
   }
 }

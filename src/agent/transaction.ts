@@ -17,6 +17,8 @@ export class Transaction implements AgentState {
   readonly #early: boolean
   /** The version of each storage key at its first read. It is taken no later than the value, so no change is missed. */
   readonly #reads = new Map<string, number>()
+  /** The storage keys that had been read at the last `reset`. */
+  lastReads: readonly string[] = NO_KEYS
 
   /**
    * `stateBackend` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit
@@ -95,6 +97,7 @@ export class Transaction implements AgentState {
 
   /** Clears the read set. */
   reset(): void {
+    this.lastReads = [...this.#reads.keys()]
     this.#reads.clear()
   }
 
@@ -111,6 +114,8 @@ export class Transaction implements AgentState {
 
 /** A job ends when its handler does, so its commit acknowledges nothing. */
 const NOTHING: Committed = { done() {} }
+
+const NO_KEYS: readonly string[] = []
 
 /** A version that no key has. */
 const CHANGED = Number.MAX_SAFE_INTEGER
