@@ -38,6 +38,12 @@ const DEFAULT_CONCURRENCY = 256
 /** How long an unread reply may hold a slot while other requests wait. Far longer than a round trip. */
 const UNREAD_TIMEOUT_MS = 1_000
 
+/**
+ * A few large requests would fill the queue of an agent that is not overloaded. Those that use up the credit of their
+ * link already slow their callers, so they may hold this multiple of `limits.mailbox.bytes`.
+ */
+const BACKPRESSURE_FACTOR = 16
+
 /** A reply that is blocked because its caller is not reading. */
 interface Unread {
   readonly call: ServedCall
@@ -137,7 +143,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       call.fail(this.#host.shed(call.peer, priority))
       return
     }
-    if (this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, call.bytes)) {
+    const slowsCaller = call.job === undefined && call.blocksLink === true
+    const bytes = slowsCaller ? Math.ceil(call.bytes / BACKPRESSURE_FACTOR) : call.bytes
+    if (this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, bytes)) {
       call.onCancel = this.#onQueuedCancel
       this.#host.recorder?.queued(call.message)
       this.watchQueue()

@@ -17,7 +17,7 @@ export interface MailboxLimits {
   highWatermark: number
   /** The queue length at which senders resume. Default: a quarter of `highWatermark`. */
   lowWatermark: number
-  /** Maximum queued bytes. Default 16 MiB. */
+  /** Maximum queued bytes. A request that uses up its link's credit counts a sixteenth of its size. Default 16 MiB. */
   bytes: number
 }
 
@@ -48,7 +48,10 @@ export interface Limits {
    * than a quarter of the heap (`ERR_CONFIG`). Default: an eighth of the heap, and at least 16 MiB.
    */
   decodedBytes: number
-  /** Maximum bytes queued for one link (`ERR_QUEUE_FULL`). An empty queue always accepts one message. Default 8 MiB. */
+  /**
+   * Maximum bytes queued for one link (`ERR_QUEUE_FULL`). An empty queue always accepts one message. Requests wait for
+   * room within their timeout, until the waiting ones hold 64 times this size. Default 8 MiB.
+   */
   linkQueueBytes: number
   /**
    * The flow-control window of a link, in frames. Values below the initial window of 1,024 have no effect. Default
