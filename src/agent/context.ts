@@ -359,9 +359,7 @@ export class CallContext implements Context {
     const stored = this.#isRecorded.then((isRecorded) =>
       isRecorded
         ? store().then(() => true)
-        : ifUndelivered(coordinator, names, { timeout: DEFAULT_ATTEMPT_MS, signal }, (shared) =>
-            store(shared.during(this))
-          )
+        : ifUndelivered(coordinator.during(this), names, { timeout: DEFAULT_ATTEMPT_MS, signal }, store)
     )
     const before = this.#isRecorded
     this.#isRecorded = stored.catch(() => before)

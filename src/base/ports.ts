@@ -261,7 +261,7 @@ export interface SharedValue {
  * committed before the call. All methods reject with `ERR_COORDINATION_TIMEOUT` if there is no quorum.
  */
 export interface Coordinator {
-  /** A coordinator whose `record`, `read` and `list` wait for a quorum until the run's signal is aborted. */
+  /** A coordinator whose calls outlast their timeouts, and wait for a quorum until the run's signal is aborted. */
   during(run: { readonly signal: AbortSignal }): Coordinator
   /** Waits up to `timeout` ms for the lock. `aliases` are other names under which the delivery may be recorded. */
   acquire(delivery: string, options: LockWait): Promise<DeliveryLock>

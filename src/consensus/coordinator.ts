@@ -45,7 +45,14 @@ export class GroupCoordinator implements Coordinator {
   }
 
   async acquire(delivery: string, { aliases = [], ...wait }: LockWait): Promise<DeliveryLock> {
-    return new HeldDelivery(await this.#lock(delivery, wait), aliases)
+    // An unlimited wait expects another holder, so it is not reported as a stall.
+    const lease =
+      this.#run === undefined || wait.timeout === Number.POSITIVE_INFINITY
+        ? this.#lock(delivery, wait)
+        : this.#wait('Acquiring the delivery lock', ({ signal }) =>
+            this.#lock(delivery, { signal, timeout: Number.POSITIVE_INFINITY })
+          )
+    return new HeldDelivery(await lease, aliases)
   }
 
   #lock(delivery: string, { signal, timeout }: LockWait): Promise<LockLease> {

@@ -68,6 +68,15 @@ describe('a coordinated agent without a majority', () => {
     assert.equal(await ledger.state.get('total'), 1)
   })
 
+  it('runs an exactly-once job of a request handler once', async () => {
+    const { kit, ledger, seen, outage } = await fixture(2_000)
+    await using _ = kit
+    const sent = kit.front.send('ledger', 1, { ...SENDS['an exactly-once job'], type: 'ask', maxRetries: 0 })
+    await outage(20_000)
+    await (await sent).settled
+    assert.deepEqual([seen.runs, seen.errors, await ledger.state.get('total')], [1, [], 1])
+  })
+
   it('fails the commit when the run exceeds its maxDuration', async () => {
     const { kit, seen, outage } = await fixture(2_000, 12_000)
     await using _ = kit
