@@ -56,4 +56,31 @@ const idleWorkers: readonly Mutant[] = [
   }
 ]
 
-export const jobEngine: readonly Mutant[] = [...wrongFailures, ...idleWorkers]
+const OUTCOMES = { ...ENGINE, scenario: 'job-outcomes' } as const
+
+/** The checks in `job-outcomes/checker.ts` detect these. */
+const lostBacklogs: readonly Mutant[] = [
+  {
+    ...OUTCOMES,
+    name: 'a pool never counts as failing',
+    file: 'src/routing/core/outlier-detector.ts',
+    find: 'streak.failingSince = now',
+    replace: ''
+  },
+  {
+    ...OUTCOMES,
+    name: 'the probe is the job with the fewest retries left',
+    file: 'src/routing/core/failure-streak.ts',
+    find: 'const rank = Math.min(retriesLeft, MAX_RANK)',
+    replace: 'const rank = MAX_RANK - Math.min(retriesLeft, MAX_RANK)'
+  },
+  {
+    ...OUTCOMES,
+    name: 'a probe that succeeds does not end the probing',
+    file: 'src/routing/core/outlier-detector.ts',
+    find: 'began >= (this.#streak.failingSince ?? began)',
+    replace: 'this.#streak.failingSince === undefined'
+  }
+]
+
+export const jobEngine: readonly Mutant[] = [...wrongFailures, ...idleWorkers, ...lostBacklogs]

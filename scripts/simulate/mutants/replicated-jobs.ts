@@ -47,9 +47,9 @@ const repeats: readonly Mutant[] = [
   {
     ...JOBS,
     name: 'a worker keeps no record of a commit',
-    file: 'src/jobs/worker/commit-records.ts',
-    find: '[...changes, recordOf(run, NO_RESULT)]',
-    replace: 'changes'
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'write(needsRecord ? [recordOf(this, { ...UNFINISHED, result: kept })] : [])',
+    replace: 'write([])'
   },
   {
     ...JOBS,
@@ -99,4 +99,38 @@ const disorder: readonly Mutant[] = [
   }
 ]
 
-export const replicatedJobs: readonly Mutant[] = [...losses, ...repeats, ...disorder]
+const OUTCOMES = { ...JOBS, scenario: 'job-outcomes' } as const
+
+/** The checks in `job-outcomes/checker.ts` detect these. */
+const falseStates: readonly Mutant[] = [
+  {
+    ...OUTCOMES,
+    name: 'an at-least-once job succeeds with its commit',
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'else if (this.commitsOnce && this.#hasCommitted)',
+    replace: 'else if (!this.commitsOnce && this.#hasCommitted) this.done()\n else if (this.#hasCommitted)'
+  },
+  {
+    ...OUTCOMES,
+    name: 'a throw after an exactly-once commit leaves no mark',
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'unfinished(this.#result.result, error, thrown)',
+    replace: 'this.#result'
+  },
+  {
+    ...OUTCOMES,
+    name: 'a commit record says that its handler has returned',
+    file: 'src/jobs/worker/job-run.ts',
+    find: '{ ...UNFINISHED, result: kept }',
+    replace: '{ ...SUCCESS, result: kept }'
+  },
+  {
+    ...OUTCOMES,
+    name: 'a blocked event loop costs a job nothing',
+    file: 'src/delivery/core/failure-policy.ts',
+    find: 'this.blocks += isCause ? CAUSED_BLOCK : 1',
+    replace: ''
+  }
+]
+
+export const replicatedJobs: readonly Mutant[] = [...losses, ...repeats, ...disorder, ...falseStates]

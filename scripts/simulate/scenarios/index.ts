@@ -20,6 +20,7 @@ import { groupKeys } from './group-keys/group-keys.ts'
 import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
+import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
 import { keyOrder } from './key-order.ts'
 import { membership } from './membership.ts'
 import { monitoring } from './monitoring.ts'
@@ -69,6 +70,7 @@ const claims: readonly Scenario[] = [
   pipeline,
   workerPool,
   jobEngine,
+  jobOutcomes,
   flow,
   rateLimits,
   revocations,

@@ -81,7 +81,7 @@ function checkResult(job: JobHistory): void {
   )
   const returned = job.all('returned').some(({ run }) => run === first.run)
   // A worker that dies after its commit cannot tell what the handler would have returned.
-  const isCommitOnly = job.plan?.kind === 'commit' && first.run === undefined
+  const isCommitOnly = job.plan?.kind === 'commit' && first.run === undefined && first.code === 'ERR_UNFINISHED'
   job.must(returned || isCommitOnly, 'a result is what a handler returned')
 }
 
