@@ -32,12 +32,13 @@ const HANDLER = v.pipe(
 const REPORT = v.object({
   edges: v.array(v.strictTuple([name, name])),
   handlers: v.array(HANDLER),
-  cycles: v.array(hash)
+  cycles: v.array(hash),
+  victims: v.optional(v.array(v.strictTuple([hash, v.pipe(v.number(), v.safeInteger())])), [])
 })
 
 /** The result may exceed `MAX_REPORT_BYTES`. */
-export function encodeReport({ edges, handlers, cycles }: WaitReport): Uint8Array {
-  return pack({ edges, handlers: handlers.map(handlerFields), cycles })
+export function encodeReport({ edges, handlers, cycles, victims }: WaitReport): Uint8Array {
+  return pack({ edges, handlers: handlers.map(handlerFields), cycles, victims })
 }
 
 /** Throws `ERR_MALFORMED`. */

@@ -3,14 +3,14 @@
 /** An unsigned 32-bit integer. */
 export type Hash = number
 
-/** A message or request whose outcome a running handler awaits. */
+/** A message, request or replicated job whose outcome a running handler awaits. */
 export interface Wait {
   readonly agent: string
   readonly request: boolean
   readonly type: Hash
   readonly id: Hash
   readonly key: Hash | null
-  /** Messages with the same `order` leave their sender one at a time. */
+  /** Messages with the same `order` leave their sender one at a time. A job has an `order` and no `key`. */
   readonly order: Hash | null
   /** Set if the sender named a node or an instance. */
   readonly peer: Hash | null
@@ -45,4 +45,6 @@ export interface WaitReport {
   readonly handlers: readonly WaitingHandler[]
   /** The signatures of the deadlocks that the node sees and takes part in. */
   readonly cycles: readonly Hash[]
+  /** For each of them in which the node can resolve a send early, the highest rank of such a send. */
+  readonly victims: readonly (readonly [signature: Hash, rank: number])[]
 }

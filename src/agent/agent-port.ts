@@ -10,6 +10,18 @@ import type { PublishOptions, SubscribeOptions } from '../pubsub/common/types.ts
 import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 
+/** A replicated job that a caller waits for. `record` is set once the control plane has answered. */
+export interface AwaitedJob {
+  readonly agent: string
+  record?: { readonly source: string; readonly id: string; readonly type: string; readonly key: string | undefined }
+}
+
+/** Shows the cycle detector which jobs a handler waits for. Each method returns an equivalent of its argument. */
+export interface JobWaits {
+  trackResult<T>(job: AwaitedJob, result: Promise<T>): Promise<T>
+  trackUpdates<T>(job: AwaitedJob, updates: AsyncIterable<T>): AsyncIterable<T>
+}
+
 /** Takes the sends with `durable: 'replicated'`. */
 export interface JobSubmissions {
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt>

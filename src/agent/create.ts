@@ -13,7 +13,7 @@ import { lost } from '../delivery/sender/losses.ts'
 import type { Directory } from '../directory/types.ts'
 import type { MembershipDriver } from '../membership/types.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
-import type { SentLog } from '../messaging/sent-log.ts'
+import type { ReceiptLog } from '../messaging/receipt.ts'
 import { PublicationFactory } from '../pubsub/common/publishing.ts'
 import type { PubSub } from '../pubsub/common/types.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -126,7 +126,7 @@ interface AgentsComponents extends Components, RegistryServices, SealingServices
   pubsub: PubSub
   keys: KeysDriver
   consensus: ConsensusGroups
-  sent: Pick<SentLog, 'transportTo'>
+  sent: ReceiptLog
   work: AgentMetrics
   reports: ReportTopics
   state: () => LocalStateBackend
@@ -175,7 +175,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     requestTimeout: limits.requestTimeout
   })
   const monitoring = { self: peer, instancesOf: node.members, emit }
-  const cycles = new CycleMonitor({ ...monitoring, clock, membership, handling, registry })
+  const cycles = new CycleMonitor({ ...monitoring, clock, membership, handling, registry, receipts: sent })
   const localState = new LocalStateMonitor(monitoring)
   const agents = new AgentManager({
     self: peer,

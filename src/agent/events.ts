@@ -29,10 +29,11 @@ export type AgentEvent =
   /** A handler is still running after its `ctx.signal` was aborted. `reason` says why it was aborted. */
   | { kind: 'handler-stuck'; agent: string; type: string; id: string; runningMs: number; reason: string }
   /**
-   * Handlers of `agents` await each other's sends or requests, so none of them can finish. `agent` is the first of them
-   * and runs on this node. `keyed` is true if a message in the cycle waits for its `key`. One node emits it, once.
+   * Handlers of `agents` await each other's sends, requests or replicated jobs. `agent` is the first of them and runs on
+   * this node. `keyed` is true if a message in the cycle waits for its `key`. `resolved` is true if a send was resolved
+   * early to end the deadlock. One node emits it, once.
    */
-  | { kind: 'send-cycle'; agent: string; agents: readonly string[]; keyed: boolean }
+  | { kind: 'send-cycle'; agent: string; agents: readonly string[]; keyed: boolean; resolved: boolean }
   /** An agent uses state that is local to this node, and the node `peer` hosts it too. Emitted once per agent. */
   | { kind: 'state-split'; agent: string; peer: string }
   /** A placed agent became active on this node (`placed`), or its move from the node `from` to this one began or ended. */

@@ -6,7 +6,7 @@ import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
 import { JOBS_GROUP } from '../../protocols/replicated-jobs/constants.ts'
 import type { Call } from '../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../agent/active-handlers.ts'
-import type { JobSubmissions } from '../agent/agent-port.ts'
+import type { JobSubmissions, JobWaits } from '../agent/agent-port.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
 import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Limits } from '../base/limits.ts'
@@ -37,6 +37,7 @@ interface Components extends Omit<JobAccessComponents, 'self'> {
   readonly decoding: DecodeLimit
   /** The members' code, for a platform that cannot wait for it to load. Other nodes never import it. */
   readonly jobReplica: typeof JobReplica | undefined
+  waits(): JobWaits
   store(): Store
   emit(event: JobEvent): void
 }
@@ -97,7 +98,14 @@ export class ReplicatedJobs implements JobSubmissions {
         undefined,
         protectBy(policy)
       )
-    this.#apiComponents = { clock, client, decoding, messageBytes: limits.messageBytes, templates }
+    this.#apiComponents = {
+      clock,
+      client,
+      decoding,
+      messageBytes: limits.messageBytes,
+      templates,
+      waits: components.waits
+    }
     this.#api = new JobsApi(this.#apiComponents)
     const awaitJob = (agent: string, id: string): ReturnType<JobsApi['succeeded']> => this.#api.succeeded(agent, id)
     this.#submitter = new Submitter({ clock, limits, messageBuilder, client, awaitJob })

@@ -215,10 +215,11 @@ export interface Receipt {
    * - `'sent'`: a link accepted it, and no acknowledgement is expected.
    * - `'scheduled'`: it waits in memory for its due time.
    * - `'stored'`: it is on the sender's disk.
+   * - `'pending'`: it is still queued or running. The send was resolved early, because handlers awaited each other.
    * - `'delivered'`: the receiver acknowledged it.
    * - `'duplicate'`: it was recognised as a repeat of an earlier message.
    */
-  readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
+  readonly status: 'sent' | 'scheduled' | 'stored' | 'pending' | 'delivered' | 'duplicate'
   /** The state of a replicated job whose id already existed. Undefined for a new job and for other messages. */
   readonly state?: WireState | undefined
   /** The number of delivery attempts so far. */

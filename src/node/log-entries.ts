@@ -155,18 +155,20 @@ export function messageOf(event: NodeEvent): string {
   }
 }
 
-function cycleMessage({ agents, keyed }: Extract<NodeEvent, { kind: 'send-cycle' }>): string {
+function cycleMessage({ agents, keyed, resolved }: Extract<NodeEvent, { kind: 'send-cycle' }>): string {
   const names = agents.map((agent) => `"${agent}"`).join(', ')
   const cycle =
     agents.length === 1
-      ? `a handler of agent ${names} awaits a send or request to its own agent`
-      : `handlers of the agents ${names} await each other's sends or requests`
+      ? `a handler of agent ${names} awaits a send, request or job of its own agent`
+      : `handlers of the agents ${names} await each other's sends, requests or jobs`
   const cause = keyed ? 'the "key" that the next message needs' : 'every slot that the next message could use'
+  const effect = resolved
+    ? 'The newest send was resolved early with the status "pending", which costs seconds each time. '
+    : 'This is a deadlock until a timeout ends it, unless a handler only waits in a background task. '
   return (
-    `send-cycle: ${cycle}. This is a deadlock until a timeout ends it, because the waiting handlers hold ${cause}. ` +
-    'Do not await one send of the cycle (attach .catch() instead), reply by returning a value to request(), or ' +
-    `${keyed ? 'use another "key"' : 'raise the handler option "concurrency"'}. ` +
-    'If a handler only awaits its send in a background task, the cycle ends when that handler returns.'
+    `send-cycle: ${cycle}, and the waiting handlers hold ${cause}. ${effect}` +
+    'Do not await one step of the cycle (attach .catch() instead), give the awaited work its own handler, or ' +
+    `${keyed ? 'use another "key"' : 'raise the handler option "concurrency"'}.`
   )
 }
 

@@ -268,7 +268,12 @@ export class Services {
       source: new NodeReports(this),
       observing: platform.observing
     })
-    this.jobs = new ReplicatedJobs(config, { ...deliveryTier, zoneOf: later.zoneOf, jobReplica: platform.jobReplica })
+    this.jobs = new ReplicatedJobs(config, {
+      ...deliveryTier,
+      zoneOf: later.zoneOf,
+      jobReplica: platform.jobReplica,
+      waits: () => this.cycles.sends
+    })
     const hosting = createAgents(config, {
       ...deliveryTier,
       jobs: this.jobs,

@@ -110,7 +110,7 @@ function watchElection(election: Election, follow: Follow): Election {
 
 /** Only these receipts can have a `settled` promise that is still pending. */
 function watchReceipt(receipt: Receipt, follow: Follow): Receipt {
-  return ['stored', 'scheduled', 'duplicate'].includes(receipt.status) ? watch(receipt, follow) : receipt
+  return ['stored', 'scheduled', 'pending', 'duplicate'].includes(receipt.status) ? watch(receipt, follow) : receipt
 }
 
 function watchPipeline(pipeline: Pipeline, follow: Follow): Pipeline {

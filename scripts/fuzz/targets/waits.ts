@@ -13,14 +13,18 @@ const seed: WaitReport = {
     { agent: 'a', instance: 'i', request: false, type: null, except: [8], full: true, runs },
     { agent: 'a', instance: 'i', request: true, type: 1, except: [], full: false, runs }
   ],
-  cycles: [5, 10]
+  cycles: [5, 10],
+  victims: [[5, 2 ** 48 + 1]]
 }
 
 function search(bytes: Uint8Array): WaitReport {
   const report = decodeReport(bytes)
   const instancesOf = () => ['p', 'q'].map((peer) => ({ peer, instance: 'i' }))
   const reports = new Map([['q', report]])
-  new CycleDetector('p').observe({ edges: seed.edges, handlersOf: () => seed.handlers, reports, instancesOf }, 0)
+  new CycleDetector('p').observe(
+    { edges: seed.edges, handlersOf: () => seed.handlers, reports, instancesOf, sentAt: () => 0 },
+    0
+  )
   return report
 }
 

@@ -1,4 +1,4 @@
-/** Drives the cycle detector: describes the waiting handlers, exchanges reports and emits `send-cycle`. */
+/** Drives the cycle detector: describes the waiting handlers, exchanges reports and acts on deadlocks. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { decodeReport, encodeReport } from '../../../protocols/waits/codec.ts'
@@ -7,20 +7,21 @@ import type { Hash, Wait, WaitingHandler, WaitingRun, WaitReport } from '../../.
 import { hashText } from '../../base/core/hash.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
+import type { ReceiptLog } from '../../messaging/receipt.ts'
 import type { ActiveCall, ActiveHandlers } from '../active-handlers.ts'
 import { ReceiveContext } from '../context.ts'
 import type { AgentEvent } from '../events.ts'
 import type { AgentRegistry } from '../host/registry.ts'
 import { CycleDetector } from './core/cycle-detector.ts'
 import type { Instance } from './core/wait-graph.ts'
-import { type HandlerSend, longWaitsOf, SendTracker } from './send-tracker.ts'
+import { type HandlerSend, type HandlerWait, type JobWait, longWaitsOf, SendTracker } from './send-tracker.ts'
 
 const CHECK_INTERVAL_MS = 500
 /** A run's younger waits are left out of the report until older ones end. */
 const MAX_WAITS_PER_RUN = 32
 
 type Run = ReceiveContext | ActiveCall
-type LongWaits = ReadonlyMap<Run, readonly HandlerSend[]>
+type LongWaits = ReadonlyMap<Run, readonly HandlerWait[]>
 
 export interface CycleMonitorComponents {
   readonly self: string
@@ -28,13 +29,14 @@ export interface CycleMonitorComponents {
   readonly membership: Pick<Membership, 'members' | 'set' | 'delete'>
   readonly handling: ActiveHandlers
   readonly registry: AgentRegistry
+  readonly receipts: ReceiptLog
   instancesOf(agent: string): readonly Instance[]
   emit(event: AgentEvent): void
 }
 
 /** Checks periodically while a running handler has a pending send. It has no timer otherwise. */
 export class CycleMonitor {
-  readonly sends: SendTracker = new SendTracker(() => this.#schedule())
+  readonly sends: SendTracker
   readonly #components: CycleMonitorComponents
   readonly #detector: CycleDetector
   /** Decoded entries. An invalid one is cached as undefined. */
@@ -44,6 +46,7 @@ export class CycleMonitor {
 
   constructor(components: CycleMonitorComponents) {
     this.#components = components
+    this.sends = new SendTracker(components.receipts, () => this.#schedule())
     this.#detector = new CycleDetector(components.self)
   }
 
@@ -64,7 +67,7 @@ export class CycleMonitor {
     const { clock, handling, instancesOf, emit } = this.#components
     const now = clock.monotonic()
     const runs = handling.all()
-    const waits = new Map<Run, HandlerSend[]>()
+    const waits = new Map<Run, HandlerWait[]>()
     const hosted = new Map<string, boolean>()
     const isHosted = (agent: string): boolean =>
       hosted.get(agent) ?? hosted.set(agent, instancesOf(agent).length > 0).get(agent)!
@@ -73,31 +76,49 @@ export class CycleMonitor {
       if (!run.watched?.size && run.unwatched === undefined) continue
       this.#schedule()
       // An agent without instances is in no cycle, and its name may be invalid.
-      const long = longWaitsOf(run, now).filter(({ template }) => isHosted(template.name))
+      const long = longWaitsOf(run, now).filter((wait) => isHosted(wait.agent) && !isUnknownJob(wait))
       if (long.length > 0) waits.set(run, long.slice(0, MAX_WAITS_PER_RUN))
     }
     if (waits.size === 0) {
       this.#announce(undefined)
       return
     }
-    const handlersOf = (agents: ReadonlySet<string>): WaitingHandler[] => this.#handlersOf(agents, runs, waits)
-    const observation = { edges: edgesOf(waits), handlersOf, reports: this.#reports(), instancesOf }
-    const { report, warnings } = this.#detector.observe(observation, now)
+    const resolvable = new Map<Wait, HandlerSend>()
+    const describe = (wait: HandlerWait): Wait => {
+      if ('job' in wait) return describeJob(wait)
+      const described = describeSend(wait, this.#components.self)
+      if (wait.resolveEarly !== undefined && wait.draft !== undefined) resolvable.set(described, wait)
+      return described
+    }
+    const handlersOf = (agents: ReadonlySet<string>): WaitingHandler[] =>
+      this.#handlersOf(agents, runs, waits, describe)
+    const sentAt = (wait: Wait): number | undefined => resolvable.get(wait)?.draft?.ms
+    const observation = { edges: edgesOf(waits), handlersOf, reports: this.#reports(), instancesOf, sentAt }
+    const { report, warnings, resolve } = this.#detector.observe(observation, now)
     this.#announce(encodeWithinLimit(report))
-    for (const { agents, keyed } of warnings) emit({ kind: 'send-cycle', agent: agents[0]!, agents, keyed })
+    for (const wait of resolve) resolvable.get(wait)!.resolveEarly?.()
+    for (const { agents, keyed, resolved } of warnings)
+      emit({ kind: 'send-cycle', agent: agents[0]!, agents, keyed, resolved })
   }
 
-  #handlersOf(agents: ReadonlySet<string>, runs: readonly Run[], waits: LongWaits): WaitingHandler[] {
-    const { registry, self } = this.#components
+  #handlersOf(
+    agents: ReadonlySet<string>,
+    runs: readonly Run[],
+    waits: LongWaits,
+    describe: (wait: HandlerWait) => Wait
+  ): WaitingHandler[] {
     const byOwner = Map.groupBy(runs, ({ owner }) => owner)
     const described: WaitingHandler[] = []
-    for (const { name: agent, instance, inbox } of registry) {
+    for (const { name: agent, instance, inbox } of this.#components.registry) {
       if (!agents.has(agent)) continue
-      const handlers = inbox.handlers()
+      // This is the order in which a replicated job prefers them.
+      const handlers = inbox.handlers().sort((a, b) => Number(a.type === undefined) - Number(b.type === undefined))
+      const withWaits = handlers.filter(({ queue }) => byOwner.get(queue)?.some((run) => waits.has(run)))
       for (const { request, type, queue } of handlers) {
+        // A handler without waits is listed if a job of its type could be mistaken for a job of one with waits.
+        if (!withWaits.some((other) => other.type === undefined || other.type === type)) continue
         const all = byOwner.get(queue) ?? []
         const waiting = all.filter((run) => waits.has(run))
-        if (waiting.length === 0) continue
         const siblings = handlers.filter((other) => other.request === request && other.type !== undefined)
         described.push({
           agent,
@@ -106,7 +127,7 @@ export class CycleMonitor {
           type: optionalHash(type),
           except: type === undefined ? siblings.map((other) => hashText(other.type!)) : [],
           full: queue.saturated && waiting.length === all.length,
-          runs: waiting.map((run) => describeRun(run, waits.get(run)!, self))
+          runs: waiting.map((run) => describeRun(run, waits.get(run)!.map(describe)))
         })
       }
     }
@@ -143,23 +164,52 @@ export class CycleMonitor {
 /** Sorted, so that the report changes only when the set of edges does. */
 function edgesOf(waits: LongWaits): [from: string, to: string][] {
   const edges = new Set<string>()
-  for (const [{ owner }, sends] of waits)
-    for (const { template } of sends) edges.add(`${owner!.agent}\0${template.name}`)
+  for (const [{ owner }, sends] of waits) for (const { agent } of sends) edges.add(`${owner!.agent}\0${agent}`)
   return [...edges].sort().map((edge) => edge.split('\0') as [string, string])
 }
 
-function describeRun(run: Run, sends: readonly HandlerSend[], self: string): WaitingRun {
-  const { source, id, routing: { key, peer, instance } = {} } = run.message
-  const holdsOrder = key !== undefined && run instanceof ReceiveContext && !run.settled
+function isUnknownJob(wait: HandlerWait): boolean {
+  return 'job' in wait && wait.job.record === undefined
+}
+
+function describeRun(run: Run, waits: readonly Wait[]): WaitingRun {
+  const { source, id, routing } = run.message
+  return { id: hashOf(source, id), key: optionalHash(routing?.key), order: orderHeldBy(run), waits }
+}
+
+function orderHeldBy(run: Run): Hash | null {
+  const { key, peer, instance } = run.message.routing ?? {}
+  if (key === undefined) return null
+  if (!(run instanceof ReceiveContext)) return run.call.job === undefined ? null : orderOfJob(run.owner.agent, key)
+  const { inbound } = run
+  if (run.settled) return null
+  return inbound.job === undefined
+    ? hashOf(inbound.peer, inbound.target, peer, instance, key)
+    : orderOfJob(inbound.target, key)
+}
+
+/** The control plane orders the jobs of one key across senders and instances. */
+function orderOfJob(agent: string, key: string | undefined): Hash {
+  return hashOf(undefined, agent, key)
+}
+
+/** Its key is left out, because any free worker may take a job. */
+function describeJob({ agent, job }: JobWait): Wait {
+  const { source, id, type, key } = job.record!
+  const order = orderOfJob(agent, key)
   return {
+    agent,
+    request: false,
+    type: hashText(type),
     id: hashOf(source, id),
-    key: optionalHash(key),
-    order: holdsOrder ? hashOf(run.inbound.peer, run.inbound.target, peer, instance, key) : null,
-    waits: sends.map((send) => describeWait(send, self))
+    key: null,
+    order,
+    peer: null,
+    instance: null
   }
 }
 
-function describeWait({ template, draft, key }: HandlerSend, self: string): Wait {
+function describeSend({ template, draft, key }: HandlerSend, self: string): Wait {
   const { name: agent, peer, instance, attributes } = template
   const request = attributes.routing?.pattern !== 'point-to-point'
   return {
@@ -193,13 +243,13 @@ function tryDecode(bytes: Uint8Array): WaitReport | undefined {
 /** Drops the younger waits of each run, then handlers, then the rest. That can hide a deadlock, but not invent one. */
 function encodeWithinLimit(report: WaitReport): Uint8Array {
   const half = <T>(items: readonly T[]): T[] => items.slice(0, items.length >> 1)
-  let { edges, handlers, cycles } = report
+  let { edges, handlers, cycles, victims } = report
   for (let waits = MAX_WAITS_PER_RUN / 2; ; waits >>= 1) {
-    const bytes = encodeReport({ edges, handlers, cycles })
+    const bytes = encodeReport({ edges, handlers, cycles, victims })
     if (bytes.length <= MAX_REPORT_BYTES) return bytes
     if (waits > 0) handlers = handlers.map((handler) => withOldestWaits(handler, waits))
     else if (handlers.length > 0) handlers = half(handlers)
-    else [edges, cycles] = [half(edges), half(cycles)]
+    else [edges, cycles, victims] = [half(edges), half(cycles), half(victims)]
   }
 }
 

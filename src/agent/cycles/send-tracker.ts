@@ -1,13 +1,13 @@
-/** Records which run of a handler waits for which sends, requests and streams. */
+/** Records which run of a handler waits for which sends, requests, streams and replicated jobs. */
 
 import type { AgentCallOptions } from '../../delivery/requests/outgoing-request.ts'
 import type { SendOverrides } from '../../delivery/sender/send-policy.ts'
 import type { Draft, MessageOverrides } from '../../messaging/message-builder.ts'
-import { StoredReceipt } from '../../messaging/receipt.ts'
+import { type ReceiptLog, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'
 import { currentRun, type Handling } from '../../messaging/trace-context.ts'
 import type { Receipt } from '../../messaging/types.ts'
-import type { AgentNode } from '../agent-port.ts'
+import type { AgentNode, AwaitedJob, JobWaits } from '../agent-port.ts'
 import type { RunOwner } from '../job.ts'
 import { type Interest, isPending, watch } from './watched-promise.ts'
 
@@ -21,25 +21,38 @@ const MIN_WAIT_MS = 2_000
 /** The same for a send that is not watched, and so may not be awaited. */
 const MIN_UNWATCHED_WAIT_MS = 6_000
 
+interface BaseWait {
+  readonly agent: string
+  /** When a check first saw the pending wait, in monotonic ms. */
+  since: number | undefined
+  /** Set if the wait is not watched. */
+  result: Promise<unknown> | undefined
+  /** Resolves `send()` before its outcome. Set while that is possible. */
+  resolveEarly: (() => void) | undefined
+}
+
 /** A send, request or stream that was started in a handler. */
-export interface HandlerSend {
+export interface HandlerSend extends BaseWait {
   readonly template: Template
   readonly key: string | undefined
   /** The latest attempt. Undefined until there is one. */
   draft: Draft | undefined
-  /** When a check first saw the pending wait, in monotonic ms. */
-  since: number | undefined
-  /** Set if the send is not watched. */
-  result: Promise<unknown> | undefined
 }
+
+/** A handler's wait for the end of a replicated job, or for its next update. */
+export interface JobWait extends BaseWait {
+  readonly job: AwaitedJob
+}
+
+export type HandlerWait = HandlerSend | JobWait
 
 /** The fields that the tracker keeps on a run. They stay undefined in a run that sends nothing. */
 export interface SendingRun extends Handling {
   readonly owner: RunOwner | undefined
   /** Its watched sends that are pending. */
-  watched: Map<HandlerSend, Interest> | undefined
+  watched: Map<HandlerWait, Interest> | undefined
   /** Its latest send that exceeded the budget. */
-  unwatched: HandlerSend | undefined
+  unwatched: HandlerWait | undefined
 }
 
 /** Set while the copies of a `to: 'all'` send are started. */
@@ -57,8 +70,8 @@ export function awaitedTogether<T>(start: () => Promise<T>): Promise<T> {
 }
 
 /** The sends that the run has awaited for seconds, oldest first. `now` is in monotonic ms. */
-export function longWaitsOf(run: SendingRun, now: number): HandlerSend[] {
-  const waits: HandlerSend[] = []
+export function longWaitsOf(run: SendingRun, now: number): HandlerWait[] {
+  const waits: HandlerWait[] = []
   for (const [send, { awaited }] of run.watched ?? []) {
     if (awaited && now - (send.since ??= now) >= MIN_WAIT_MS) waits.push(send)
   }
@@ -74,13 +87,15 @@ export function longWaitsOf(run: SendingRun, now: number): HandlerSend[] {
  * Watching a promise is too slow for the hot path, so it has a budget. Beyond the budget, a run keeps only its latest
  * send, which is assumed to be awaited. Sends outside handlers are not recorded.
  */
-export class SendTracker {
+export class SendTracker implements JobWaits {
+  readonly #receipts: ReceiptLog
   readonly #onWatch: () => void
   #fastBudget = WATCH_BUDGET
   #slowBudget = WATCH_BUDGET
 
   /** `onWatch` is called for each watched send. It must see to it that `refill` is called later. */
-  constructor(onWatch: () => void) {
+  constructor(receipts: ReceiptLog, onWatch: () => void) {
+    this.#receipts = receipts
     this.#onWatch = onWatch
   }
 
@@ -97,7 +112,7 @@ export class SendTracker {
         if (run === undefined) return node.sendReliably(template, data, overrides)
         const send = sendOf(template, overrides)
         const receipt = node.sendReliably(template, data, recording(overrides, send))
-        return template.durable ? this.#trackSettled(send, receipt) : this.#track(run, send, receipt)
+        return template.durable ? this.#trackSettled(send, receipt) : this.#trackSend(run, send, receipt)
       },
       schedule: (template, data, overrides, when) => {
         if (sendingRun() === undefined) return node.schedule(template, data, overrides, when)
@@ -119,26 +134,55 @@ export class SendTracker {
     }
   }
 
-  #track<T>(run: SendingRun, send: HandlerSend, result: Promise<T>): Promise<T> {
-    const isFast = (run.owner!.prefetch.meanRunMs ?? Infinity) < FAST_RUN_MS
-    if ((isFast ? this.#fastBudget-- : this.#slowBudget--) > 0) return this.#watch(run, send, result)
-    run.unwatched = send
-    send.result = result
-    return result
+  trackResult<T>(job: AwaitedJob, result: Promise<T>): Promise<T> {
+    const run = sendingRun()
+    return run === undefined ? result : this.#track(run, jobWaitOf(job), result)
   }
 
-  #watch<T>(run: SendingRun, send: HandlerSend, result: Promise<T>): Promise<T> {
+  trackUpdates<T>(job: AwaitedJob, updates: AsyncIterable<T>): AsyncIterable<T> {
+    const run = sendingRun()
+    return run === undefined ? updates : this.#trackParts(run, jobWaitOf(job), updates)
+  }
+
+  #track<T>(run: SendingRun, wait: HandlerWait, result: Promise<T>): Promise<T> {
+    return this.#admit(run, wait, result) ? this.#watch(run, wait, result) : result
+  }
+
+  /** Tracks a send whose receipt is its outcome. The caller can be given an interim receipt instead. */
+  #trackSend(run: SendingRun, send: HandlerSend, outcome: Promise<Receipt>): Promise<Receipt> {
+    if (!this.#admit(run, send, outcome)) return outcome
+    const { promise, resolve, reject } = Promise.withResolvers<Receipt>()
+    outcome.then(resolve, reject)
+    send.resolveEarly = () => {
+      send.resolveEarly = send.since = undefined
+      const receipt = new StoredReceipt(send.draft!, 0, '', this.#receipts, outcome, 'pending')
+      receipt.onSettledRead = (end) => this.#trackEnd(send, end)
+      resolve(receipt)
+    }
+    return this.#watch(run, send, promise)
+  }
+
+  /** Whether the budget allows watching the wait. Otherwise it becomes the run's unwatched one. */
+  #admit(run: SendingRun, wait: HandlerWait, result: Promise<unknown>): boolean {
+    const isFast = (run.owner!.prefetch.meanRunMs ?? Infinity) < FAST_RUN_MS
+    if ((isFast ? this.#fastBudget-- : this.#slowBudget--) > 0) return true
+    run.unwatched = wait
+    wait.result = result
+    return false
+  }
+
+  #watch<T>(run: SendingRun, wait: HandlerWait, result: Promise<T>): Promise<T> {
     const interest = copies?.interest ?? { awaited: false }
-    const watched = (run.watched ??= new Map()).set(send, interest)
+    const watched = (run.watched ??= new Map()).set(wait, interest)
     this.#onWatch()
     // The caller gets the derived promise, so that a rejection that it ignores is still unhandled.
     const derived = result.then(
       (value) => {
-        watched.delete(send)
+        watched.delete(wait)
         return value
       },
       (error: unknown) => {
-        watched.delete(send)
+        watched.delete(wait)
         throw error
       }
     )
@@ -165,14 +209,14 @@ export class SendTracker {
   }
 
   /** A stream is waited for while its next part is. */
-  #trackParts<T>(run: SendingRun, send: HandlerSend, parts: AsyncIterable<T>): AsyncIterableIterator<T> {
+  #trackParts<T>(run: SendingRun, wait: HandlerWait, parts: AsyncIterable<T>): AsyncIterableIterator<T> {
     const iterator = parts[Symbol.asyncIterator]()
     return {
       next: () => {
-        send.since = undefined
-        return this.#track(run, send, iterator.next())
+        wait.since = undefined
+        return this.#track(run, wait, iterator.next())
       },
-      return: () => iterator.return!(),
+      return: (value) => iterator.return!(value),
       [Symbol.asyncIterator]() {
         return this
       }
@@ -187,7 +231,19 @@ function sendingRun(): SendingRun | undefined {
 }
 
 function sendOf(template: Template, overrides: MessageOverrides | undefined): HandlerSend {
-  return { template, key: overrides?.extra?.key, draft: undefined, since: undefined, result: undefined }
+  return {
+    agent: template.name,
+    template,
+    key: overrides?.extra?.key,
+    draft: undefined,
+    since: undefined,
+    result: undefined,
+    resolveEarly: undefined
+  }
+}
+
+function jobWaitOf(job: AwaitedJob): JobWait {
+  return { agent: job.agent, job, since: undefined, result: undefined, resolveEarly: undefined }
 }
 
 /** Modifies `overrides`, which belongs to this send alone. */

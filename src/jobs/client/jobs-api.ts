@@ -16,6 +16,7 @@ import {
   type Value,
   type WireRecord
 } from '../../../protocols/replicated-jobs/messages.ts'
+import type { AwaitedJob, JobWaits } from '../../agent/agent-port.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -48,6 +49,7 @@ export interface JobsApiComponents {
   readonly messageBytes: number
   /** Resolves the send options of a schedule's job. */
   templates(): Templates
+  waits(): JobWaits
 }
 
 const FINAL_STATES: readonly string[] = ['succeeded', 'failed', 'cancelled']
@@ -75,9 +77,15 @@ export class JobsApi implements TurnJobs {
   }
 
   /** A typed client passes the `type` that it expects. */
-  async result<T = Payload>(agent: string, id: string, options: WaitOptions = {}, type?: string): Promise<T> {
+  result<T = Payload>(agent: string, id: string, options: WaitOptions = {}, type?: string): Promise<T> {
+    const job = { agent }
+    return this.#components.waits().trackResult(job, this.#result<T>(job, id, options, type))
+  }
+
+  async #result<T>(job: AwaitedJob, id: string, options: WaitOptions, type: string | undefined): Promise<T> {
+    const { agent } = job
     checkCall(agent, id, options)
-    const { result, error, type: found } = await this.succeeded(agent, id, options)
+    const { result, error, type: found } = await this.#succeeded(job, id, options)
     if (type !== undefined && type !== found) {
       const message = `Job "${id}" has the type "${found}", not "${type}". Ask that operation for its result.`
       throw new MeshError('ERR_NO_JOB', message, { details: { agent, id } })
@@ -87,8 +95,14 @@ export class JobsApi implements TurnJobs {
   }
 
   /** Waits for the end of a job. Rejects unless its handler has returned, or has committed a result. */
-  async succeeded(agent: string, id: string, options: WaitOptions = {}): Promise<WireRecord> {
-    const poll = this.#poller(agent, id, options)
+  succeeded(agent: string, id: string): Promise<WireRecord> {
+    const job = { agent }
+    return this.#components.waits().trackResult(job, this.#succeeded(job, id, {}))
+  }
+
+  async #succeeded(job: AwaitedJob, id: string, options: WaitOptions): Promise<WireRecord> {
+    const { agent } = job
+    const poll = this.#poller(job, id, options)
     for (;;) {
       const { record } = await poll(undefined)
       const { error, result } = record
@@ -105,7 +119,8 @@ export class JobsApi implements TurnJobs {
     checkCall(agent, id, options, 'after')
     const { after = 0 } = options
     if (!isCount(after)) throw invalidOption('after', 'the sequence of an update (a non-negative integer)')
-    return this.#watch(this.#poller(agent, id, options), after)
+    const job = { agent }
+    return this.#components.waits().trackUpdates(job, this.#watch(this.#poller(job, id, options), after))
   }
 
   async *#watch(poll: Poll, after: number): AsyncGenerator<JobUpdate> {
@@ -131,7 +146,8 @@ export class JobsApi implements TurnJobs {
   }
 
   /** Without a `timeout`, only the first answer is bounded. Later outages are waited out. */
-  #poller(agent: string, id: string, { timeout, signal }: WaitOptions): Poll {
+  #poller(job: AwaitedJob, id: string, { timeout, signal }: WaitOptions): Poll {
+    const { agent } = job
     const { clock, client } = this.#components
     const deadline = clock.monotonic() + (timeout ?? Number.POSITIVE_INFINITY)
     let seen: string | undefined
@@ -148,6 +164,7 @@ export class JobsApi implements TurnJobs {
       const call = { op: 'poll', agent, id, after, seen } as const
       const reply = (await this.#call(call, { timeout: left, signal }, late, () => (isReachable = false))) as PollReply
       if (reply.record === undefined) throw noJob(agent, id)
+      job.record = reply.record
       seen = reply.record.state
       return reply as PollReply & { record: WireRecord }
     }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Agent, HandlerOptions, NodeEvent, Receiver } from '../../../src/index.ts'
+import type { Agent, HandlerOptions, NodeEvent, Receipt, Receiver } from '../../../src/index.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { numbers } from '../../kit/numbers.ts'
 import { SLOW } from '../../kit/slow.ts'
@@ -20,7 +20,7 @@ interface Stage {
 
 const ignore = (): void => {}
 const LONG = { timeout: 3_600_000 }
-const FAST_ON_SEVERAL_NODES = ['of two agents is reported once', 'with a free instance in the cycle']
+const FAST_ON_SEVERAL_NODES = ['of two agents ends, and is reported once', 'with a free instance in the cycle']
 
 for (const [where, nodes] of [
   ['one node', 1],
@@ -53,12 +53,51 @@ for (const [where, nodes] of [
     )
 
   describe(`a cycle of awaited sends on ${where}`, () => {
-    test('of two agents is reported once', async ({ add, start, reports }) => {
-      await add(0, 'a', async (a, { data }) => data === 'goal' && (await a.send('b', 'task')))
-      await add(1, 'b', async (b) => await b.send('a', 'done'))
-      const job = start('a', 'goal')
-      const [cycle] = await reports(['a', 'b'])
-      assert.deepEqual([job.status, cycle!.keyed], ['pending', false])
+    test('of two agents ends, and is reported once', async ({ add, start, reports }) => {
+      const sent: Receipt[] = []
+      const received: unknown[] = []
+      await add(0, 'a', async (a, { data }) =>
+        data === 'goal' ? sent.push(await a.send('b', 1)) : received.push(data)
+      )
+      await add(1, 'b', async (b) => sent.push(await b.send('a', 'done')))
+      const jobs = [start('a', 'goal'), start('a', 'goal')]
+      const [{ keyed, resolved }] = (await reports(['a', 'b'])) as [Cycle]
+      assert.deepEqual([...jobs.map(({ status }) => status), keyed, resolved], ['fulfilled', 'fulfilled', false, true])
+      assert.deepEqual(
+        sent.map(({ status }) => status),
+        ['pending', 'delivered', 'pending', 'delivered']
+      )
+      const { id, status } = await sent[0]!.settled
+      assert.deepEqual([id, status, received], [sent[0]!.id, 'delivered', ['done', 'done']])
+    })
+
+    test('leaves the failure of its newest send to `settled`', async ({ add, start, reports }) => {
+      const sent: Receipt[] = []
+      await add(1, 'a', async (a, { data }, ctx) => {
+        if (data === 0) sent.push(...(await Promise.all([a.send('a', 1), a.send('a', 2, { key: 'k' })])))
+        else ctx.term()
+      })
+      const job = start('a', 0)
+      await reports(['a'])
+      assert.deepEqual([job.status, sent.length], ['fulfilled', 2])
+      await assert.rejects(sent[0]!.settled, { code: 'ERR_TERMINATED' })
+    })
+
+    test('remains if the handler awaits the outcome of its send', async ({ add, start, reports }) => {
+      await add(1, 'a', async (a) => await (await a.send('a', 1, { durable: true })).settled)
+      const job = start('a', 0)
+      const [cycle] = await reports(['a'])
+      assert.deepEqual([job.status, cycle!.resolved], ['pending', false])
+    })
+
+    test('ends at an older send if its newest wait is a request', async ({ mesh, add, reports }) => {
+      const a = await mesh.nodes[0]!.agent('a')
+      a.handle('*', async ({ data }) => data === 0 && (await a.send('b', 1)).status, { concurrency: 1 })
+      await add(1, 'b', (b) => b.request('a', 1, LONG))
+      const user = await mesh.nodes[0]!.agent('caller')
+      const reply = settlementOf(user.request('a', 0, LONG))
+      await reports(['a', 'b'])
+      assert.equal(reply.value?.data, 'pending')
     })
 
     test('of one agent is reported', async ({ add, start, reports }) => {
@@ -120,7 +159,7 @@ for (const [where, nodes] of [
       'a chained promise': async (a) => await a.send('b', 1).then(ignore).catch(ignore).finally(ignore)
     })) {
       test(`through ${name} is reported`, async ({ add, start, reports }) => {
-        await add(0, 'a', call)
+        await add(0, 'a', (a, { data }) => data === 0 && call(a))
         await add(1, 'b', (b) => b.send('a', 1))
         start('a', 0)
         await reports(['a', 'b'])
@@ -145,7 +184,7 @@ for (const [where, nodes] of [
       a.receive('other', ignore)
       const job = start('a', 0, { key: 'k' })
       await reports(['a'])
-      assert.equal(job.status, 'pending')
+      assert.equal(job.status, 'fulfilled')
     })
 
     test('is reported when every instance of its pools is blocked', async ({ mesh, add, start, reports }) => {
@@ -173,8 +212,9 @@ for (const [where, nodes] of [
     })
 
     test('is not reported again for each retry', async ({ add, start, reports }) => {
-      await add(0, 'a', (a, { data }) => data === 0 && a.send('b', 1, { timeout: 20_000 }))
-      await add(1, 'b', (b) => b.send('a', 1))
+      await add(0, 'a', (a, { data }) => data === 0 && a.request('b', 1, { timeout: 20_000 }))
+      const b = await add(1, 'b', ignore)
+      b.handle('*', async () => await (await b.send('a', 1, { durable: true })).settled)
       const job = start('a', 0)
       await reports(['a', 'b'])
       assert.equal(job.code, 'ERR_MAX_RETRIES')

@@ -18,6 +18,15 @@ export interface Deadlock {
   readonly peers: readonly string[]
   /** A message in it waits for its key, so more slots would not end it. */
   readonly keyed: boolean
+  /** Its waits on the node that has found it. */
+  readonly waits: readonly LocalWait[]
+}
+
+export interface LocalWait {
+  readonly run: WaitingRun
+  readonly wait: Wait
+  /** A handler runs the awaited message. */
+  readonly isRunning: boolean
 }
 
 /** A vertex of an AND-OR graph. It stays blocked while `any` or `all` of its blockers do. */
@@ -26,6 +35,7 @@ interface Vertex {
   readonly blockers: Vertex[]
   readonly run?: { readonly peer: string; readonly agent: string; readonly id: Hash }
   readonly keyed?: boolean
+  readonly local?: LocalWait | undefined
 }
 
 interface Handler {
@@ -58,7 +68,8 @@ export function findDeadlocks(
       signature: runs.reduce((sum, { id }) => (sum + id) >>> 0, 0),
       agents: [...new Set(runs.map(({ agent }) => agent))],
       peers: [...new Set(runs.map(({ peer }) => peer))].sort(),
-      keyed: component.some(({ keyed }) => keyed)
+      keyed: component.some(({ keyed }) => keyed),
+      waits: component.flatMap(({ local }) => local ?? [])
     })
   }
   return deadlocks
@@ -116,7 +127,13 @@ class WaitGraph {
   reachableFrom(peer: string): Set<Vertex> {
     const starts = [...this.#unexpanded.keys()].filter(({ run }) => run!.peer === peer)
     return reachable(starts, (vertex) => {
-      for (const wait of this.#unexpanded.get(vertex)?.waits ?? []) vertex.blockers.push(this.#vertexOf(wait))
+      const run = this.#unexpanded.get(vertex)
+      for (const wait of run?.waits ?? []) {
+        const blockers = this.#blockersOf(wait)
+        const isRunning = blockers[0]!.run !== undefined
+        const local = vertex.run!.peer === peer ? { run: run!, wait, isRunning } : undefined
+        vertex.blockers.push({ needs: 'any', blockers, local })
+      }
       this.#unexpanded.delete(vertex)
       return vertex.blockers
     })
@@ -135,18 +152,19 @@ class WaitGraph {
     this.#handlers.set(address, [...(this.#handlers.get(address) ?? []), { report, runs, slots }])
   }
 
-  #vertexOf(wait: Wait): Vertex {
+  /** The wait is blocked while any of these is. They are runs if its message is running. */
+  #blockersOf(wait: Wait): Vertex[] {
     const handlers = candidatesOf(wait, this.#instancesOf(wait.agent)).map((instance) =>
       this.#handlers.get(addressOf(wait.agent, instance))?.find(({ report }) => takes(report, wait))
     )
     const running = handlers.flatMap((handler) => runsOf(handler, ({ id }) => id === wait.id))
-    if (running.length > 0) return { needs: 'any', blockers: running }
+    if (running.length > 0) return running
     const slots: Vertex = { needs: 'all', blockers: handlers.map((handler) => handler?.slots ?? FREE) }
-    if (wait.key === null || wait.request) return slots
-    const holders = runsOf(handlers[0], ({ key }) => key === wait.key)
+    if (wait.request) return [slots]
+    const holders = wait.key === null ? [] : runsOf(handlers[0], ({ key }) => key === wait.key)
     const predecessor = wait.order === null ? undefined : this.#byOrder.get(wait.order)
     if (predecessor !== undefined) holders.push(predecessor)
-    return { needs: 'any', blockers: [slots, { needs: 'any', blockers: holders, keyed: true }] }
+    return [slots, { needs: 'any', blockers: holders, keyed: true }]
   }
 }
 
@@ -160,7 +178,9 @@ function runsOf(handler: Handler | undefined, matches: (run: WaitingRun) => bool
   return handler?.report.runs.filter(matches).map((run) => handler.runs.get(run)!) ?? []
 }
 
+/** A replicated job goes to either kind of handler, and a report lists them in its order of preference. */
 function takes({ request, type, except }: WaitingHandler, wait: Wait): boolean {
+  if (wait.key === null && wait.order !== null) return type === null || type === wait.type
   return request === wait.request && (type === null ? !except.includes(wait.type) : type === wait.type)
 }
 
