@@ -111,7 +111,7 @@ export class SettledReceipt implements Receipt {
   }
 }
 
-/** The receipt of a message that is on disk, scheduled or pending: `settled` gives its final outcome. */
+/** The receipt of a message that is on disk, scheduled or resolved early: `settled` gives its final outcome. */
 export class StoredReceipt extends SettledReceipt {
   #end: Promise<Receipt>
   /** Called at the first read of `settled`. It may replace the promise with an equivalent one. */
@@ -124,7 +124,7 @@ export class StoredReceipt extends SettledReceipt {
     peer: string,
     log: ReceiptLog,
     end: Promise<Receipt>,
-    status: 'stored' | 'scheduled' | 'pending' = 'stored'
+    status: 'stored' | 'scheduled' | 'sent' = 'stored'
   ) {
     super(draft, status, attempts, peer, log, undefined)
     log.stored++

@@ -212,14 +212,14 @@ export interface Receipt {
   readonly id: string
   /**
    * How far the message has got:
-   * - `'sent'`: a link accepted it, and no acknowledgement is expected.
+   * - `'sent'`: a link accepted it, and no acknowledgement is expected. Or the send was resolved early, because
+   *   handlers awaited each other, and `settled` has its outcome.
    * - `'scheduled'`: it waits in memory for its due time.
    * - `'stored'`: it is on the sender's disk.
-   * - `'pending'`: it is still queued or running. The send was resolved early, because handlers awaited each other.
    * - `'delivered'`: the receiver acknowledged it.
    * - `'duplicate'`: it was recognised as a repeat of an earlier message.
    */
-  readonly status: 'sent' | 'scheduled' | 'stored' | 'pending' | 'delivered' | 'duplicate'
+  readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
   /** The state of a replicated job whose id already existed. Undefined for a new job and for other messages. */
   readonly state?: WireState | undefined
   /** The number of delivery attempts so far. */
@@ -231,7 +231,7 @@ export interface Receipt {
   readonly transport: string
   /** `'local'`, `'direct'` or `'relayed'`. */
   readonly route: string
-  /** The peer ID of the receiving node. For a `'stored'` message, the intended node, or `''` if none is known yet. */
+  /** The peer ID of the receiving node. Before the outcome is known, the intended node or `''`. */
   readonly peer: string
   /**
    * Resolves with the final receipt, which is this one if the outcome is already known. Rejects with `ERR_MAX_RETRIES`,

@@ -163,7 +163,7 @@ function cycleMessage({ agents, keyed, resolved }: Extract<NodeEvent, { kind: 's
       : `handlers of the agents ${names} await each other's sends, requests or jobs`
   const cause = keyed ? 'the "key" that the next message needs' : 'every slot that the next message could use'
   const effect = resolved
-    ? 'The newest send was resolved early with the status "pending", which costs seconds each time. '
+    ? 'The newest send was resolved early with the status "sent", which costs seconds each time. '
     : 'This is a deadlock until a timeout ends it, unless a handler only waits in a background task. '
   return (
     `send-cycle: ${cycle}, and the waiting handlers hold ${cause}. ${effect}` +

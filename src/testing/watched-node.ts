@@ -4,6 +4,7 @@ import { createClient } from '../contracts/client.ts'
 import type { JobOperation } from '../contracts/types.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { GossipMap } from '../gossip/types.ts'
+import { StoredReceipt } from '../messaging/receipt.ts'
 import type { Receipt } from '../messaging/types.ts'
 import type { Node } from '../node/node.ts'
 import type { Pipeline } from '../pipeline/pipeline.ts'
@@ -110,7 +111,8 @@ function watchElection(election: Election, follow: Follow): Election {
 
 /** Only these receipts can have a `settled` promise that is still pending. */
 function watchReceipt(receipt: Receipt, follow: Follow): Receipt {
-  return ['stored', 'scheduled', 'pending', 'duplicate'].includes(receipt.status) ? watch(receipt, follow) : receipt
+  const isInterim = receipt instanceof StoredReceipt || ['stored', 'duplicate'].includes(receipt.status)
+  return isInterim ? watch(receipt, follow) : receipt
 }
 
 function watchPipeline(pipeline: Pipeline, follow: Follow): Pipeline {

@@ -155,7 +155,7 @@ export class SendTracker implements JobWaits {
     outcome.then(resolve, reject)
     send.resolveEarly = () => {
       send.resolveEarly = send.since = undefined
-      const receipt = new StoredReceipt(send.draft!, 0, '', this.#receipts, outcome, 'pending')
+      const receipt = new StoredReceipt(send.draft!, 0, '', this.#receipts, outcome, 'sent')
       receipt.onSettledRead = (end) => this.#trackEnd(send, end)
       resolve(receipt)
     }

@@ -65,7 +65,7 @@ for (const [where, nodes] of [
       assert.deepEqual([...jobs.map(({ status }) => status), keyed, resolved], ['fulfilled', 'fulfilled', false, true])
       assert.deepEqual(
         sent.map(({ status }) => status),
-        ['pending', 'delivered', 'pending', 'delivered']
+        ['sent', 'delivered', 'sent', 'delivered']
       )
       const { id, status } = await sent[0]!.settled
       assert.deepEqual([id, status, received], [sent[0]!.id, 'delivered', ['done', 'done']])
@@ -97,7 +97,7 @@ for (const [where, nodes] of [
       const user = await mesh.nodes[0]!.agent('caller')
       const reply = settlementOf(user.request('a', 0, LONG))
       await reports(['a', 'b'])
-      assert.equal(reply.value?.data, 'pending')
+      assert.equal(reply.value?.data, 'sent')
     })
 
     test('of one agent is reported', async ({ add, start, reports }) => {

@@ -91,7 +91,7 @@ describe('a cycle through replicated jobs', () => {
     await mesh.nodes[0]!.agent('a', { receive: async ({ data }) => data === 0 && (result = await child(0, 'b')) })
     await mesh.nodes[1]!.agent('b', { handle: { work: async () => (await senders[1]!.send('a', 1)).status } })
     await start('a')
-    assert.deepEqual([await cycles(), result], [[{ agents: ['a', 'b'], keyed: false, resolved: true }], 'pending'])
+    assert.deepEqual([await cycles(), result], [[{ agents: ['a', 'b'], keyed: false, resolved: true }], 'sent'])
   })
 
   test('is not reported while a slot or another handler can take the child', async ({ mesh, child, start, cycles }) => {
