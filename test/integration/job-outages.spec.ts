@@ -39,6 +39,39 @@ describe('replicated jobs on real sockets [slow]', function () {
     await Promise.all(receipts.map(({ settled }) => settled))
   })
 
+  for (const durable of ['replicated', true] as const) {
+    it(`end a job that blocks its workers past the lease, with durable: ${durable}`, async () => {
+      await using folder = await temporaryFolder()
+      const limits = { deliveryTimeout: 2_000, deliveryLease: true, failureTimeout: 2_000 }
+      await using voter = await createNode({ dataDir: folder.path, controlPlane: { expect: 1 }, limits, logger: false })
+      const program = `import { createNode } from '${ENTRY}'
+        const node = await createNode(${JSON.stringify({ bootstrap: voter.multiaddrs.map(String), limits, logger: false })})
+        await node.agent('worker', { receive: ({ data }) => {
+          if (data === 'good') return
+          console.log('run')
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_000)
+          throw new Error('too large')
+        } })`
+      let runs = 0
+      const workers = [0, 1].map(() =>
+        spawn(process.execPath, ['--input-type=module', '-e', program], { stdio: ['ignore', 'pipe', 'inherit'] })
+      )
+      try {
+        for (const { stdout } of workers) stdout.on('data', () => runs++)
+        await until('both workers', () => voter.agents('worker').length === 2)
+        const front = await voter.agent('front')
+        const { id, settled } = await front.send('worker', 'bad', { ...JOB, durable })
+        await assert.rejects(settled!, /block|too large/)
+        if (durable === 'replicated')
+          assert.ok((await voter.jobs.get('worker', id))!.history!.some(({ outcome }) => outcome === 'blocked'))
+        assert.ok(runs <= 10, `${runs} runs`)
+        await (await front.send('worker', 'good', { ...JOB, durable })).settled
+      } finally {
+        for (const worker of workers) worker.kill('SIGKILL')
+      }
+    })
+  }
+
   for (const where of ['another process', 'the watched process']) {
     it(`outlast the restarts of node --watch, with the voter in ${where}`, async () => {
       await using folder = await temporaryFolder()

@@ -73,6 +73,49 @@ describe('replicated jobs in a pool', () => {
     }
   })
 
+  for (const state of ['coordinated', 'none', 'local']) {
+    it(`${state === 'local' ? 'keeps a key at' : 'moves a key from'} a busy worker whose state is ${state}`, async () => {
+      await using kit = await jobsMesh({ workers: 2 })
+      const { mesh, front, until } = kit
+      const gate = Promise.withResolvers<void>()
+      let started = 0
+      const work = async ({ data }, ctx) => {
+        if (state !== 'none') await ctx.state.get('turns')
+        started++
+        await (data === 'long' ? gate.promise : mesh.sleep(20))
+      }
+      for (const node of mesh.nodes.slice(4))
+        await node.agent('worker', { coordinated: state === 'coordinated', receive: { work } })
+      const send = (data, key) => front.send('worker', data, { ...REPLICATED, key })
+      await (await send('short', 'ada')).settled
+      await send('long', 'ada')
+      await until(() => started === 2)
+      await mesh.advance(1_000)
+      await Promise.all(Array.from({ length: 20 }, (_, i) => send('short', `user-${i}`)))
+      await mesh.advance(3_000)
+      assert.equal(started === 22, state !== 'local')
+      gate.resolve()
+      await until(() => started === 22)
+    })
+  }
+
+  it('keeps the worker, times, cause and stack of each attempt', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const { mesh, front, jobs } = kit
+    const work = () => Promise.reject(new TypeError('fetch failed', { cause: new Error('ECONNRESET') }))
+    for (const node of mesh.nodes.slice(4)) await node.agent('worker', { handle: { work } })
+    const { id, settled } = await front.send('worker', 1, { ...REPLICATED, maxRetries: 1, retryDelay: 10 })
+    await assert.rejects(settled!, /fetch failed/)
+    const { history } = (await jobs.get('worker', id))!
+    const workers = mesh.nodes.slice(4).map(({ peerId }) => String(peerId))
+    assert.deepEqual(history!.map(({ worker }) => worker).sort(), workers.sort())
+    for (const { outcome, startedAt, endedAt, error } of history!) {
+      assert.deepEqual([outcome, error!.name, error!.cause!.message], ['failed', 'TypeError', 'ECONNRESET'])
+      assert.match(error!.stack!, /pools\.spec\.ts/)
+      assert.ok(startedAt! <= endedAt)
+    }
+  })
+
   it('sends the jobs of one key to one worker', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs } = kit

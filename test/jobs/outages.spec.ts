@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { jobsMesh, REPLICATED } from './kit.ts'
+
+/** Three workers whose handlers take 50 ms, and throw for the data 'bad' or while `model.isDown`. */
+async function modelPool() {
+  const kit = await jobsMesh({ workers: 3 })
+  const model = { isDown: false, calls: 0, answers: 0 }
+  const work = async ({ data }) => {
+    model.calls++
+    await kit.mesh.sleep(50)
+    if (model.isDown || data === 'bad') throw new Error('503')
+    model.answers++
+  }
+  for (const node of kit.mesh.nodes.slice(4))
+    await node.agent('worker', { receive: { work: [work, { concurrency: 16 }] } })
+  const send = (count, data, options = {}) =>
+    Promise.all(Array.from({ length: count }, () => kit.front.send('worker', data, { ...REPLICATED, ...options })))
+  await Promise.all((await send(6, 'good')).map(({ settled }) => settled))
+  model.calls = model.answers = 0
+  return { ...kit, model, send }
+}
+
+describe('a backlog of jobs', () => {
+  const outages = {
+    'replicated jobs for 10 s': [100, 10_000, {}],
+    'replicated jobs for ten minutes [slow]': [1_000, 600_000, {}],
+    'exactly-once jobs [slow]': [200, 60_000, { delivery: 'exactly-once' }],
+    'durable messages [slow]': [200, 60_000, { durable: true }]
+  } as const
+  for (const [title, [count, ms, options]] of Object.entries(outages)) {
+    it(`outlasts an outage of the model: ${title}`, async () => {
+      await using pool = await modelPool()
+      const { mesh, model, send, events, until } = pool
+      model.isDown = true
+      const receipts = await send(count, 'good', options)
+      await mesh.advance(5_000)
+      const { calls } = model
+      await mesh.advance(ms - 5_000)
+      assert.ok(model.calls - calls <= (ms - 5_000) / 1_000 + 2, `${model.calls - calls} probes`)
+      assert.ok(events.some((event) => event.kind === 'jobs-waiting' && event.reason === 'failing'))
+      const sender = mesh.nodes['durable' in options ? 3 : await pool.leader()]!
+      const { values } = (await sender.metrics()).find(({ name }) => name === 'phoenix_jobs_waiting')!
+      assert.ok(values.find(({ labels }) => labels.reason === 'failing')!.value > count / 2)
+      model.isDown = false
+      await until(() => model.answers === count, 5_000)
+      await Promise.all(receipts.map(({ settled }) => settled))
+    })
+  }
+
+  it('outlasts a change of leader during the outage [slow]', async () => {
+    await using pool = await modelPool()
+    const { mesh, model, send, until } = pool
+    model.isDown = true
+    await send(300, 'good')
+    await mesh.advance(30_000)
+    mesh.crash(await pool.leader())
+    await mesh.advance(30_000)
+    model.isDown = false
+    await until(() => model.answers === 300, 5_000)
+  })
+
+  it('passes a batch of bad jobs, which still fail [slow]', async () => {
+    await using pool = await modelPool()
+    const { mesh, model, send, jobs, until } = pool
+    await send(60, 'bad')
+    await mesh.advance(3_000)
+    await send(60, 'good')
+    await until(() => model.answers === 60, 5_000)
+    await until(async () => (await jobs.counts())[0]!.failed === 60, 300_000)
+    assert.equal(model.calls, 60 + 4 * 60)
+  })
+})
