@@ -95,6 +95,8 @@ export type {
   ContractEvent,
   DataOf,
   DiscoveryQuery,
+  JobClient,
+  JobOperation,
   JsonSchema,
   OperationContract,
   OperationDescription,

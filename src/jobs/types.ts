@@ -2,12 +2,11 @@
 
 import type { Payload, Priority } from '../../protocols/envelope/message.ts'
 import type { AttemptError, JobAttempt } from '../../protocols/replicated-jobs/history.ts'
-import type { SendOptions, WaitOptions } from '../messaging/types.ts'
+import type { JobState, SendOptions, WaitOptions } from '../messaging/types.ts'
 
 export type { AttemptError, JobAttempt }
 
-/** `'scheduled'` means that the job is not due yet, because of `delay`, `at`, a retry delay or `ctx.postpone()`. */
-export type JobState = 'scheduled' | 'waiting' | 'running' | 'succeeded' | 'failed' | 'cancelled'
+export type { JobState }
 
 /** Why a job or one of its attempts failed. */
 export interface JobError {
@@ -42,7 +41,10 @@ export interface JobRecord {
   readonly progress: Payload | undefined
   /** The handler's return value, once the job has succeeded. */
   readonly result: Payload | undefined
-  /** Why the job has failed or, while it is being retried, why its last attempt did. */
+  /**
+   * Why the job has failed or, while it is being retried, why its last attempt did. A job that has succeeded has one if
+   * its result was not stored, or if its handler did not finish after an exactly-once commit (`ERR_UNFINISHED`).
+   */
   readonly error: JobError | undefined
   /** The last attempts that have ended, oldest first: at most 10, in 20 KiB. Only `get()` returns them. */
   readonly history?: readonly JobAttempt[] | undefined

@@ -10,7 +10,6 @@ import type {
   RetryStrategy,
   TraceContext
 } from '../../protocols/envelope/message.ts'
-import type { WireState } from '../../protocols/replicated-jobs/messages.ts'
 import type { OverflowStrategy } from '../base/core/overflow.ts'
 import type { PublishPath } from '../base/core/topic.ts'
 
@@ -221,7 +220,7 @@ export interface Receipt {
    */
   readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
   /** The state of a replicated job whose id already existed. Undefined for a new job and for other messages. */
-  readonly state?: WireState | undefined
+  readonly state?: JobState | undefined
   /** The number of delivery attempts so far. */
   readonly attempts: number
   /**
@@ -263,3 +262,6 @@ export interface PublishResult {
   peers: { peer: string; subscribers: number }[]
   acknowledged: boolean
 }
+
+/** `'scheduled'` means that the job is not due yet, because of `delay`, `at`, a retry delay or `ctx.postpone()`. */
+export type JobState = 'scheduled' | 'waiting' | 'running' | 'succeeded' | 'failed' | 'cancelled'
