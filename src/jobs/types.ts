@@ -4,9 +4,7 @@ import type { Payload, Priority } from '../../protocols/envelope/message.ts'
 import type { AttemptError, JobAttempt } from '../../protocols/replicated-jobs/history.ts'
 import type { JobState, SendOptions, WaitOptions } from '../messaging/types.ts'
 
-export type { AttemptError, JobAttempt }
-
-export type { JobState }
+export type { AttemptError, JobAttempt, JobState }
 
 /** Why a job or one of its attempts failed. */
 export interface JobError {
