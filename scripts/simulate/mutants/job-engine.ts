@@ -80,6 +80,13 @@ const lostBacklogs: readonly Mutant[] = [
     file: 'src/routing/core/outlier-detector.ts',
     find: 'began >= (this.#streak.failingSince ?? began)',
     replace: 'this.#streak.failingSince === undefined'
+  },
+  {
+    ...OUTCOMES,
+    name: 'a queue group retries its first publications before it has tried others',
+    file: 'src/pubsub/queue/core/queue-group.ts',
+    find: 'member.judge.hasStreak && !isEjected',
+    replace: 'false'
   }
 ]
 

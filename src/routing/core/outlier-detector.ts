@@ -61,6 +61,11 @@ export class OutlierDetector<Worker> {
     return streak?.failingSince !== undefined && now - streak.activeAt < STREAK_MEMORY_MS
   }
 
+  /** Whether a job has failed since the pool's last success. */
+  get hasStreak(): boolean {
+    return this.#streak !== undefined
+  }
+
   /** For how many ms the pool has been failing, or 0. */
   failingFor(now: number): number {
     return this.isFailing(now) ? now - this.#streak!.failingSince! : 0

@@ -359,6 +359,15 @@ describe('a queue group whose members all fail', () => {
     })
   }
 
+  it('loses nothing if each failure takes longer than the retry delay', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const upAt = mesh.now + 10_000
+    const member = await join(mesh, 1, () => mesh.now < upAt && mesh.sleep(1_000).then(fail))
+    await publish(mesh, range(20))
+    await mesh.advance(15_000)
+    assert.deepEqual([member.finished.length, await lettersOf(mesh)], [20, []])
+  })
+
   it('runs the good publications behind a bad batch, and gives up on the bad ones', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const member = await join(mesh, 1, ({ data }) => data === 'bad' && fail())

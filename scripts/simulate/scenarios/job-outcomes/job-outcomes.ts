@@ -110,10 +110,11 @@ class Workload {
     const jobs = submit(chance.pick([0, 6]))
     await this.#advance(chance.between(0, 500))
     this.#sim.faults++
-    this.#workers.inOutage = true
+    // A call to a provider that is down may fail at once, or only after a timeout.
+    this.#workers.outage = { delay: chance.pick([0, 0, 300, 1_000]) }
     jobs.push(...submit(MIN_BACKLOG + chance.below(MIN_BACKLOG)))
     await this.#advance(chance.between(2_000, MAX_OUTAGE_MS))
-    this.#workers.inOutage = false
+    this.#workers.outage = undefined
     this.#sim.note(this.#mesh, 'the outage ends')
     // One slot needs this long for the backlog, with a round trip and a commit for each job.
     const deadline = this.#mesh.now + RECOVERY_MS + jobs.length * 2 * MAX_BACKLOG_JOB_MS

@@ -24,8 +24,8 @@ interface Process {
 export class Workers {
   /** Errors of the workers' background tasks. */
   readonly errors: unknown[] = []
-  /** Every run throws while this is set. */
-  inOutage = false
+  /** Every run throws while this is set, `delay` ms after its usual end. */
+  outage: { readonly delay: number } | undefined
   readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #jobs: ReadonlyMap<string, Job>
@@ -118,7 +118,10 @@ export class Workers {
   async #work(process: Process, job: Job, run: Run, ctx: Context | undefined): Promise<void> {
     const { commits, ending, blocksFirst } = job.steps[job.runs.length - 1] ?? job.steps.at(-1)!
     await this.#sleep(process, job.duration)
-    if (this.inOutage) throw new JobError('the provider is down')
+    if (this.outage !== undefined) {
+      await this.#sleep(process, this.outage.delay)
+      throw new JobError('the provider is down')
+    }
     if (blocksFirst) await this.#block(process)
     if (commits) {
       run.commit = 'called'

@@ -553,10 +553,15 @@ export class QueueGroup {
 
   #take(member: MemberState, limit: number, isolate: boolean, now: number): AssignedMessage[] {
     const isEjected = this.#isEjected(member, now)
+    // Only different jobs show whether the pool is failing, so retries wait until new jobs have decided that.
+    const newFirst = member.judge.hasStreak && !isEjected
     const messages: AssignedMessage[] = []
     let size = 0
     while (messages.length < limit) {
-      const job = this.#backlog.take(member.key) ?? (isEjected ? undefined : this.#backlog.take(member.pattern))
+      const job =
+        (newFirst ? this.#backlog.take(member.pattern) : undefined) ??
+        this.#backlog.take(member.key) ??
+        (isEjected ? undefined : this.#backlog.take(member.pattern))
       if (job === undefined) break
       size += job.bytes.length
       const isolated = isolate && job.unbatched
