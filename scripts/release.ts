@@ -5,9 +5,11 @@ import { join } from 'node:path'
 
 /** Upgrade tests compare the working tree with the first release, whose formats and protocols differ the most. */
 const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
-/** Benchmarks and the tests of stored data also compare it with the latest release. */
-export const LATEST_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
-export const RELEASES: readonly string[] = [RELEASED_COMMIT, LATEST_RELEASE]
+/** The last release without replicated jobs and topics. */
+export const SECOND_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
+/** Benchmarks compare the working tree with this release. */
+export const LATEST_RELEASE = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
+export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, LATEST_RELEASE]
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'

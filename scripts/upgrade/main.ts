@@ -5,7 +5,7 @@
  *   npm run upgrade:record -- [api] [data] [data-latest] [wire]
  */
 import { argumentsOf } from '../arguments.ts'
-import { LATEST_RELEASE, releaseRoot } from '../release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../release.ts'
 import { snapshotApi } from './api-snapshot.ts'
 import { recordData } from './data.ts'
 import { writeFixture } from './fixtures.ts'
@@ -14,7 +14,7 @@ import { recordWire } from './wire.ts'
 const recorders = new Map<string, (root: string) => object>([
   ['api', snapshotApi],
   ['data', recordData],
-  ['data-latest', () => recordData(releaseRoot(LATEST_RELEASE))],
+  ['data-latest', () => recordData(releaseRoot(SECOND_RELEASE))],
   ['wire', recordWire]
 ])
 

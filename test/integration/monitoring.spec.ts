@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import type { createNode, Node } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
@@ -80,10 +80,10 @@ describe('monitoring over real sockets', () => {
   })
 
   needs('git', 'tar').it(
-    'lists jobs beside a node of the latest release, which cannot list its own [slow]',
+    'lists jobs beside a node of the second release, which cannot list its own [slow]',
     async function () {
       this.timeout(600_000)
-      const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(LATEST_RELEASE), 'src/index.ts')
+      const release = await importFrom<{ createNode: typeof createNode }>(releaseRoot(SECOND_RELEASE), 'src/index.ts')
       await using old = await release.createNode({ name: 'old', bootstrap: first.multiaddrs.map(String) })
       await old.ready({ timeout: 60_000 })
       await using front = await first.agent('front')

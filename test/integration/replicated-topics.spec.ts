@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -57,7 +57,7 @@ describe('replicated topics on real sockets and disks', () => {
 
   for (const [name, revision] of [
     ['first', undefined],
-    ['latest', LATEST_RELEASE]
+    ['second', SECOND_RELEASE]
   ] as const) {
     needs('git', 'tar').it(
       `reach subscribers of the ${name} release, and new ones only once [slow]`,

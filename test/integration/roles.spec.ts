@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { createNode, type NodeOptions } from '../../src/index.ts'
 import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -169,9 +169,9 @@ describe('a mesh with roles', () => {
     assert.match(await doctor('api.crt', 'MC4CAQAw/BQYDK2Vw'), /nor a readable file\n/)
   })
 
-  for (const release of [undefined, LATEST_RELEASE])
+  for (const release of [undefined, SECOND_RELEASE])
     needs('git', 'tar').it(
-      `admits the ${release ? 'latest' : 'first'} release without a role in transitional mode, and a command with one [slow]`,
+      `admits the ${release ? 'second' : 'first'} release without a role in transitional mode, and a command with one [slow]`,
       async () => {
         await using roles = await setUpRoles()
         const released = await import(pathToFileURL(join(releaseRoot(release), 'src/index.ts')).href)

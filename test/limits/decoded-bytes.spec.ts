@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { createConnection } from 'node:net'
 import { join } from 'node:path'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { heapProblem, maxDecodedBytes } from '../../src/base/decode-budget.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { connectControl } from '../../src/system/control/client.ts'
@@ -211,9 +211,9 @@ describe('limits.decodedBytes', function () {
       assert.deepEqual(data, WIDE)
   })
 
-  for (const commit of [undefined, LATEST_RELEASE]) {
+  for (const commit of [undefined, SECOND_RELEASE]) {
     needs('git', 'tar').it(
-      `is understood by a sender of the ${commit === undefined ? 'first' : 'latest'} release [slow]`,
+      `is understood by a sender of the ${commit === undefined ? 'first' : 'second'} release [slow]`,
       async () => {
         const release: { createNode: typeof createNode } = await import(join(releaseRoot(commit), 'src/index.ts'))
         await using folder = await temporaryFolder()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { makeSwarmKey } from '../../src/network/private-network.ts'
@@ -23,7 +23,7 @@ needs('git', 'tar').describe('connections with released nodes [slow]', function 
   // The first run installs the releases.
   this.timeout(300_000)
 
-  for (const [name, commit] of Object.entries({ first: undefined, latest: LATEST_RELEASE })) {
+  for (const [name, commit] of Object.entries({ first: undefined, second: SECOND_RELEASE })) {
     for (const options of [{}, { privateNetwork: makeSwarmKey() }]) {
       const network = 'privateNetwork' in options ? 'a private' : 'an open'
       it(`carry large messages to and from the ${name} release in ${network} network`, async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Message, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -24,7 +24,7 @@ needs('git', 'tar').describe('publications with expired keys in a mesh with both
     const bootstrap = current.multiaddrs.map(String)
     const strict = cleanup.use(await createNode({ bootstrap, security: { ...security, policy }, logLevel: 'silent' }))
     const released: Node[] = []
-    for (const root of [releaseRoot(), releaseRoot(LATEST_RELEASE)]) {
+    for (const root of [releaseRoot(), releaseRoot(SECOND_RELEASE)]) {
       const dataDir = `${folder.path}/${released.length}`
       released.push(cleanup.use(await (await importFrom(root)).createNode({ dataDir, bootstrap, security })))
     }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import * as current from '../../src/index.ts'
 import { delayProxy } from '../kit/delay-proxy.ts'
 import { freePort } from '../kit/free-port.ts'
@@ -13,8 +13,8 @@ import { until } from '../kit/until.ts'
 const PARTS = [...Array(1_000).keys()]
 
 describe('streams on a long link [slow]', () => {
-  for (const commit of [undefined, LATEST_RELEASE]) {
-    needs('git', 'tar').it(`cross in both directions with the ${commit ? 'latest' : 'first'} release`, async () => {
+  for (const commit of [undefined, SECOND_RELEASE]) {
+    needs('git', 'tar').it(`cross in both directions with the ${commit ? 'second' : 'first'} release`, async () => {
       const release: typeof current = await import(pathToFileURL(join(releaseRoot(commit), 'src/index.ts')).href)
       const port = await freePort()
       using link = await delayProxy(port, 10)
@@ -37,8 +37,8 @@ describe('streams on a long link [slow]', () => {
 })
 
 describe('a large reply to a request that went by QUIC [slow]', () => {
-  for (const commit of [undefined, LATEST_RELEASE]) {
-    needs('git', 'tar').it(`crosses in both directions with the ${commit ? 'latest' : 'first'} release`, async () => {
+  for (const commit of [undefined, SECOND_RELEASE]) {
+    needs('git', 'tar').it(`crosses in both directions with the ${commit ? 'second' : 'first'} release`, async () => {
       const release: typeof current = await import(pathToFileURL(join(releaseRoot(commit), 'src/index.ts')).href)
       const large = randomBytes(200_000)
       const port = await freePort()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode } from '../../src/index.ts'
 import * as maintenance from '../../src/node/data-folder.ts'
@@ -26,10 +26,10 @@ async function run(create: typeof createNode, dataDir: string, count: number): P
   await node.stop({ drain: false })
 }
 
-describe('a deployment that is rolled back to the latest release [slow]', () => {
+describe('a deployment that is rolled back to the second release [slow]', () => {
   needs('git', 'tar').it('keeps its data, can restore its backups, and can be upgraded again', async function () {
     this.timeout(240_000)
-    const root = releaseRoot(LATEST_RELEASE)
+    const root = releaseRoot(SECOND_RELEASE)
     const release = await importFrom(root)
     const released = await importFrom<typeof maintenance>(root, 'src/node/data-folder.ts')
     await using folder = await temporaryFolder()

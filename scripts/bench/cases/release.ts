@@ -2,6 +2,7 @@ import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Measurement, Pattern } from '../harness/types.ts'
+import { replicatedJobs } from './replicated-jobs.ts'
 import { type Case, job, rate } from './types.ts'
 
 function measure(asked: Job): Promise<Measurement> {
@@ -43,11 +44,22 @@ const startup: Case = {
   against: [{ job: starts('release'), atMost: 1.05 }]
 }
 
+const replicated: Case = {
+  name: 'release-replicated',
+  unit: 'jobs/s',
+  measure,
+  value: rate,
+  ours: replicatedJobs.ours,
+  kind: 'ours one-way',
+  against: [{ job: { ...replicatedJobs.ours, contender: 'release-jobs' }, atLeast: 0.95 }]
+}
+
 /** Regression check: the same benchmark code drives the working tree and the latest release in alternation. */
 export const releaseCases: readonly Case[] = [
   startup,
   againstRelease('one-way', 400_000, 1_024),
   againstRelease('acknowledged', 250_000, 4_096),
   againstRelease('requests', 120_000, 256),
-  againstRelease('durable', 60_000, 256)
+  againstRelease('durable', 60_000, 256),
+  replicated
 ]

@@ -18,5 +18,8 @@ const hooks = registerHooks({
   }
 })
 export const release: Contender = (await import('./pair.ts')).ours
+export const releaseJobs: Contender = (await import('./jobs/throughput.ts')).throughput
+// Forked voters inherit it.
+process.env['BENCH_VOTER_SOURCE'] = released
 hooks.deregister()
 if (!redirected) throw new Error('Cannot measure the release: this process has already loaded the working tree.')

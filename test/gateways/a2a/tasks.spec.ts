@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { z } from 'zod'
-import { LATEST_RELEASE, releaseRoot } from '../../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../../scripts/release.ts'
 import { createNode, defineAgent, MeshError, type Node, type NodeOptions } from '../../../src/index.ts'
 import { LIBRARY } from '../../kit/entry-points.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
@@ -150,9 +150,9 @@ for (const mode of ['local', 'replicated'] as const) {
       await until('the abort', () => signal.aborted)
     })
 
-    needs('git', 'tar').it('include those that the latest release has stored [slow]', async () => {
+    needs('git', 'tar').it('include those that the second release has stored [slow]', async () => {
       const dataDir = join(folder.path, 'release')
-      const release = await import(join(releaseRoot(LATEST_RELEASE), 'src/index.ts'))
+      const release = await import(join(releaseRoot(SECOND_RELEASE), 'src/index.ts'))
       const old: Node = await release.createNode(gatewayOptions(undefined, { dataDir }))
       await host(old)
       const { id } = await clientOf(old).send([{ data: { day: '?' } }], { metadata: { skill: 'book' } })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { LATEST_RELEASE, releaseRoot } from '../../../../scripts/release.ts'
+import { releaseRoot, SECOND_RELEASE } from '../../../../scripts/release.ts'
 import { StdioSession } from '../../../../src/gateways/mcp/stdio-session.ts'
 import type { Node } from '../../../../src/index.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
@@ -169,8 +169,8 @@ describe('a shared session of a hosted MCP server [slow]', () => {
     assert.equal(updates[0]!.length, 2)
   })
 
-  needs('git', 'tar').it('works with gateways and hosts of the latest release', async () => {
-    const { createNode } = await import(join(releaseRoot(LATEST_RELEASE), 'src/index.ts'))
+  needs('git', 'tar').it('works with gateways and hosts of the second release', async () => {
+    const { createNode } = await import(join(releaseRoot(SECOND_RELEASE), 'src/index.ts'))
     const start = async (options: object): Promise<Node> =>
       scope.adopt(await createNode({ ...options, bootstrap: gateway.multiaddrs }), (node: Node) =>
         node.stop({ drain: false })
