@@ -21,8 +21,8 @@ const first = readFixture<DataFixture>('data')
 const latest = readFixture<DataFixture>('data-latest')
 
 describe('a data folder written by the first release', () => opensWhole(first))
-describe('a data folder written by the latest release', () => opensWhole(latest))
-describe('a backup written by the latest release', () =>
+describe('a data folder written by the second release', () => opensWhole(latest))
+describe('a backup written by the second release', () =>
   opensWhole(latest, async (file) => writeFile(file, latest.backup!, 'base64')))
 // The first release had no backups, but its folder may be backed up before the upgrade.
 describe("a backup of the first release's folder", () => opensWhole(first, (file, folder) => backupData(folder, file)))
@@ -33,6 +33,7 @@ function opensWhole(fixture: DataFixture, backUp?: (file: string, folder: string
   let node: Node
   let shop: Agent
   let group: KeyValueGroup
+  let sequenced: Subscription
 
   async function unpack(files: Files): Promise<string> {
     const { path } = cleanup.use(await temporaryFolder())
@@ -75,7 +76,10 @@ function opensWhole(fixture: DataFixture, backUp?: (file: string, folder: string
     assert.ok(existsSync(join(options.dataDir, 'groups', 'manifest')))
     node = cleanup.use(await createNode(options))
     shop = await node.agent('shop')
+    // A restored voter soon starts a new epoch, which compacts its log. The subscription must have read it by then.
+    sequenced = shop.subscribe('sequenced', { name: 'sequenced', durable: true })
     group = await node.consensus('config', { voters: [node.peerId] })
+    await sequenced.ready
   })
   after(() => cleanup.disposeAsync())
 
@@ -113,9 +117,8 @@ function opensWhole(fixture: DataFixture, backUp?: (file: string, folder: string
   })
 
   it('resumes durable subscriptions and keeps the topic log', async () => {
-    for (const name of ['orders', 'sequenced']) {
-      assert.deepEqual(await readToEnd(shop.subscribe(name, { name, durable: true })), NUMBERS.slice(3), name)
-    }
+    assert.deepEqual(await readToEnd(shop.subscribe('orders', { name: 'orders', durable: true })), NUMBERS.slice(3))
+    assert.deepEqual(await readToEnd(sequenced), NUMBERS.slice(3))
     assert.deepEqual(await readToEnd(shop.subscribe('orders', { from: 'start' })), NUMBERS)
   })
 
