@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { createMesh } from '../../src/testing/index.ts'
 import { jobsMesh, REPLICATED } from './kit.ts'
 
 /** Three workers whose handlers take 50 ms, and throw for the data 'bad' or while `model.isDown`. */
@@ -46,6 +47,22 @@ describe('a backlog of jobs', () => {
       await Promise.all(receipts.map(({ settled }) => settled))
     })
   }
+
+  it('outlasts an outage in which each failure takes longer than the retry delay', async () => {
+    await using mesh = await createMesh({ nodes: 3, disks: true })
+    let upAt = 0
+    const work = async () => {
+      await mesh.sleep(mesh.now < upAt ? 1_000 : 50)
+      if (mesh.now < upAt) throw new Error('timeout')
+    }
+    for (const node of mesh.nodes.slice(1)) await node.agent('worker', { receive: { work } })
+    const front = await mesh.nodes[0]!.agent('front')
+    const send = async () => (await front.send('worker', null, { type: 'work', to: 'one', durable: true })).settled
+    const backlog = Array.from({ length: 30 }, send)
+    await Promise.all(backlog.slice(0, 6))
+    upAt = mesh.now + 12_000
+    await Promise.all(backlog)
+  })
 
   it('outlasts a change of leader during the outage [slow]', async () => {
     await using pool = await modelPool()

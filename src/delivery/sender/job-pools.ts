@@ -345,7 +345,12 @@ class JobPool {
   #send(target: Target, limit: number): number {
     let movable = 0
     this.#beginPass()
-    for (const { job, owner } of this.#backlog.take(limit, (entry) => this.#mayTake(target, entry))) {
+    const mayTake = (entry: Entry): boolean => this.#mayTake(target, entry)
+    // Only different jobs show whether the pool is failing, so retries wait until new jobs have decided that.
+    const first = this.#components.router.hasStreak(this.#template)
+      ? this.#backlog.take(limit, (entry) => !entry.job.failedOn?.length && mayTake(entry))
+      : []
+    for (const { job, owner } of first.concat(this.#backlog.take(limit - first.length, mayTake))) {
       if (!isPinned(job.wanted)) movable++
       owner.dispatch(job, this.#memberFor(target, job))
     }

@@ -305,6 +305,10 @@ export class Router {
     outliers.jobFailed(target, job, began, now, () => poolOf(group, operation, now))
   }
 
+  hasStreak({ name, operation }: Route): boolean {
+    return this.#lookUp(name)?.flows.of(operation.type).outliers.hasStreak === true
+  }
+
   isFailing({ name, operation }: Route, now: number): boolean {
     return this.#lookUp(name)?.flows.of(operation.type).outliers.isFailing(now) === true
   }
