@@ -186,6 +186,6 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
       const agents = Array.from({ length: 2_500 }, (_, i) => attributes(`public.${first + i}`))
       last = (await call({ op: 'submit' }, submission(agents))) as Uint8Array[]
     }
-    assert.equal(last.at(-1)![0], Admission.tooManyFlows)
+    assert.equal(last.at(-2)![0], Admission.tooManyFlows)
   })
 })

@@ -64,6 +64,23 @@ describe('replicated jobs: commits', () => {
       assert.equal(runs, 2)
     })
 
+    it(`cancels an exactly-once job of ${title} only before its commit`, async () => {
+      let started = 0
+      const name = await pool(variant, async ({ data }, ctx) => {
+        if (data) await ctx.commit([], { result: 'billed' })
+        started++
+        await new Promise((resolve) => ctx.signal.addEventListener('abort', resolve))
+      })
+      for (const commits of [false, true]) {
+        const { id } = await kit.front.send(name, commits, ONCE)
+        await kit.until(() => started === 1 + Number(commits))
+        assert.equal(await kit.jobs.cancel(name, id), !commits)
+        const { state, result, error } = (await kit.jobs.get(name, id))!
+        const expected = commits ? ['succeeded', 'billed', 'ERR_UNFINISHED'] : ['cancelled', undefined, undefined]
+        assert.deepEqual([state, result, error?.code], expected)
+      }
+    })
+
     it(`lets ${title} postpone, retry and end a job`, async () => {
       const name = await pool(variant, async ({ data }, ctx) => {
         ctx.working()

@@ -183,19 +183,22 @@ describe('replicated jobs under failures', () => {
     assert.deepEqual([await jobs.result('worker', id), commits], ['receipt 1', [4]])
   })
 
-  it('does not commit again when a job is cancelled after its commit and then retried', async () => {
+  it('does not commit again when a job is cancelled while its worker is cut off, and then retried', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs, until } = kit
     let commits = 0
     const receive: Receiver = async (_, ctx) => {
       await ctx.commit()
       commits++
-      await mesh.sleep(2_000)
+      await mesh.sleep(60_000)
     }
     await mesh.nodes[4]!.agent('worker', { receive: [receive, { delivery: 'exactly-once' }] })
     const { id } = await front.send('worker', 1, EXACTLY_ONCE)
     await until(() => commits === 1)
+    mesh.partition([4], [0, 1, 2, 3])
     assert.equal(await jobs.cancel('worker', id), true)
+    await assert.rejects(jobs.result('worker', id), { code: 'ERR_ABORTED', message: /may have committed/ })
+    mesh.heal()
     await mesh.advance(5_000)
     await jobs.retry('worker', id)
     await assert.rejects(jobs.result('worker', id), { code: 'ERR_UNFINISHED', message: /cancelled/ })

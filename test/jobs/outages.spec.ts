@@ -2,20 +2,26 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 import { jobsMesh, REPLICATED } from './kit.ts'
 
-/** Three workers whose handlers take 50 ms, and throw for the data 'bad' or while `model.isDown`. */
+/** Three workers whose handlers take 50 ms, and throw for the data 'bad' or while `model.isDown`. A number is a longer call. */
 async function modelPool() {
   const kit = await jobsMesh({ workers: 3 })
   const model = { isDown: false, calls: 0, answers: 0 }
-  const work = async ({ data }) => {
+  const work = async ({ data }, ctx) => {
+    if (data === 'poll') return ctx.postpone(1_000)
     model.calls++
     await kit.mesh.sleep(50)
     if (model.isDown || data === 'bad') throw new Error('503')
+    if (typeof data === 'number') await kit.mesh.sleep(data)
     model.answers++
   }
   for (const node of kit.mesh.nodes.slice(4))
     await node.agent('worker', { receive: { work: [work, { concurrency: 16 }] } })
-  const send = (count, data, options = {}) =>
-    Promise.all(Array.from({ length: count }, () => kit.front.send('worker', data, { ...REPLICATED, ...options })))
+  const send = (count, data, { keys = 0, ...options } = {}) =>
+    Promise.all(
+      Array.from({ length: count }, (_, i) =>
+        kit.front.send('worker', data, { ...REPLICATED, ...options, key: keys ? `k${i % keys}` : undefined })
+      )
+    )
   await Promise.all((await send(6, 'good')).map(({ settled }) => settled))
   model.calls = model.answers = 0
   return { ...kit, model, send }
@@ -62,6 +68,53 @@ describe('a backlog of jobs', () => {
     await Promise.all(backlog.slice(0, 6))
     upAt = mesh.now + 12_000
     await Promise.all(backlog)
+  })
+
+  for (const durable of ['replicated', true]) {
+    it(`outlasts an outage although most jobs wait behind 20 keys, with durable: ${durable} [slow]`, async () => {
+      await using pool = await modelPool()
+      const { mesh, model, send, until } = pool
+      model.isDown = true
+      await send(400, 'good', { keys: 20, durable })
+      await mesh.advance(300_000)
+      model.isDown = false
+      await until(() => model.answers === 400, 15_000)
+    })
+  }
+
+  it('recovers beside a job that keeps postponing itself', async () => {
+    await using pool = await modelPool()
+    const { mesh, model, send, until } = pool
+    await send(1, 'poll')
+    model.isDown = true
+    await send(20, 'good')
+    await mesh.advance(15_000)
+    model.isDown = false
+    await until(() => model.answers === 20, 5_000)
+  })
+
+  it('is back at full speed before the first of its long jobs has finished', async () => {
+    await using pool = await modelPool()
+    const { mesh, model, send, until } = pool
+    model.isDown = true
+    await send(100, 120_000)
+    await mesh.advance(10_000)
+    model.isDown = false
+    const { calls } = model
+    await until(() => model.calls >= calls + 47, 5_000)
+  })
+
+  it('runs the good jobs of one sender amid a stream of bad ones from another [slow]', async () => {
+    await using pool = await modelPool()
+    const { mesh, model, send } = pool
+    const other = await mesh.nodes[3]!.agent('other')
+    for (let second = 0; second < 60; second++) {
+      await send(10, 'bad')
+      if (second % 10 === 5) await other.send('worker', 'good', { ...REPLICATED, maxRetries: 2 })
+      await send(1, 'bad')
+      await mesh.advance(1_000)
+    }
+    assert.equal(model.answers, 6)
   })
 
   it('outlasts a change of leader during the outage [slow]', async () => {

@@ -36,6 +36,11 @@ export class KeyOrder<T extends Ordered> {
     return false
   }
 
+  /** The number of items behind the head of this item's lane. */
+  followers({ order }: T): number {
+    return (order !== undefined && this.#lanes.get(order)?.line?.length) || 0
+  }
+
   /** Whether the item is still behind another. */
   waits(item: T): boolean {
     return item.order !== undefined && this.#lanes.get(item.order)?.head !== item

@@ -119,6 +119,10 @@ export class SendScheduler<T extends ScheduledSend> {
     this.#enqueue(item, 'resumed')
   }
 
+  followers(item: T): number {
+    return this.#order.followers(item)
+  }
+
   /** Removes a settled message in any state, and releases the next one with its key. */
   ended(item: T): void {
     if (item.admission === 'resumed' || (item.admission === 'fresh' && !this.#order.waits(item))) {

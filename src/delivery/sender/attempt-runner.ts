@@ -30,6 +30,8 @@ const LOSS_REVIEW_MS = 250
 /** A retry that is due within this time still fits into a default drain. */
 const DUE_SOON_MS = 20_000
 
+const DEFAULT_MAX_RETRIES = 3
+
 /** What differs between the send paths. The listener's methods end by calling their counterparts of the runner. */
 export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListener<S> {
   /** The message may have its next attempt. The owner calls `begin`, and then `route`. */
@@ -39,6 +41,8 @@ export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListen
   /** The message waits between attempts: for `delay` ms, or for a worker if that is undefined. */
   suspended?(send: S, delay: number | undefined): void
   blocked?: WorkerFinderOwner<S>['blocked']
+  /** The number of messages that wait behind its key. */
+  followers?(send: S): number
   /** The message has failed and is settled. `code` is that of its dead letter, or undefined if it needs none. */
   givenUp(send: S, error: unknown, code: string | undefined): void
 }
@@ -169,6 +173,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     // A run that has outlived its link must be adopted now.
     if (setbacks?.loss !== undefined || send.formerPeer !== undefined) return false
     const { strategy, maxRetries, maxRetryDelay = RETRY_MAX } = template.policy
+    const { attributes } = template
     const retries = setbacks?.charges.retries ?? 0
     const mayWaitLonger = retries > 0 && strategy === 'exponential' && send.draft?.extra?.deadline === undefined
     stalls.held.add(template, {
@@ -177,6 +182,18 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
         return send.gone
       },
       retriesLeft: maxRetries - retries,
+      isNew: send.attempts === 1,
+      freeRuns: Math.max(0, send.attempts - 1 - retries),
+      origin: [
+        attributes.guarantee?.job?.source ?? attributes.source,
+        attributes.routing?.priority,
+        send.constraints?.key
+      ].join('\0'),
+      // A job with fewer retries than the default has asked to fail early.
+      followers: () => (retries < DEFAULT_MAX_RETRIES ? 0 : (this.#owner.followers?.(send) ?? 0)),
+      exempt: () => {
+        send.isExempt = retries >= DEFAULT_MAX_RETRIES
+      },
       isOrdered: template.ordering === 'causal',
       maxRetryDelay: mayWaitLonger ? maxRetryDelay : 0,
       release: (isProbe) => {
@@ -368,6 +385,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     history.member = attempt?.member ?? history.member
     if (outcome === 'refused' && this.#offersElsewhere(send, error, now)) return
     if (outcome === 'crashed') acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
+    if (outcome === 'failed' && send.isExempt) charges.retries--
+    send.isExempt = false
     if (outcome === 'failed') void resolver.widen(template.name)
     // A gateway that reports a lost worker is alive itself, so each report counts.
     const worker = outcome !== 'crashed' ? attempt?.peer : attempt?.loss && processOf(attempt.member)

@@ -68,7 +68,8 @@ export class AttemptSender<S extends PendingSend> {
     router.ended(member, limitTypeOf(template), outcome ?? this.#outcomeOf(attempt, error), now, began, error)
     const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
-    if (judged) send.isProbe = false
+    if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)
+    if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = false
     if (judged && error === undefined) router.jobSucceeded(member, template, began)
     else if (judged && send.mayBeHeld) router.jobFailed(member, template, send.id, began, now)
     if (error === undefined || takenBack) return

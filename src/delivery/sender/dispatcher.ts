@@ -179,6 +179,10 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     return this.#storage.whenWritten(send)
   }
 
+  followers(send: TrackedSend): number {
+    return this.#scheduler.followers(send)
+  }
+
   bound(attempt: Attempt<TrackedSend>): void {
     const { send, peer } = attempt
     if (!attempt.exclusive || this.#components.foreign.at(peer) === undefined) this.#storage.prepare(attempt)

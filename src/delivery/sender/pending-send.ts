@@ -52,6 +52,8 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   cancelled = false
   /** It may run although its pool is failing. */
   isProbe = false
+  /** The failure of this probe costs no retry. */
+  isExempt = false
   /** The current or last transmission. */
   attempt: Attempt<this> | undefined
   setbacks: Setbacks | undefined

@@ -110,8 +110,9 @@ export class JobsApi implements TurnJobs {
         throw new RemoteError(error)
       if (record.state === 'succeeded') return record
       if (record.state === 'failed') throw fromAnswerShape(record.error!)
-      if (record.state === 'cancelled')
-        throw new MeshError('ERR_ABORTED', `Job "${id}" was cancelled.`, { details: { agent, id } })
+      if (record.state !== 'cancelled') continue
+      const doubt = error?.code === 'ERR_ABORTED' ? ` ${error.message}` : ''
+      throw new MeshError('ERR_ABORTED', `Job "${id}" was cancelled.${doubt}`, { details: { agent, id } })
     }
   }
 

@@ -50,6 +50,11 @@ const BLOCKS_WORKERS = new MeshError(
   'The job repeatedly blocked the event loop of its worker for longer than the lease (limits.maxCrashes). ' +
     'Move that work to a worker thread, then retry the job.'
 )
+/** How long `cancel()` waits for the worker of an exactly-once job. */
+const ABORT_WAIT_MS = 2_000
+const MAY_HAVE_COMMITTED = toRemoteShape(
+  new MeshError('ERR_ABORTED', 'The job may have committed before it was cancelled. Its worker did not answer.')
+)
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
@@ -240,7 +245,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** The holder has reported that its attempt failed or never started. */
   refused(send: JobSend, error: unknown, delay: number | undefined, trace: string | undefined): void {
-    const { attempt, recorded } = send
+    const { attempt, recorded, aborting } = send
+    if (aborting !== undefined) {
+      aborting.resolve(true)
+      this.cancel(send)
+      return
+    }
     const outcome = outcomeOfError(error)
     const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasStarted) send.closed = send.attempts
@@ -297,9 +307,27 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     return this.#components.proposer.add({ kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data })
   }
 
+  /**
+   * Aborts a running exactly-once job, and waits for its worker to say whether it has committed. Resolves with true if
+   * it has not, and the job is cancelled.
+   */
+  async abortClaimed(row: number): Promise<boolean> {
+    const { sending, proposer } = this.#components
+    const send = this.#sends.get(row)
+    if (send?.bound === undefined || send.attempt?.ended !== false || !send.attempt.exclusive) return false
+    const { promise, resolve } = (send.aborting ??= Promise.withResolvers())
+    const timer = sending.clock.after(ABORT_WAIT_MS, () => resolve(false))
+    this.#runner.cancel(send)
+    const isCancelled = await promise
+    timer.cancel()
+    await proposer.committed
+    return isCancelled
+  }
+
   /** Cancels a job, and tells its worker. Returns the update's index in its command. */
   cancel(send: JobSend): number {
     if (send.holder !== undefined || send.recorded.kind === 'running') this.#log(send, 'cancelled')
+    if (send.bound !== undefined && send.template.delivery === 'exactly-once') send.error = MAY_HAVE_COMMITTED
     send.closed = send.attemptsMade
     const index = this.record(send, 'cancelled')
     this.#runner.traceOutcome(send, undefined, 'cancelled')
@@ -326,6 +354,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   #settle(send: JobSend): void {
+    send.aborting?.resolve(false)
     if (send.attempt !== undefined) this.#runner.sender.end(send.attempt, undefined, 'neutral')
     this.#runner.settle(send)
     if (send.adoptedAt !== undefined) this.#adopted.delete(send)
@@ -393,6 +422,11 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     } catch (error) {
       this.#runner.judge(send, 'not-started', error)
     }
+  }
+
+  followers({ row }: JobSend): number {
+    const { keys, rows } = this.#components.state.table
+    return keys.get(rows.key[row]!)?.size ?? 0
   }
 
   bound(attempt: Attempt<JobSend>): void {

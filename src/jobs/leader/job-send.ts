@@ -61,6 +61,8 @@ export class JobSend extends PendingSend {
   answered = false
   /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */
   mayMove: (() => boolean) | undefined
+  /** Set while a cancellation waits for the worker. It resolves with whether the job was cancelled. */
+  aborting: PromiseWithResolvers<boolean> | undefined
   /** Whether the draft has its data, and the window that counts the job. */
   hasData = true
   window: Occupancy | undefined

@@ -161,7 +161,8 @@ export class Leadership implements TableObserver {
       const index = call.op === 'cancel' ? this.#cancel(row, stored) : this.#retry(row, stored, call.finishedAt)
       return index === undefined ? undefined : this.#proposer.committed.then(({ results }) => results[index] === 1)
     }
-    const changed = row !== NONE && (await this.#state.read(row, change)) === true
+    const wasAborted = call.op === 'cancel' && row !== NONE && (await this.#dispatcher.abortClaimed(row))
+    const changed = wasAborted || (row !== NONE && (await this.#state.read(row, change)) === true)
     const current = table.find(agent, id)
     return { changed, state: current === NONE ? undefined : STATE_OF[table.rows.status[current]!] }
   }

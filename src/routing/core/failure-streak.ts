@@ -1,5 +1,6 @@
 /** The failures of a pool since its last success, and the probes that follow them. Part of `OutlierDetector`. */
 
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 
 /** The time between probes doubles to this limit, so that a few bad jobs in a row cost a healthy pool little. */
@@ -11,6 +12,13 @@ const PROBE_PATIENCE_MS = 3_000
 const NEW_POOL_GRACE_MS = 150_000
 /** More retries than the default give no precedence. Bad jobs with many retries would otherwise be the only probes. */
 const MAX_RANK = 3
+/** How long a job without retries is spared. A stream of bad jobs would otherwise keep it waiting for good. */
+const SPARE_MS = 60_000
+/** The pool stops failing if its probes have only been postponed or cancelled for this long. */
+const UNJUDGED_MS = 30_000
+/** The most probes that are not charged, which is about a quarter of an hour. */
+const MAX_FREE_PROBES = 900
+const MAX_ORIGINS = 4_096
 
 /** What the choice of a probe needs to know about a waiting job. */
 export interface ProbeCandidate {
@@ -19,6 +27,16 @@ export interface ProbeCandidate {
   readonly isOrdered: boolean
   /** The longest delay that the job accepts before a retry, in ms. It is 0 for a job that has not failed. */
   readonly maxRetryDelay: number
+  /** The job has never run. */
+  readonly isNew?: boolean
+  /** Its runs that cost no retry. A job that keeps postponing itself says nothing about the pool. */
+  readonly freeRuns?: number
+  /** Jobs of different origins take turns, so that the bad jobs of one cannot hide the good jobs of another. */
+  readonly origin?: string
+  /** The jobs that wait behind its key. They cannot be probes, so they lend it their retries. */
+  followers?(): number
+  /** Called if the job is picked, and a failure must not be charged. */
+  exempt?(): void
 }
 
 /** Times are monotonic ms. */
@@ -38,6 +56,23 @@ export class FailureStreak<Worker> {
   #probeBeganAt = Number.NEGATIVE_INFINITY
   #nextProbeAt = 0
   #patience = PROBE_PATIENCE_MS
+  #freeProbes = 0
+  /** The number of the last probe of each origin. */
+  readonly #turns = new BoundedMap<string, number>(MAX_ORIGINS)
+  #failedAt = 0
+  #slowestFailure = 0
+  /** When the first of the probes began that have not ended. */
+  #runningSince = Number.POSITIVE_INFINITY
+
+  failed(began: number, now: number): void {
+    this.activeAt = this.#failedAt = now
+    this.#slowestFailure = Math.max(this.#slowestFailure, now - began)
+  }
+
+  /** Whether a probe has run far longer than any failure took. Long jobs show a recovery in no other way. */
+  isOutlived(now: number): boolean {
+    return now - this.#runningSince >= Math.max(PROBE_PATIENCE_MS, 2 * this.#slowestFailure)
+  }
 
   /** Records a failure while the pool is failing. */
   probeFailed(worker: Worker, began: number, now: number, pool: readonly Worker[]): void {
@@ -45,14 +80,25 @@ export class FailureStreak<Worker> {
     this.probed.add(worker)
     if (pool.every((one) => this.probed.has(one))) this.probed.clear()
     this.#patience = Math.max(PROBE_PATIENCE_MS, 2 * (now - began))
-    this.#nextProbeAt = this.#probeBeganAt + backoff(FIRST_PROBE_MS, this.#probes - 1, PROBE_INTERVAL_MS)
+    this.probeEnded(began, now)
+  }
+
+  /** A probe has ended without a success. Returns whether no probe has failed for long. */
+  probeEnded(began: number, now: number): boolean {
+    if (this.failingSince === undefined || began < this.failingSince) return false
+    this.#runningSince = Number.POSITIVE_INFINITY
+    if (began >= this.#probeBeganAt)
+      this.#nextProbeAt = this.#probeBeganAt + backoff(FIRST_PROBE_MS, this.#probes - 1, PROBE_INTERVAL_MS)
+    return now - this.#failedAt >= UNJUDGED_MS + this.#slowestFailure
   }
 
   probeReturned(began: number): void {
-    if (began >= this.#probeBeganAt) this.#nextProbeAt = 0
+    if (began < this.#probeBeganAt) return
+    this.#nextProbeAt = 0
+    this.#runningSince = Number.POSITIVE_INFINITY
   }
 
-  /** Picks the job with the most retries left. Among equals it alternates between the oldest and the newest. */
+  /** Picks the job with the most retries left. Among equals, origins take turns, and then the oldest and the newest. */
   nextProbe<J>(
     now: number,
     jobs: () => Iterable<J>,
@@ -64,18 +110,36 @@ export class FailureStreak<Worker> {
     const failingFor = now - this.failingSince!
     const keepsLastRetries =
       this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one))
-    let best: J | undefined
-    let bestRank = -1
+    let best: { job: J; candidate: ProbeCandidate; rank: number; turn: number } | undefined
+    let lentRetries = 0
     for (const job of jobs()) {
-      const { retriesLeft, isOrdered, maxRetryDelay } = describe(job)
+      const candidate = describe(job)
+      const { retriesLeft, isOrdered, maxRetryDelay, origin = '' } = candidate
       if (retriesLeft === 0 && keepsLastRetries && failingFor < maxRetryDelay) continue
-      const rank = Math.min(retriesLeft, MAX_RANK)
-      if (rank > bestRank || (rank === bestRank && this.#probes % 2 === 1 && !isOrdered)) [best, bestRank] = [job, rank]
+      if (retriesLeft === 0) lentRetries += MAX_RANK * (candidate.followers?.() ?? 0)
+      const rank = rankOf(candidate, failingFor)
+      if (best !== undefined && rank < best.rank) continue
+      const turn = this.#turns.get(origin) ?? 0
+      const isLater = this.#probes % 2 === 1 && !isOrdered
+      if (best === undefined || rank > best.rank || (!isOrdered && turn < best.turn) || (turn === best.turn && isLater))
+        best = { job, candidate, rank, turn }
     }
     if (best === undefined) return undefined
-    this.#probes++
+    const { job, candidate } = best
+    if (candidate.retriesLeft === 0 && this.#freeProbes < Math.min(lentRetries, MAX_FREE_PROBES)) {
+      this.#freeProbes++
+      candidate.exempt?.()
+    }
+    this.#turns.touch(candidate.origin ?? '', ++this.#probes)
+    this.#runningSince = Math.min(this.#runningSince, now)
     this.#probeBeganAt = now
     this.#nextProbeAt = now + this.#patience
-    return best
+    return job
   }
+}
+
+function rankOf({ retriesLeft, isNew = false, freeRuns = 0 }: ProbeCandidate, failingFor: number): number {
+  if (isNew && (retriesLeft > 0 || failingFor >= SPARE_MS)) return MAX_RANK
+  const rank = Math.min(retriesLeft, MAX_RANK)
+  return rank - freeRuns
 }

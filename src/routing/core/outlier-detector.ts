@@ -40,7 +40,7 @@ class WorkerRecord {
  * failure ejects it for twice as long, and its next success clears its record. Times are monotonic ms.
  *
  * A pool is *failing* from when several different jobs have failed in a row on most of its usable workers, until a job
- * that began later succeeds. Its owner then holds the jobs back, and sends only those that `nextProbe` picks.
+ * that began later succeeds, or far outlasts the failures. Its owner then holds the jobs back, and sends only those that `nextProbe` picks.
  *
  * Invariants:
  * - A worker is ejected only while another one is not. Until the others have shown a success, at most half of the pool
@@ -55,6 +55,8 @@ export class OutlierDetector<Worker> {
   /** The workers that have finished a job. */
   readonly #proven = new Set<Worker>()
   #streak: FailureStreak<Worker> | undefined
+  /** A long probe may also be a call that hangs, so it ends only one streak between two successes. */
+  #trustsLongProbe = true
 
   isFailing(now: number): boolean {
     const streak = this.#streak
@@ -111,6 +113,7 @@ export class OutlierDetector<Worker> {
   /** Counts a success for the pool. A run that `began` before the pool failed says nothing about its recovery. */
   jobSucceeded(worker: Worker, began: number): void {
     this.#proven.add(worker)
+    this.#trustsLongProbe = true
     if (this.#streak !== undefined && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
   }
 
@@ -119,7 +122,7 @@ export class OutlierDetector<Worker> {
     if (this.#streak === undefined || now - this.#streak.activeAt >= STREAK_MEMORY_MS)
       this.#streak = new FailureStreak()
     const streak = this.#streak
-    streak.activeAt = now
+    streak.failed(began, now)
     streak.workers.add(worker)
     streak.isUnproven &&= !this.#proven.has(worker)
     if (streak.failingSince !== undefined) {
@@ -133,6 +136,11 @@ export class OutlierDetector<Worker> {
     streak.failingSince = now
     this.#records.clear()
     this.#failing.clear()
+  }
+
+  /** A run has ended with neither a success nor a failure: it was postponed, cancelled or lost. */
+  jobEnded(began: number, now: number): void {
+    if (this.#streak?.probeEnded(began, now) === true) this.#streak = undefined
   }
 
   /** A worker has given back a job without running it. If that was the probe, the next one need not wait. */
@@ -150,7 +158,12 @@ export class OutlierDetector<Worker> {
     describe: (job: J) => ProbeCandidate,
     pool: () => Iterable<Worker>
   ): J | undefined {
-    return this.isFailing(now) ? this.#streak!.nextProbe(now, jobs, describe, pool) : undefined
+    if (!this.isFailing(now)) return undefined
+    if (!this.#trustsLongProbe || !this.#streak!.isOutlived(now))
+      return this.#streak!.nextProbe(now, jobs, describe, pool)
+    this.#trustsLongProbe = false
+    this.#streak = undefined
+    return undefined
   }
 
   /** The worker has left the pool. */

@@ -309,6 +309,11 @@ export class Router {
     return this.#lookUp(name)?.flows.of(operation.type).outliers.hasStreak === true
   }
 
+  /** A probe has ended with neither a success nor a failure. */
+  probeEnded({ target }: Member, { operation }: Route, began: number, now: number): void {
+    target.group.flows.of(operation.type).outliers.jobEnded(began, now)
+  }
+
   isFailing({ name, operation }: Route, now: number): boolean {
     return this.#lookUp(name)?.flows.of(operation.type).outliers.isFailing(now) === true
   }

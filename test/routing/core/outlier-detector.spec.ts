@@ -147,12 +147,30 @@ describe('OutlierDetector as the judge of a pool', () => {
     assert.equal(detector.isEjected('a', 2_000), false)
   })
 
-  it('runs one probe at a time, unless it has outlasted the failures', () => {
-    const { fail, probe } = poolOf('a')
+  it('runs one probe at a time, and trusts one that outlasts the failures only once', () => {
+    const { detector, fail, probe } = poolOf('a')
+    fail('a', '12345')
+    assert.deepEqual([probe(0), probe(2_999), probe(3_000)], ['x', undefined, undefined])
+    assert.equal(detector.isFailing(3_000), false)
     fail('a', '12345')
     assert.deepEqual([probe(0), probe(2_999), probe(3_000)], ['x', undefined, 'x'])
     fail('a', '6', 5_500, 3_000)
     assert.deepEqual([probe(5_500), probe(10_499), probe(10_500)], ['x', undefined, 'x'])
+  })
+
+  it('lets origins take turns, and passes over a job that keeps postponing itself', () => {
+    const { detector, fail, probe } = poolOf('a')
+    fail('a', '12345')
+    const jobs = [job('poller', 3, { freeRuns: 9 }), job('a1'), job('b', 3, { origin: 'b' }), job('a2')]
+    const picks = [0, 1_000, 2_000].map((now) => {
+      const id = probe(now, jobs)
+      detector.jobEnded(now, now)
+      return id
+    })
+    assert.deepEqual(picks, ['a1', 'b', 'a1'])
+    assert.equal(probe(30_000, jobs), 'b')
+    detector.jobEnded(30_000, 30_000)
+    assert.equal(detector.isFailing(30_000), false)
   })
 
   it('keeps last retries for 150 s while no worker has finished a job, unless a new one joins', () => {
