@@ -44,9 +44,15 @@ export async function* watchUntil(
   }
 }
 
-/** Why a failed or cancelled job has no result. */
+/** Whether `jobs.result()` resolves. A job that has succeeded with an error has a result only if its commit stored one. */
+export function hasResult({ state, error, result }: JobRecord): boolean {
+  return state === 'succeeded' && (error === undefined || result !== undefined)
+}
+
+/** Why a finished job has no result. */
 export function failureOf(job: JobRecord): JobError {
-  if (job.state === 'failed' && job.error !== undefined) return job.error
+  const { state, error } = job
+  if (error !== undefined && (state !== 'cancelled' || error.code === 'ERR_ABORTED')) return error
   return new MeshError('ERR_ABORTED', `${describeJob(job)} was cancelled.`)
 }
 

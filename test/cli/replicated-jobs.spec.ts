@@ -25,6 +25,7 @@ describe('phoenix jobs', function () {
     await node.agent('worker', {
       receive: async ({ data }, ctx) => {
         await ctx.progress(HOSTILE)
+        if (data === 'odd') return () => {}
         return data === 'fail' ? ctx.term(HOSTILE) : data
       }
     })
@@ -79,6 +80,8 @@ describe('phoenix jobs', function () {
     }
     await submit('worker', 'bad', 'fail')
     await submit('nobody', 'idle')
+    await submit('worker', 'odd', 'odd')
+    assert.deepEqual(await outcome('result', 'worker', 'odd'), [3, 'ERR_UNREPRESENTABLE'])
     assert.deepEqual(await outcome('result', 'worker', 'bad'), [3, 'ERR_TERMINATED'])
     for (const timeout of ['0', '50']) {
       assert.deepEqual(await outcome('result', 'nobody', 'idle', '--timeout', timeout), [4, 'ERR_TIMEOUT'])

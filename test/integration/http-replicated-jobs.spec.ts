@@ -135,6 +135,14 @@ describe('replicated jobs over HTTP [slow]', function () {
     assert.deepEqual(pages, ['ed', 'ba'])
   })
 
+  it('have no result if their handler did not finish after its commit', async () => {
+    const receive = (_, ctx) => ctx.commit().then(() => Promise.reject(new Error('no mail')))
+    await first.node.agent('half', { receive })
+    const { location } = await submit(second, 'half?delivery=exactly-once', 1)
+    const { status, body } = await resultOf(second, location)
+    assert.deepEqual([status, body.code, body.state], [409, 'ERR_UNFINISHED', 'succeeded'])
+  })
+
   it('are cancelled and retried, and tell an unfinished job from one without a result', async () => {
     const { location } = await submit(second, 'late?maxRetries=0', 1)
     const post = (action: string) => call(second, `${location}/${action}`, { method: 'POST' })

@@ -82,6 +82,40 @@ describe('a backlog of jobs', () => {
     })
   }
 
+  for (const kind of ['messages', 'publications']) {
+    it(`keeps all but the first of the ${kind} that arrive one by one`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: true })
+      const [front, worker] = [await mesh.nodes[0]!.agent('front'), await mesh.nodes[1]!.agent('worker')]
+      const done = new Set()
+      let isDown = false
+      const work = ({ data }) => {
+        if (isDown) throw new Error('503')
+        done.add(data)
+      }
+      worker.receive('work', work)
+      const consume = async () => {
+        for (;;) {
+          try {
+            for await (const message of worker.subscribe('work', { queue: 'q', delivery: 'at-least-once' }))
+              work(message)
+            return
+          } catch {}
+        }
+      }
+      if (kind === 'publications') void consume()
+      await mesh.advance(2_000)
+      for (let n = 0; n < 24; n++) {
+        isDown = n >= 4
+        if (kind === 'messages') await front.send('worker', n, { type: 'work', durable: true })
+        else await front.publish('work', n, { delivery: 'at-least-once' })
+        await mesh.advance(500)
+      }
+      isDown = false
+      await mesh.advance(10_000)
+      assert.ok(done.size >= 23, `${done.size} of 24`)
+    })
+  }
+
   it('recovers beside a job that keeps postponing itself', async () => {
     await using pool = await modelPool()
     const { mesh, model, send, until } = pool

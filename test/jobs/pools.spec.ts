@@ -73,20 +73,21 @@ describe('replicated jobs in a pool', () => {
     }
   })
 
-  for (const state of ['coordinated', 'none', 'local']) {
+  for (const state of ['coordinated', 'none', 'none, exactly once', 'local']) {
     it(`${state === 'local' ? 'keeps a key at' : 'moves a key from'} a busy worker whose state is ${state}`, async () => {
       await using kit = await jobsMesh({ workers: 2 })
       const { mesh, front, until } = kit
       const gate = Promise.withResolvers<void>()
       let started = 0
       const work = async ({ data }, ctx) => {
-        if (state !== 'none') await ctx.state.get('turns')
+        if (!state.startsWith('none')) await ctx.state.get('turns')
         started++
         await (data === 'long' ? gate.promise : mesh.sleep(20))
       }
       for (const node of mesh.nodes.slice(4))
         await node.agent('worker', { coordinated: state === 'coordinated', receive: { work } })
-      const send = (data, key) => front.send('worker', data, { ...REPLICATED, key })
+      const delivery = state.endsWith('once') ? 'exactly-once' : undefined
+      const send = (data, key) => front.send('worker', data, { ...REPLICATED, key, delivery })
       await (await send('short', 'ada')).settled
       await send('long', 'ada')
       await until(() => started === 2)

@@ -3,7 +3,7 @@
 import { type Command, Option } from 'commander'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { JOB_STATES } from '../../../protocols/replicated-jobs/messages.ts'
-import { describeJob, failureOf, isFinished, SKIP_PROGRESS } from '../../jobs/records.ts'
+import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '../../jobs/records.ts'
 import type { JobRecord, JobUpdate, ScheduleRecord } from '../../jobs/types.ts'
 import { type Cli, ExitError, type Register } from '../cli.ts'
 import { formatJob, jobTable, scheduleTable } from '../job-text.ts'
@@ -84,7 +84,7 @@ owns, unless the node is an admin. With --bootstrap that node is new each time, 
 
 const RESULT_TIMEOUT = 'how long to wait for the job; 0 only checks (default: no limit)'
 const RESULT_EXIT_CODES = `
-Exit codes: 0 the job succeeded, ${EXIT_NO_RESULT} it failed or was cancelled, ${EXIT_UNFINISHED} it did not finish within --timeout,
+Exit codes: 0 the job succeeded, ${EXIT_NO_RESULT} it ended without a result, ${EXIT_UNFINISHED} it did not finish within --timeout,
 1 it is unknown or the control plane did not answer within 10 s, 2 bad usage.`
 
 async function list(cli: Cli, flags: ListFlags): Promise<void> {
@@ -115,7 +115,7 @@ async function result(cli: Cli, agent: string, id: string, flags: ResultFlags): 
   }
   if (output.json) output.value(job, '')
   else if (job.result !== undefined) output.reply({ data: job.result })
-  if (job.state === 'succeeded') return
+  if (hasResult(job)) return
   const { name, code, message } = failureOf(job)
   throw new ExitError(EXIT_NO_RESULT, new RemoteError({ name, code, message, retryable: false }))
 }

@@ -418,10 +418,19 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const isValid = requested !== undefined && requested >= 0
     const delay = isValid
       ? Math.min(requested, MAX_RETRY_AFTER)
-      : failureDelay(template.policy, history.charges.retries, random)
+      : Math.max(failureDelay(template.policy, history.charges.retries, random), this.#lastRetryDelay(send))
     if (clock.monotonic() + delay >= send.expires)
       this.#fail(send, 'ERR_TTL', 'its ttl expires before its next attempt', error)
     else this.#suspend(send, true, delay)
+  }
+
+  /** Applies only to the default delays. */
+  #lastRetryDelay({ template, history, mayBeHeld, draft }: S): number {
+    const { strategy, maxRetries, retryDelay, maxRetryDelay } = template.policy
+    const isDefault =
+      strategy === 'exponential' && (retryDelay ?? maxRetryDelay ?? draft?.extra?.deadline) === undefined
+    const isLast = history.charges.retries === maxRetries
+    return mayBeHeld && isDefault && isLast ? this.#components.router.lastRetryDelay(template) : 0
   }
 
   /** Follows a setback that was not the job's own. The attempt is `counted` if a handler may have seen it. */

@@ -497,10 +497,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     else this.#runner.failed(attempt, error, delay)
   }
 
-  /** A coordinated agent has no local state. The exactly-once jobs of any other agent are there to change it. */
-  #offerToOthers({ send, member, exclusive }: Attempt<JobSend>): void {
+  /** A coordinated agent has no local state. */
+  #offerToOthers({ send, member }: Attempt<JobSend>): void {
     if (member.coordinated !== undefined) send.mayMove = () => true
-    else if (!exclusive) send.mayMove ??= () => this.keys.isFree(send.template)
+    else send.mayMove ??= () => this.keys.isFree(send.template)
   }
 
   /** A retry delay is kept in the table. Shorter waits, for a worker or a link, stay in memory. */

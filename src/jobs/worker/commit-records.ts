@@ -23,11 +23,7 @@ export function unfinished(result: Value, cause: unknown, thrown: boolean): RunS
 }
 
 /** What a commit record says until the handler has ended. */
-export const UNFINISHED: RunSuccess = unfinished(
-  NO_VALUE,
-  new Error('Its worker was lost before it reported the end.'),
-  false
-)
+export const UNFINISHED: RunSuccess = unfinished(NO_VALUE, new Error('The end of that run was not recorded.'), false)
 
 /** Consecutive jobs usually share their agent and time, and formatting the time is slow. */
 let last = { agent: '', time: -1, prefix: '' }

@@ -253,8 +253,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     try {
       this.#result = { ok: true, result: encodeValue(value, 'result', this.#host.messageBytes), error: undefined }
     } catch (cause) {
-      this.#result = withoutResult(cause)
-      this.#host.resultDropped(this, this.#result.error!)
+      const dropped = withoutResult(cause)
+      // The result of a commit stays.
+      if (this.#result.result === NO_VALUE) this.#result = dropped
+      this.#host.resultDropped(this, dropped.error!)
     }
   }
 

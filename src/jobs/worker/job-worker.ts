@@ -302,11 +302,8 @@ export class JobWorker implements RunHost {
     return this.#components.handling.history.lapseSince?.(startedAt, timeout)
   }
 
-  /** The exactly-once jobs of an agent that is not coordinated are there to change its local state. */
-  mayLeave({ agent, commitsOnce }: JobRun): boolean {
-    const local = this.#components.registry.first(agent)
-    if (local?.coordinated !== undefined) return true
-    return !commitsOnce && local?.usesLocalState?.() === false
+  mayLeave({ agent }: JobRun): boolean {
+    return this.#components.registry.first(agent)?.usesLocalState?.() === false
   }
 
   changed(run: JobRun, urgent: boolean): void {

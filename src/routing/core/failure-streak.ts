@@ -19,6 +19,8 @@ const UNJUDGED_MS = 30_000
 /** The most probes that are not charged, which is about a quarter of an hour. */
 const MAX_FREE_PROBES = 900
 const MAX_ORIGINS = 4_096
+/** Its multiples spread evenly between 0 and 1. */
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
 /** What the choice of a probe needs to know about a waiting job. */
 export interface ProbeCandidate {
@@ -98,7 +100,7 @@ export class FailureStreak<Worker> {
     this.#runningSince = Number.POSITIVE_INFINITY
   }
 
-  /** Picks the job with the most retries left. Among equals, origins take turns, and then the oldest and the newest. */
+  /** Picks the job with the most retries left. Among equals, origins take turns, and then the oldest, the newest and one between. */
   nextProbe<J>(
     now: number,
     jobs: () => Iterable<J>,
@@ -110,22 +112,22 @@ export class FailureStreak<Worker> {
     const failingFor = now - this.failingSince!
     const keepsLastRetries =
       this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one))
-    let best: { job: J; candidate: ProbeCandidate; rank: number; turn: number } | undefined
-    let lentRetries = 0
+    let best: { job: J; candidate: ProbeCandidate }[] = []
+    let [bestRank, bestTurn, lentRetries] = [Number.NEGATIVE_INFINITY, 0, 0]
     for (const job of jobs()) {
       const candidate = describe(job)
       const { retriesLeft, isOrdered, maxRetryDelay, origin = '' } = candidate
       if (retriesLeft === 0 && keepsLastRetries && failingFor < maxRetryDelay) continue
       if (retriesLeft === 0) lentRetries += MAX_RANK * (candidate.followers?.() ?? 0)
       const rank = rankOf(candidate, failingFor)
-      if (best !== undefined && rank < best.rank) continue
+      if (rank < bestRank || (rank === bestRank && isOrdered)) continue
       const turn = this.#turns.get(origin) ?? 0
-      const isLater = this.#probes % 2 === 1 && !isOrdered
-      if (best === undefined || rank > best.rank || (!isOrdered && turn < best.turn) || (turn === best.turn && isLater))
-        best = { job, candidate, rank, turn }
+      if (rank > bestRank || turn < bestTurn) [best, bestRank, bestTurn] = [[], rank, turn]
+      if (turn === bestTurn) best.push({ job, candidate })
     }
-    if (best === undefined) return undefined
-    const { job, candidate } = best
+    if (best.length === 0) return undefined
+    const position = [0, 1, (this.#probes * GOLDEN_RATIO) % 1][this.#probes % 3]!
+    const { job, candidate } = best[Math.round(position * (best.length - 1))]!
     if (candidate.retriesLeft === 0 && this.#freeProbes < Math.min(lentRetries, MAX_FREE_PROBES)) {
       this.#freeProbes++
       candidate.exempt?.()

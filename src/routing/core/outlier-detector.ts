@@ -27,6 +27,7 @@ const MIN_STREAK = 5
 const MIN_UNPROVEN_STREAK = 3
 /** A streak is forgotten after this long without a failure or a waiting job. */
 const STREAK_MEMORY_MS = 300_000
+const LAST_RETRY_MS = 3_000
 
 class WorkerRecord {
   readonly outcomes = new OutcomeWindow(WINDOW)
@@ -66,6 +67,15 @@ export class OutlierDetector<Worker> {
   /** Whether a job has failed since the pool's last success. */
   get hasStreak(): boolean {
     return this.#streak !== undefined
+  }
+
+  /**
+   * The least delay in ms before a job's last retry. With few jobs and quick retries, the first jobs of an outage would
+   * otherwise be lost before enough others have failed to show it.
+   */
+  get lastRetryDelay(): number {
+    const streak = this.#streak
+    return streak !== undefined && streak.failingSince === undefined && streak.jobs.size > 1 ? LAST_RETRY_MS : 0
   }
 
   /** For how many ms the pool has been failing, or 0. */

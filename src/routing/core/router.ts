@@ -305,6 +305,10 @@ export class Router {
     outliers.jobFailed(target, job, began, now, () => poolOf(group, operation, now))
   }
 
+  lastRetryDelay({ name, operation }: Route): number {
+    return this.#lookUp(name)?.flows.of(operation.type).outliers.lastRetryDelay ?? 0
+  }
+
   hasStreak({ name, operation }: Route): boolean {
     return this.#lookUp(name)?.flows.of(operation.type).outliers.hasStreak === true
   }

@@ -15,7 +15,15 @@ import {
 } from '../../../../protocols/http2/replicated-jobs.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
-import { failureOf, isFinished, requireJob, SKIP_PROGRESS, unchangedError, watchUntil } from '../../../jobs/records.ts'
+import {
+  failureOf,
+  hasResult,
+  isFinished,
+  requireJob,
+  SKIP_PROGRESS,
+  unchangedError,
+  watchUntil
+} from '../../../jobs/records.ts'
 import type { JobRecord, JobState, Jobs, ScheduleOptions } from '../../../jobs/types.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
@@ -136,7 +144,7 @@ function pathOfPage(query: Record<string, string | number>): string {
 async function result(call: JobCall, name: JobName): Promise<void> {
   const { exchange, prefix } = call
   const job = await waitForEnd(call, name)
-  if (job.state === 'succeeded') {
+  if (hasResult(job)) {
     const { headers, body } = toPlain(job.result)
     exchange.answer(200, { ...headers, ...UNCACHED }, body)
   } else if (isFinished(job.state)) refuse(exchange, problemOfJob(job), UNCACHED)

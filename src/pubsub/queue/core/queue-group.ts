@@ -563,6 +563,13 @@ export class QueueGroup {
         this.#backlog.take(member.key) ??
         (isEjected ? undefined : this.#backlog.take(member.pattern))
       if (job === undefined) break
+      const isLast = job.charges?.retries === this.#limits.maxRetries
+      const wait = isLast ? job.failedAt + member.judge.lastRetryDelay - now : 0
+      if (wait > 0) {
+        this.#enqueue(job, 'front', now)
+        this.#ports.dispatchAfter(wait)
+        break
+      }
       size += job.bytes.length
       const isolated = isolate && job.unbatched
       if ((isolated || size > MAX_BATCH_BYTES) && messages.length > 0) {
