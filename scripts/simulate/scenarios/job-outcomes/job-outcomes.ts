@@ -55,8 +55,6 @@ class Workload {
   readonly #episodes: readonly Episode[]
   /** The paths that have a backlog in the outage. */
   readonly #backlogs: readonly Path[]
-  /** The slots of one handler on all workers. */
-  readonly #slots: number
   readonly #jobs = new Map<string, Job>()
   readonly #workers: Workers
   readonly #checker: Checker
@@ -69,7 +67,6 @@ class Workload {
     this.#mesh = mesh
     this.#episodes = episodes
     this.#backlogs = backlogs
-    this.#slots = (mesh.nodes.length - 1) * pool.concurrency
     this.#workers = new Workers(sim, mesh, this.#jobs, pool, backlogs)
     this.#checker = new Checker(sim, `${episodes.join(', ')} on ${mesh.nodes.length - 1} of ${JSON.stringify(pool)}`)
   }
@@ -96,8 +93,8 @@ class Workload {
     if (!this.#backlogs.includes('pipeline')) return
     // A stage has no retries by default, and one failed item would fail all the others.
     const stage = { name: TYPE, agent: STAGE_AGENT, retries: MAX_RETRIES, onError: 'dead-letter' } as const
-    // More calls than slots would overload the workers, and a call that they shed costs a retry.
-    this.#pipeline = await node.pipeline('backlog', { stages: [{ ...stage, concurrency: this.#slots }] })
+    // Only the items in flight can be probes, so the stage must take the whole backlog.
+    this.#pipeline = await node.pipeline('backlog', { stages: [{ ...stage, concurrency: 256 }] })
   }
 
   /** Every handler throws for a while. The pool may be new, or in the middle of its backlog. */

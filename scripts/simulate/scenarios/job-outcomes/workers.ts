@@ -74,7 +74,8 @@ export class Workers {
     const run = (message: Message, ctx: Context): Promise<string> => this.#run(process, message, ctx)
     const receive = { message: [run, { concurrency }] } as const
     const agent = await node.agent(AGENT, { coordinated, [kind]: { [TYPE]: [run, { concurrency }] } })
-    const stage = await node.agent(STAGE_AGENT, { receive, handle: { [TYPE]: [run, { concurrency }] } })
+    // A stage keeps its 256 slots, because a call that an overloaded worker sheds costs a retry.
+    const stage = await node.agent(STAGE_AGENT, { receive, handle: { [TYPE]: run } })
     for (const path of this.#paths)
       if (path.endsWith('queue')) this.#background(process, this.#consume(process, stage, path))
     process.agent = agent
