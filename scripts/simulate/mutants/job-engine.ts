@@ -76,10 +76,10 @@ const lostBacklogs: readonly Mutant[] = [
   },
   {
     ...OUTCOMES,
-    name: 'a probe that succeeds does not end the probing',
-    file: 'src/routing/core/outlier-detector.ts',
-    find: 'began >= (this.#streak.failingSince ?? began)',
-    replace: 'this.#streak.failingSince === undefined'
+    name: 'a probe that succeeds does not release the other jobs',
+    file: 'src/delivery/sender/held-jobs.ts',
+    find: 'if (!router.isFailing(template, now))',
+    replace: 'if (false)'
   },
   {
     ...OUTCOMES,

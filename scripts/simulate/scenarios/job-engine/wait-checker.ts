@@ -2,12 +2,24 @@
 
 import { STALL_LIMIT_MS } from './failure-checker.ts'
 import type { History } from './history.ts'
-import { crashesOf, type Handler, hasFailedOn, isDurable, isRequest, type Job, MAX_CRASHES, runsThat } from './model.ts'
+import {
+  crashesOf,
+  type Handler,
+  hasFailedOn,
+  isDurable,
+  isRequest,
+  type Job,
+  MAX_CRASHES,
+  MAX_RETRIES,
+  runsThat
+} from './model.ts'
 
 /** How long a free slot and a waiting job may coexist. Moving a job takes a few round trips and disk syncs. */
 const IDLE_GRACE_MS = 1_000
 /** Above the default backoff before the last retry. */
 const RETRY_BACKOFF_MS = 1_000
+/** The last retry of a durable job may wait this long for other jobs to show an outage. */
+const LAST_RETRY_MS = 3_000
 /** How late a time limit may end a job. The sender first has to notice that its workers are gone. */
 const LATENESS_MS = 15_000
 
@@ -39,7 +51,9 @@ function readyAt(job: Job): number {
   if (last === undefined) return job.submittedAt
   if (runsThat(job, 'running').length + runsThat(job, 'completed').length > 0) return Infinity
   if (last.state === 'postponed') return last.endedAt + job.postponeBy
-  return last.endedAt + (last.state === 'failed' ? RETRY_BACKOFF_MS : 0)
+  if (last.state !== 'failed') return last.endedAt
+  const isLastRetry = isDurable(job) && runsThat(job, 'failed').length >= MAX_RETRIES
+  return last.endedAt + RETRY_BACKOFF_MS + (isLastRetry ? LAST_RETRY_MS : 0)
 }
 
 function idleHandlerFor(history: History, job: Job, cutoff: number): Handler | undefined {
