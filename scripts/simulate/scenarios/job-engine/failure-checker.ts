@@ -35,7 +35,11 @@ export function checkFailure(history: History, job: Job, code: string, error: st
 function isOwnFault(history: History, job: Job, code: string): boolean {
   const failures = runsThat(job, 'failed').length
   const isPoison = crashesOf(job) >= MAX_CRASHES
-  if (job.path === 'queue') return failures > MAX_RETRIES || isPoison
+  if (job.path === 'queue') {
+    // The first crash counts for every publication that the member was given, whether it had started or not.
+    const lostWorkers = history.workers.filter(({ lost }) => lost).length
+    return failures > MAX_RETRIES || isPoison || (crashesOf(job) === MAX_CRASHES - 1 && lostWorkers >= MAX_CRASHES)
+  }
   // As released, a stage call that an overloaded worker sheds costs one of the stage's retries.
   if (job.path === 'pipeline') return failures + history.shed - job.shedBefore > MAX_RETRIES || isPoison
   if (code === 'ERR_POISON') return isPoison
