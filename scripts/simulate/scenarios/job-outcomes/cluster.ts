@@ -8,7 +8,7 @@ import type { SimulationRun } from '../../simulation-run.ts'
 export const VOTER = 0
 
 /** A node watches its event loop only if its platform reports busy time. Here that is the time of its pauses. */
-export class BlockableWorld extends World {
+class BlockableWorld extends World {
   readonly #busyMs = new Map<string, number>()
   readonly #pausedAt = new Map<string, number>()
 
