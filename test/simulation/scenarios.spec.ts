@@ -36,4 +36,8 @@ describe('the simulation', () => {
       )
     })
   }
+
+  it('gives nothing to a queue member that closes while its first pull is being committed [slow]', async () => {
+    await holds(scenarios.find(({ name }) => name === 'replicated-topics')!, 179)
+  })
 })

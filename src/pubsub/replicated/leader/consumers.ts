@@ -184,7 +184,9 @@ export class Consumers {
       })
     }
     const consumer = this.#consumers.get(key)
-    if (!consumer?.members.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
+    // A release may have begun meanwhile. The member would then join a queue that it has already left.
+    if (!consumer?.members.has(member) || this.#released.has(member))
+      throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     this.#leases.renew(member, isWanted)
     const reply = await this.#queueOf(consumer).pull(peer, call)
     return gap === undefined ? reply : { ...reply, gap }
