@@ -95,7 +95,7 @@ export const queueGroups: readonly Mutant[] = [
     scenario,
     file,
     find: 'judge.jobSucceeded(worker, job.assignedAt)',
-    replace: 'judge.jobSucceeded(worker, -1)'
+    replace: 'judge.jobEnded(job.assignedAt, now)'
   },
   {
     name: 'a queue job that survived an outage runs again',
