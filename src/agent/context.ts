@@ -316,7 +316,7 @@ export class CallContext implements Context {
   }
 
   get #control(): JobControl {
-    if (this.call.control === undefined) throw onlyReceive()
+    if (this.call.control === undefined) throw notForRequests()
     return this.call.control
   }
 
@@ -408,7 +408,7 @@ function settledAlready(): MeshError {
   )
 }
 
-function onlyReceive(): MeshError {
+function notForRequests(): MeshError {
   return new MeshError(
     'ERR_UNSUPPORTED',
     '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for messages and replicated jobs. Answer a request by returning or throwing.'

@@ -4,7 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { hashText } from '../base/core/hash.ts'
 import { aborted } from '../base/deadline.ts'
 import type { Clock, CoordinatedStep, Coordinator, DeliveryLock, Timer } from '../base/ports.ts'
-import type { AgentStateStore } from './state.ts'
+import { type AgentStateStore, reservedPrefixOf } from './state.ts'
 import type { LockTable, StateBackend } from './state-backend.ts'
 import type { StateChange } from './types.ts'
 
@@ -182,13 +182,12 @@ const EMPTY = new Uint8Array(0)
  */
 class ReplicatedKeyLocks extends KeyLocks {
   readonly #coordinator: Coordinator
-  /** Another spelling of the agent's prefix. Access rules decode it to the same agent, and `entries()` does not match it. */
   readonly #markers: string
 
   constructor(components: KeyLocksComponents, coordinator: Coordinator, agent: string) {
     super(components)
     this.#coordinator = coordinator.during(components.run)
-    this.#markers = `state/${Buffer.from(agent).toString('hex').replace(/../g, '%$&')}/`
+    this.#markers = reservedPrefixOf(agent)
   }
 
   /** A name such as "#" has no second spelling, and its agent stays optimistic. */

@@ -130,3 +130,11 @@ const NOTHING = new Uint8Array(0)
 function decoded(bytes: Uint8Array): Payload {
   return decodeData(new Uint8Array(bytes), 'messagepack')
 }
+
+/**
+ * The prefix of the keys that the mesh keeps for an agent in its group. It is another spelling of the agent's own prefix:
+ * access rules decode it to the same agent, and `entries()` does not match it.
+ */
+export function reservedPrefixOf(agent: string): string {
+  return `state/${Buffer.from(agent).toString('hex').replace(/../g, '%$&')}/`
+}

@@ -113,6 +113,24 @@ describe('replicated jobs: commits', () => {
     assert.deepEqual(await kit.jobs.result(name, id), ['ERR_UNREPRESENTABLE', undefined])
   })
 
+  it("commits a result from a host that may use only its agent's state", async () => {
+    await using own = await jobsMesh()
+    const { mesh, front, jobs } = own
+    const peers = mesh.nodes.map(({ peerId }) => String(peerId))
+    const work = (_, ctx) => ctx.commit(put('paid', true), { result: 'invoice' })
+    const agent = await mesh.nodes[4]!.agent('worker', { coordinated: true, receive: { work } })
+    const rules = [
+      ...peers
+        .slice(0, 4)
+        .flatMap((from) => ['*', 'vote'].map((action) => ({ effect: 'allow', action, from, to: '*' }))),
+      ...['host', 'state'].map((action) => ({ effect: 'allow', action, from: peers[4], to: 'worker' }))
+    ]
+    for (const node of mesh.nodes.slice(0, 3)) node.authority.use(rules)
+    const { id } = await front.send('worker', null, ONCE)
+    assert.equal(await jobs.result('worker', id), 'invoice')
+    assert.deepEqual(await Array.fromAsync(agent.state.entries()), [['paid', true]])
+  })
+
   it('moves the last retry away from a worker that always throws after its commit', async () => {
     const runs: number[] = []
     for (const index of [4, 5]) {

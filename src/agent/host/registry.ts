@@ -21,8 +21,7 @@ export interface LocalAgent {
   readonly name: string
   readonly instance: string
   readonly inbox: Inbox
-  /** The name of the consensus group that holds its state and delivery log. */
-  readonly coordinated?: string | undefined
+  /** Set if a consensus group holds its state and delivery log. */
   readonly coordinator?: Coordinator | undefined
   usesLocalState?(): boolean
 }

@@ -6,12 +6,16 @@ import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type { RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
+import { reservedPrefixOf } from '../../agent/state.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 
 /** What identifies a run in a report. */
 export type RunAddress = Pick<RunReport, 'agent' | 'id' | 'time' | 'attempt'>
+
+/** This node's store, or the group of a coordinated agent. */
+export type RecordPlace = 'store' | Coordinator
 
 const PREFIX = 'jobs/committed/'
 
@@ -36,7 +40,7 @@ export function runKey(agent: string, id: string, time: number): string {
 /**
  * A record is written atomically with the handler's changes, in the format of a report. It stays until the leader has
  * committed the job's success or forgotten the job, so that no later attempt commits again. The record of a coordinated
- * agent is in its group, under the same key.
+ * agent is in its group.
  */
 export class CommitRecords {
   readonly #store: () => Store
@@ -62,27 +66,32 @@ export class CommitRecords {
     for await (const [, bytes] of this.#store().entries(PREFIX)) yield* decodeRuns(new Uint8Array(bytes))
   }
 
-  async readShared(key: string, coordinator: Coordinator): Promise<RunOutcome | undefined> {
-    const { value } = await coordinator.read(PREFIX + key, undefined)
+  async readShared(run: RunAddress, coordinator: Coordinator): Promise<RunOutcome | undefined> {
+    const { value } = await coordinator.read(keyOf(run, coordinator), undefined)
     return value && decodeRuns(new Uint8Array(value))[0]?.outcome
   }
 
   /** If this write is lost, the record still says that the handler did not finish. */
   update(run: RunAddress, outcome: RunOutcome): void {
     this.#store()
-      .write([recordOf(run, outcome)])
+      .write([recordOf(run, outcome, 'store')])
       .catch(() => {})
   }
 
-  delete(key: string, where: 'store' | Coordinator): void {
-    const changes = [{ key: PREFIX + key, value: undefined }]
+  delete(run: RunAddress, where: RecordPlace): void {
+    const changes = [{ key: keyOf(run, where), value: undefined }]
     if (where !== 'store')
       where.record({ delivery: undefined, lock: undefined, reads: new Map(), changes }).catch(() => {})
-    else if (this.has(key)) this.#store().writeLater(changes)
+    else if (this.has(runKey(run.agent, run.id, run.time))) this.#store().writeLater(changes)
   }
 }
 
-export function recordOf({ agent, id, time, attempt }: RunAddress, outcome: RunOutcome): Change {
+function keyOf({ agent, id, time }: RunAddress, where: RecordPlace): string {
+  return where === 'store' ? PREFIX + runKey(agent, id, time) : `${reservedPrefixOf(agent)}job-${time}/${id}`
+}
+
+export function recordOf(run: RunAddress, outcome: RunOutcome, where: RecordPlace): Change {
+  const { agent, id, time, attempt } = run
   const value = encodeRuns([{ agent, id, time, attempt, phase: 'ended', firstPart: 0, parts: [], outcome }])
-  return { key: PREFIX + runKey(agent, id, time), value }
+  return { key: keyOf(run, where), value }
 }

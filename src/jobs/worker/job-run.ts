@@ -15,7 +15,14 @@ import type { Clock, Coordinator } from '../../base/ports.ts'
 import type { Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import { encodeValue } from '../values.ts'
-import { type CommitRecords, type RunAddress, recordOf, UNFINISHED, unfinished } from './commit-records.ts'
+import {
+  type CommitRecords,
+  type RecordPlace,
+  type RunAddress,
+  recordOf,
+  UNFINISHED,
+  unfinished
+} from './commit-records.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
@@ -90,7 +97,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   /** The leader knows of the run from a report, so it must hear of its end in the same way. */
   reported = false
   /** Where the job's commit record is, if it has one. */
-  recordedIn: 'store' | Coordinator | undefined
+  recordedIn: RecordPlace | undefined
   isHome = false
   /** The leader has no use for the run any more. */
   dropped = false
@@ -272,7 +279,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     const kept = result === undefined ? this.#result.result : encodeValue(result, 'result', this.#host.messageBytes)
     // The group's delivery log shows the commit, so a record there is needed only for a result.
     const needsRecord = this.commitsOnce && (coordinator === undefined || kept !== NO_VALUE)
-    const stored = write(needsRecord ? [recordOf(this, { ...UNFINISHED, result: kept })] : [])
+    const stored = write(needsRecord ? [recordOf(this, { ...UNFINISHED, result: kept }, coordinator ?? 'store')] : [])
     this.#commits++
     stored.then(
       () => {
@@ -299,7 +306,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   }
 
   async committedBefore(coordinator: Coordinator): Promise<void> {
-    const outcome = await this.#host.records.readShared(this.key, coordinator)
+    const outcome = await this.#host.records.readShared(this, coordinator)
     if (outcome !== undefined) this.recordedIn = coordinator
     this.#end(outcome ?? UNFINISHED)
   }

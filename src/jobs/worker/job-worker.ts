@@ -248,7 +248,7 @@ export class JobWorker implements RunHost {
     else {
       this.forget(run)
       const recordedIn = run instanceof JobRun ? run.recordedIn : 'store'
-      if (verdict === Verdict.done && recordedIn !== undefined) this.records.delete(run.key, recordedIn)
+      if (verdict === Verdict.done && recordedIn !== undefined) this.records.delete(run, recordedIn)
       if (run.outcome?.ok === false && run.outcome.isHome) this.#homes.add(run.key)
       if (run instanceof JobRun) run.answer(verdict === Verdict.done)
     }
