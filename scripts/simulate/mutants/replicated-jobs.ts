@@ -48,8 +48,8 @@ const repeats: readonly Mutant[] = [
     ...JOBS,
     name: 'a worker keeps no record of a commit',
     file: 'src/jobs/worker/job-run.ts',
-    find: 'write(needsRecord ? [recordOf(this, { ...UNFINISHED, result: kept })] : [])',
-    replace: 'write([])'
+    find: 'needsRecord ? [recordOf(',
+    replace: 'false ? [recordOf('
   },
   {
     ...JOBS,
