@@ -15,7 +15,13 @@ import { ENTRY_PREFIX as KEY_PREFIX, Kind as Keys } from '../protocols/keys/cons
 import { KIND as OVERLAY } from '../protocols/overlay/constants.ts'
 import { FRAME as Plumtree } from '../protocols/plumtree/constants.ts'
 import { Kind as PointToPoint } from '../protocols/point-to-point/constants.ts'
-import { BACKLOGS_KEY, COMPACT_FEATURE, FRAME, GAP_NOTICES_KEY } from '../protocols/publish-subscribe/constants.ts'
+import {
+  BACKLOGS_KEY,
+  COMPACT_FEATURE,
+  FRAME,
+  GAP_NOTICES_KEY,
+  REPAIR_SINCE_KEY
+} from '../protocols/publish-subscribe/constants.ts'
 import { Kind as Raft } from '../protocols/raft/constants.ts'
 import { ENTRY_PREFIX as RATE_PREFIX, Kind as RateLimits } from '../protocols/rate-limits/constants.ts'
 import { Kind as RequestResponse } from '../protocols/request-response/constants.ts'
@@ -95,6 +101,7 @@ describe('the documents', () => {
       VACANCIES_KEY,
       BACKLOGS_KEY,
       GAP_NOTICES_KEY,
+      REPAIR_SINCE_KEY,
       COMPACT_FEATURE,
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,

@@ -114,12 +114,14 @@ function readRange(reader: ByteReader): Repair {
 }
 
 export function encodeRepair(repair: Repair): Uint8Array {
-  return writeRange(repair).finish()
+  const writer = writeRange(repair)
+  return (repair.since === undefined ? writer : writer.number(repair.since)).finish()
 }
 
 export function decodeRepair(body: Uint8Array): Repair {
   const reader = new ByteReader(body)
   const repair = readRange(reader)
+  if (!reader.done) repair.since = reader.number()
   reader.end()
   return repair
 }

@@ -78,6 +78,8 @@ export const MAX_DEPARTED = 1_024
 
 /** The membership entry of nodes that read the frame `missed`. */
 export const GAP_NOTICES_KEY = 'gap-notices'
+/** The membership entry of nodes that read the field `since` of a repair. */
+export const REPAIR_SINCE_KEY = 'repair-since'
 /** The membership entry that lists a publisher's lasting backlogs of at-least-once queue groups. */
 export const BACKLOGS_KEY = 'queue-backlogs'
 /** Topics in one `missed` frame. */

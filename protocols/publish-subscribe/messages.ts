@@ -54,10 +54,12 @@ export interface Repair {
   channel: number
   from: number
   to: number
+  /** Also requests the packets for other receivers that were broadcast from this time on, by the publisher's clock. */
+  since?: number | undefined
 }
 
 /** Ends the answer to a repair. Packets that are still missing will not be sent. */
-export interface Skip extends Repair {
+export interface Skip extends Omit<Repair, 'since'> {
   /** How many possibly relevant packets the publisher no longer has. */
   lost: number
 }

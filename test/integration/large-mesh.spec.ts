@@ -51,8 +51,14 @@ describe(`${NODES} nodes in ${PROCESSES} processes [slow]`, function () {
     }
     await Promise.all(hosts.map((host) => host.call('listen', 'news')))
     for (let i = 0; i < 10; i++) await hosts[i % PROCESSES]!.call('publish', 'news', i)
-    await until('ten publications everywhere', async () => (await news()).every((all) => all.length >= 10), TIMEOUT_MS)
-    for (const all of await news()) assert.deepEqual(all.toSorted(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
+    const isComplete = async () => (await news()).every((all) => all.length >= 10)
+    try {
+      await until('ten publications everywhere', isComplete, TIMEOUT_MS)
+    } finally {
+      // After a timeout too, this shows which node lacks which publication.
+      const received = (await news()).map((all) => all.toSorted().join())
+      assert.deepEqual(received, Array(NODES).fill('0,1,2,3,4,5,6,7,8,9'))
+    }
   })
 
   it('leave without isolating any node', async () => {

@@ -275,7 +275,10 @@ export const delivery: readonly Target[] = [
     name: 'publish-subscribe repair',
     read: pubsub.decodeRepair,
     write: pubsub.encodeRepair,
-    values: [{ epoch: 3, channel: 2, from: 4, to: 9 }]
+    values: [
+      { epoch: 3, channel: 2, from: 4, to: 9 },
+      { epoch: 3, channel: 2, from: 4, to: 9, since: 1_800_000_000_000 }
+    ]
   }),
   target({
     name: 'publish-subscribe skip',

@@ -37,7 +37,7 @@ export const protection: readonly Mutant[] = [
     scenario: 'protected-topics',
     soon: true,
     file: 'src/pubsub/broadcast/core/replay-window.ts',
-    find: 'return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead',
+    find: 'return time >= this.earliest(now) && time <= now + this.#lead',
     replace: 'return time <= now + this.#lead'
   },
   {

@@ -45,8 +45,10 @@ export class BroadcastChannels {
     this.#view = view
   }
 
-  has(channel: number): boolean {
-    return this.#joined.has(channel)
+  /** For how long this node has been in the channel, in ms. */
+  joinedFor(channel: number): number | undefined {
+    const joined = this.#joined.get(channel)
+    return joined && this.#clock.monotonic() - joined.since
   }
 
   need(channel: number): void {

@@ -23,7 +23,7 @@ import type { PubSubStats } from '../common/stats.ts'
 import type { Route } from '../core/route.ts'
 import type { BroadcastWindow } from './broadcast-window.ts'
 import type { CompactSupport } from './compact-support.ts'
-import { PacketHistory } from './packet-history.ts'
+import { PacketHistory, type RetainedPacket } from './packet-history.ts'
 
 /** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
 const TAIL_PROBES = 3
@@ -144,9 +144,10 @@ export class BroadcastPublisher {
     const batch = draft.batch.finish()
     const gossiped = union(draft.routes, (route) => route.gossiped)
     const asked = ask ?? this.#c.window.spend(draft.batch.length, gossiped)
-    const sealing = this.#seal(channel, number, batch, asked)
+    const time = Math.floor(this.#c.clock.now())
+    const sealing = this.#seal(channel, number, time, batch, asked)
     state.chain = state.chain
-      .then(async () => this.#send(channel, number, await sealing, draft))
+      .then(async () => this.#send(channel, number, time, await sealing, draft))
       .catch((error: unknown) => this.#c.failed(error))
     state.tail?.cancel()
     this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.tailPackets, draft.routes)
@@ -164,18 +165,24 @@ export class BroadcastPublisher {
     })
   }
 
-  async #seal(channel: number, number: number, batch: Uint8Array, ask: Ask | undefined): Promise<Uint8Array> {
-    const { host, clock, epoch } = this.#c
-    const time = Math.floor(clock.now())
+  async #seal(
+    channel: number,
+    number: number,
+    time: number,
+    batch: Uint8Array,
+    ask: Ask | undefined
+  ): Promise<Uint8Array> {
+    const { host, epoch } = this.#c
     const signed = packetToSign({ publisher: host.peer, epoch, time, channel, number, ask, batch })
     return sealPacket(signed, await host.sign(signatureInput(signed)))
   }
 
-  async #send(channel: number, number: number, sealed: Uint8Array, draft: Draft): Promise<void> {
+  async #send(channel: number, number: number, time: number, sealed: Uint8Array, draft: Draft): Promise<void> {
     const { broadcast, outbound, stats } = this.#c
     const name = channelName(channel)
-    this.#history.retain({ channel, number, order: ++this.#packets, sealed, intended: draft.routes })
     const fitsBroadcast = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
+    const broadcastAt = fitsBroadcast ? time : undefined
+    this.#history.retain({ channel, number, order: ++this.#packets, sealed, intended: draft.routes, broadcastAt })
     const all = (route: Route) => route.interested.map(({ peer }) => peer)
     const linked = fitsBroadcast ? (route: Route) => route.linked.peers : all
     const peers = draft.batch.count > 0 ? union(draft.routes, linked) : NO_PEERS
@@ -210,17 +217,23 @@ export class BroadcastPublisher {
     if (this.#before.size > this.#c.limits.publishers) this.#before.delete(this.#before.keys().next().value!)
   }
 
-  /** Resends the retained packets that were meant for the peer's current incarnation, followed by a `skip` frame. */
+  /**
+   * Resends the retained packets that were meant for the peer's current incarnation or broadcast from `repair.since` on,
+   * followed by a `skip` frame.
+   */
   repair(peer: string, repair: Repair): void {
     const { outbound, stats, epoch } = this.#c
     // Link credit bounds the cost of repair requests. A blocked peer will ask again.
     if (repair.epoch !== epoch || !outbound.ready([peer])) return
     const before = this.#before.get(peer) ?? 0
+    const { since = Number.POSITIVE_INFINITY } = repair
+    const isOwed = ({ order, intended, broadcastAt }: RetainedPacket): boolean =>
+      (order > before && concerns(intended, peer)) || (broadcastAt !== undefined && broadcastAt >= since)
     let lost = 0
     for (let number = repair.from; number <= repair.to; number++) {
       const retained = this.#history.get(repair.channel, number)
       if (retained === undefined) lost++
-      else if (retained.order > before && concerns(retained.intended, peer)) {
+      else if (isOwed(retained)) {
         stats.repaired++
         outbound.send([peer], FRAME.packet, retained.sealed)
       }

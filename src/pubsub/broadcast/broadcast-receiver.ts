@@ -3,7 +3,7 @@
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { encodeRepair, openPacket, readBatch, signatureInput } from '../../../protocols/publish-subscribe/codec.ts'
-import { channelName, FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import { channelName, FRAME, REPAIR_SINCE_KEY } from '../../../protocols/publish-subscribe/constants.ts'
 import type { SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Verdict } from '../../base/ports.ts'
 import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
@@ -38,8 +38,8 @@ export class BroadcastReceiver {
       incarnation: (publisher) => view.incarnationOf(publisher),
       deliver: (packet) => this.#packet(packet),
       duplicate: () => stats.duplicates++,
-      repair: (publisher, epoch, channel, from, to) =>
-        outbound.signal(publisher, FRAME.repair, encodeRepair({ epoch, channel, from, to })),
+      repair: (publisher, range, joinedAt) =>
+        outbound.signal(publisher, FRAME.repair, encodeRepair({ ...range, since: this.#since(publisher, joinedAt) })),
       lost: (publisher, channel, packets) => {
         stats.lost += packets
         components.fallback().lost(publisher, channel)
@@ -48,6 +48,17 @@ export class BroadcastReceiver {
       synced: (publisher, token) => outbound.acknowledge(publisher, token, 0),
       forgot: (time) => replayGuard.forgot(time)
     })
+  }
+
+  /**
+   * With a partial view, a subscription can be ready before the publisher knows it. The publisher would then skip a packet
+   * that a later one has overtaken, so the repair asks for every broadcast since this node joined the channel.
+   */
+  #since(publisher: string, joinedAt: number | undefined): number | undefined {
+    const { view, membership, replayGuard } = this.#c
+    const isSupported = membership.member(publisher)?.entries.has(REPAIR_SINCE_KEY)
+    if (joinedAt === undefined || !view.partial || !isSupported) return undefined
+    return Math.floor(Math.max(joinedAt, replayGuard.earliest))
   }
 
   /** The publisher has finished a repair. */
@@ -68,7 +79,7 @@ export class BroadcastReceiver {
     if (this.#streams.classify(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
     else {
       this.#c.channels.expect()
-      this.#streams.packet(packet, this.#c.channels.has(packet.channel))
+      this.#streams.packet(packet, this.#c.channels.joinedFor(packet.channel))
     }
   }
 
@@ -97,19 +108,20 @@ export class BroadcastReceiver {
     if (this.#unverified + bytes.length > limits.unverifiedBytes) return refused(publisher, 'unverified')
     const problem = await this.#verify(packet, bytes.length)
     if (problem !== undefined) return refused(publisher, problem)
+    const joinedFor = this.#c.channels.joinedFor(packet.channel) ?? 0
     if (!this.#c.replayGuard.accepts(packet.time)) {
-      this.#refetch(packet)
+      this.#refetch(packet, joinedFor)
       return 'unproven'
     }
-    this.#streams.packet(packet, true)
+    this.#streams.packet(packet, joinedFor)
     return 'genuine'
   }
 
   /** The packet may be a replay, so it is requested from its publisher instead. */
-  #refetch(packet: SignedPacket): void {
+  #refetch(packet: SignedPacket, joinedFor: number): void {
     const { publisher } = packet
     this.#c.incidents.refused(publisher, 'stale')
-    if (this.#c.view.knows(publisher)) this.#streams.requestPacket(packet)
+    if (this.#c.view.knows(publisher)) this.#streams.requestPacket(packet, joinedFor)
   }
 
   async #verify(

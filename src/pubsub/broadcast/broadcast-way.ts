@@ -2,7 +2,7 @@
 
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { decodeRepair, decodeSkip, encodeSync } from '../../../protocols/publish-subscribe/codec.ts'
-import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import { FRAME, REPAIR_SINCE_KEY } from '../../../protocols/publish-subscribe/constants.ts'
 import { atMostOnceReaders } from '../core/explain.ts'
 import type { Route } from '../core/route.ts'
 import type { Way, WayContext, WaySender } from '../way.ts'
@@ -30,6 +30,7 @@ export function createBroadcastWay(context: WayContext, fallback: () => Fallback
   const resume = () => context.publisher.pump()
   const window = new BroadcastWindow(limits.windowBytes, limits.acknowledgement, acknowledgements, rng, resume)
   const compact = new CompactSupport(membership)
+  membership.set(REPAIR_SINCE_KEY, true)
   const publisher = new BroadcastPublisher({
     ...context,
     window,

@@ -10,6 +10,8 @@ export interface RetainedPacket {
   order: number
   /** The routes at the time of publishing, which identify the intended receivers. */
   intended: ReadonlySet<Route>
+  /** The time in the packet, or undefined if it was sent only over links. */
+  broadcastAt: number | undefined
 }
 
 export class PacketHistory {

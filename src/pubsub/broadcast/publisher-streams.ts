@@ -1,6 +1,6 @@
 /** Drives one reorder buffer for each publisher and broadcast channel. */
 
-import type { SignedPacket } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Repair, SignedPacket } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { StreamLimits } from '../core/stream-limits.ts'
@@ -9,6 +9,8 @@ import { ChannelStream, type StreamEffect, type StreamInput } from './core/chann
 interface Slot {
   stream: ChannelStream<SignedPacket>
   timer: Timer | undefined
+  /** When this node joined the channel, on the publisher's clock. Too early by the delay of the fastest packet. */
+  joinedAt: number | undefined
 }
 
 interface Publisher {
@@ -25,7 +27,7 @@ export interface StreamActions {
   incarnation(publisher: string): number | undefined
   deliver(packet: SignedPacket): void
   duplicate(publisher: string): void
-  repair(publisher: string, epoch: number, channel: number, from: number, to: number): void
+  repair(publisher: string, range: Repair, joinedAt: number | undefined): void
   lost(publisher: string, channel: number, packets: number): void
   synced(publisher: string, token: number): void
   /** Reports an evicted publisher whose latest packet was signed at `time`. */
@@ -63,18 +65,20 @@ export class PublisherStreams {
     return known.channels.get(channel)?.stream.seen(number) ? 'seen' : 'new'
   }
 
-  /** Handles an authenticated packet. */
-  packet(packet: SignedPacket, joined: boolean): void {
-    const { publisher, epoch, channel, number, time } = packet
-    const slot = this.#slot(publisher, epoch, channel, time)
+  /** Handles an authenticated packet. `joinedFor` is in ms, and undefined if this node is not in the channel. */
+  packet(packet: SignedPacket, joinedFor: number | undefined): void {
+    const { publisher, epoch, channel, number } = packet
+    const slot = this.#slot(packet, joinedFor)
     if (slot === undefined) return
+    const joined = joinedFor !== undefined
     const bytes = packet.signed.length
     this.#handle(publisher, epoch, channel, slot, { kind: 'packet', number, bytes, packet, joined })
   }
 
   /** Requests a validly signed but possibly replayed packet from its publisher. */
-  requestPacket({ publisher, epoch, time, channel, number }: SignedPacket): void {
-    const slot = this.#slot(publisher, epoch, channel, time)
+  requestPacket(packet: SignedPacket, joinedFor: number): void {
+    const { publisher, epoch, channel, number } = packet
+    const slot = this.#slot(packet, joinedFor)
     if (slot !== undefined) this.#handle(publisher, epoch, channel, slot, { kind: 'observed', number })
   }
 
@@ -91,7 +95,7 @@ export class PublisherStreams {
     else this.#handle(publisher, known.epoch, channel, slot, { kind: 'sync', number, token })
   }
 
-  #slot(name: string, epoch: number, channel: number, time: number): Slot | undefined {
+  #slot({ publisher: name, epoch, channel, time }: SignedPacket, joinedFor: number | undefined): Slot | undefined {
     let publisher = this.#publishers.get(name)
     const incarnation = this.#actions.incarnation(name)
     const { currentEpoch } = publisher ?? { currentEpoch: new PublisherEpoch() }
@@ -112,9 +116,10 @@ export class PublisherStreams {
     }
     let slot = publisher.channels.get(channel)
     if (slot === undefined) {
-      slot = { stream: new ChannelStream(this.#limits), timer: undefined }
+      slot = { stream: new ChannelStream(this.#limits), timer: undefined, joinedAt: undefined }
       publisher.channels.set(channel, slot)
     }
+    if (joinedFor !== undefined) slot.joinedAt = Math.max(slot.joinedAt ?? 0, time - joinedFor)
     return slot
   }
 
@@ -124,7 +129,8 @@ export class PublisherStreams {
     for (const effect of effects) {
       if (effect.kind === 'deliver') this.#actions.deliver(effect.packet)
       else if (effect.kind === 'duplicate') this.#actions.duplicate(publisher)
-      else if (effect.kind === 'repair') this.#actions.repair(publisher, epoch, channel, effect.from, effect.to)
+      else if (effect.kind === 'repair')
+        this.#actions.repair(publisher, { epoch, channel, from: effect.from, to: effect.to }, slot.joinedAt)
       else if (effect.kind === 'lost') this.#actions.lost(publisher, channel, effect.packets)
       else if (effect.kind === 'synced') this.#actions.synced(publisher, effect.token)
       else {

@@ -1,4 +1,11 @@
 import assert from 'node:assert/strict'
+import { decodeRepair, encodeRepair } from '../../../protocols/publish-subscribe/codec.ts'
+import {
+  FRAME,
+  MAX_GOSSIP_BYTES,
+  PUBLISH_SUBSCRIBE,
+  REPAIR_SINCE_KEY
+} from '../../../protocols/publish-subscribe/constants.ts'
 import {
   BatchWriter,
   channelName,
@@ -60,6 +67,53 @@ describe('broadcast channels', () => {
     const stats = pubsub.stats()
     assert.ok(stats.batches.gossip >= 30 && stats.batches.direct === 0, JSON.stringify(stats))
     assert.ok(stats.repaired > 0)
+    await mesh.stop()
+  })
+
+  for (const [partial, announced] of [
+    [true, true],
+    [true, false],
+    [false, true]
+  ] as const) {
+    const isSent = partial && announced
+    it(`${isSent ? 'add' : 'omit'} "since" in a repair if the view is ${partial ? 'partial' : 'complete'} and the publisher ${announced ? 'reads it' : 'is older'}`, async () => {
+      const { mesh } = await wideMesh(6)
+      const [publisher, receiver] = mesh.nodes as [TestNode, TestNode]
+      receiver.membership.partial = partial
+      if (!announced) receiver.membership.member(publisher.peer)!.entries.delete(REPAIR_SINCE_KEY)
+      const link = receiver.links.to(publisher.peer, PUBLISH_SUBSCRIBE, 'normal')
+      const send = link.send.bind(link)
+      const repairs: boolean[] = []
+      link.send = (kind, body, counted) => {
+        if (kind === FRAME.repair) repairs.push('since' in decodeRepair(body))
+        return send(kind, body, counted)
+      }
+      await publisher.place.network.broadcast.publish(channelName(channel), await packet(publisher, { number: 2 }, 'x'))
+      await mesh.world.time.advance(5_000)
+      assert.deepEqual([...new Set(repairs)], [isSent])
+      await mesh.stop()
+    })
+  }
+
+  it('give an unknown subscriber the broadcasts since it joined, but no packet that used only links', async () => {
+    const { mesh, subscriptions } = await wideMesh(7)
+    const [{ pubsub, peer, place }, stranger] = mesh.nodes as [TestNode, TestNode]
+    await subscriptions[0]!.close()
+    await mesh.world.time.advance(3_000)
+    const publish = async (data: string): Promise<void> => {
+      await mesh.world.time.run(pubsub.publish(message(topic, data)), 1_000)
+      await mesh.world.time.advance(100)
+    }
+    await publish('before')
+    const since = Math.floor(place.clock.now())
+    await publish('broadcast')
+    await publish('x'.repeat(MAX_GOSSIP_BYTES))
+    await mesh.world.time.advance(10_000)
+    const { repaired } = pubsub.stats()
+    const link = stranger.links.to(peer, PUBLISH_SUBSCRIBE, 'normal')
+    link.send(FRAME.repair, encodeRepair({ epoch: 1, channel, from: 1, to: 3, since }), false)
+    await mesh.world.time.advance(1_000)
+    assert.equal(pubsub.stats().repaired - repaired, 1)
     await mesh.stop()
   })
 

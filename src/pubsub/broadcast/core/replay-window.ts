@@ -32,8 +32,13 @@ export class ReplayWindow {
     this.#floor = Math.max(this.#floor, time + 1)
   }
 
+  /** The oldest timestamp that is accepted now. */
+  earliest(now: number): number {
+    return Math.max(this.#floor, now - this.#validity)
+  }
+
   accepts(time: number, now: number): boolean {
-    return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead
+    return time >= this.earliest(now) && time <= now + this.#lead
   }
 
   /**
