@@ -9,7 +9,8 @@ interface Job {
   starts: number
   /** Runs during which the member's node crashed. */
   crashes: number
-  finished: boolean
+  /** For each finished run, whether its node still lives. Its crash may have lost the acknowledgement. */
+  readonly finishers: (() => boolean)[]
 }
 
 const PUBLISHERS = [0, 1]
@@ -50,7 +51,7 @@ export const queueGroups: Scenario = {
         if (job.duration > 0) await mesh.sleep(job.duration)
         if (!lives()) job.crashes++
         if (!lives() || !isCurrent()) return
-        job.finished = true
+        job.finishers.push(lives)
       }
     }
     const join = async (i: number): Promise<void> => {
@@ -66,7 +67,7 @@ export const queueGroups: Scenario = {
     await mesh.run(Promise.all(Array.from(subscriptions.values(), ({ ready }) => ready)))
     const planners = await mesh.run(Promise.all(PUBLISHERS.map((i) => mesh.nodes[i]!.agent('planner'))))
     const publish = (duration: number): Job => {
-      const id = jobs.push({ duration, starts: 0, crashes: 0, finished: false }) - 1
+      const id = jobs.push({ duration, starts: 0, crashes: 0, finishers: [] }) - 1
       sim.watch(mesh, `publish ${id}`, chance.pick(planners).publish('jobs', id))
       return jobs[id]!
     }
@@ -84,11 +85,11 @@ export const queueGroups: Scenario = {
       )
       const dead = letters.flat().map(({ data }) => jobs[data as number]!)
       sim.must(
-        dead.every(({ crashes }) => crashes >= MAX_CRASHES),
+        dead.every(({ crashes, finishers }) => crashes + finishers.filter((lives) => !lives()).length >= MAX_CRASHES),
         'only real crashes make a dead letter',
         { dead }
       )
-      const unfinished = (): number[] => ids((job) => !job.finished && !dead.includes(job))
+      const unfinished = (): number[] => ids((job) => job.finishers.length === 0 && !dead.includes(job))
       await sim.until(
         mesh,
         'every job finishes',
