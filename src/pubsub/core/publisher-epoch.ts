@@ -1,3 +1,6 @@
+/** Covers a restart every 4 s during the two minutes for which a relayed packet is valid. */
+const MAX_REPLACED = 32
+
 /**
  * Tracks which epoch of a publisher is accepted. An epoch is a start time, so a restart after the clock was set back
  * produces a lower one. Publications do not reveal such a restart, but membership does: the incarnation changes with
@@ -7,15 +10,19 @@ export class PublisherEpoch {
   #epoch = Number.NEGATIVE_INFINITY
   #highest = Number.NEGATIVE_INFINITY
   #incarnation: number | undefined
+  /** The epochs that were accepted before the current one, oldest first. No restart brings one of them back. */
+  #replaced: readonly number[] = []
 
   /** Whether `epoch` belongs to an earlier run. `incarnation` is the publisher's current one, if known. */
   isStale(epoch: number, incarnation: number | undefined): boolean {
     if (epoch === this.#epoch || epoch > this.#highest) return false
+    if (this.#replaced.includes(epoch)) return true
     return incarnation === undefined || this.#incarnation === undefined || incarnation === this.#incarnation
   }
 
   /** Accepts an epoch for which `isStale` is false. */
   accept(epoch: number, incarnation: number | undefined): void {
+    if (epoch !== this.#epoch) this.#replaced = [...this.#replaced, this.#epoch].slice(-MAX_REPLACED)
     this.#epoch = epoch
     this.#highest = Math.max(this.#highest, epoch)
     this.#incarnation = incarnation ?? this.#incarnation

@@ -22,6 +22,11 @@ describe("a publisher's accepted epoch", () => {
     assert(!later.isStale(21, 2))
   })
 
+  it('is not replaced by a replay of an earlier one after a restart that has published nothing', () => {
+    assert(heard([10, 1], [20, 2]).isStale(10, 3))
+    assert(!heard([10, 1], [20, 2]).isStale(15, 3))
+  })
+
   it('is not replaced by replays while the publisher is unknown', () => {
     assert(heard([10, 1], [20, 2]).isStale(10, undefined))
     assert(heard([20, undefined]).isStale(10, 3))
