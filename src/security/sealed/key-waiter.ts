@@ -35,7 +35,8 @@ export class KeyWaiter {
     } finally {
       timer.cancel()
       const now = clock.monotonic()
-      if (hasWaited) this.#left.charge(peer, now - since, now)
+      // Concurrent readers share one wait. A debt would drop the host's publications long after it has returned.
+      if (hasWaited) this.#left.charge(peer, Math.min(now - since, this.#left.left(peer, now)), now)
     }
   }
 }
