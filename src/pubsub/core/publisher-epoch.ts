@@ -1,3 +1,5 @@
+import { BoundedSet } from '../../base/core/bounded-map.ts'
+
 /** Covers a restart every 4 s during the two minutes for which a relayed packet is valid. */
 const MAX_REPLACED = 32
 
@@ -10,19 +12,19 @@ export class PublisherEpoch {
   #epoch = Number.NEGATIVE_INFINITY
   #highest = Number.NEGATIVE_INFINITY
   #incarnation: number | undefined
-  /** The epochs that were accepted before the current one, oldest first. No restart brings one of them back. */
-  #replaced: readonly number[] = []
+  /** The epochs that were accepted before the current one. No restart brings one of them back. */
+  readonly #replaced = new BoundedSet<number>(MAX_REPLACED)
 
   /** Whether `epoch` belongs to an earlier run. `incarnation` is the publisher's current one, if known. */
   isStale(epoch: number, incarnation: number | undefined): boolean {
     if (epoch === this.#epoch || epoch > this.#highest) return false
-    if (this.#replaced.includes(epoch)) return true
+    if (this.#replaced.has(epoch)) return true
     return incarnation === undefined || this.#incarnation === undefined || incarnation === this.#incarnation
   }
 
   /** Accepts an epoch for which `isStale` is false. */
   accept(epoch: number, incarnation: number | undefined): void {
-    if (epoch !== this.#epoch) this.#replaced = [...this.#replaced, this.#epoch].slice(-MAX_REPLACED)
+    if (epoch !== this.#epoch) this.#replaced.add(this.#epoch)
     this.#epoch = epoch
     this.#highest = Math.max(this.#highest, epoch)
     this.#incarnation = incarnation ?? this.#incarnation
