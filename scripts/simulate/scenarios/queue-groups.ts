@@ -9,7 +9,7 @@ interface Job {
   starts: number
   /** Runs during which the member's node crashed. */
   crashes: number
-  /** For each finished run, whether its node still lives. Its crash may have lost the acknowledgement. */
+  /** For each finished run, whether its node still lives. */
   readonly finishers: (() => boolean)[]
 }
 
@@ -73,6 +73,17 @@ export const queueGroups: Scenario = {
     }
     const ids = (test: (job: Job) => boolean): number[] => jobs.flatMap((job, id) => (test(job) ? [id] : []))
 
+    // A crash after a run can lose its acknowledgement. It counts only if it precedes the dead letter.
+    const crashesAfterRuns = new Map<string, number[]>()
+    const watchDeadLetters = async (i: number): Promise<void> => {
+      for await (const event of mesh.nodes[i]!.events()) {
+        if (event.kind !== 'dead-letter') continue
+        const perJob = jobs.map(({ finishers }) => finishers.filter((lives) => !lives()).length)
+        crashesAfterRuns.set(event.id, perJob)
+      }
+    }
+    for (const i of PUBLISHERS) void watchDeadLetters(i)
+
     await storm.rage(chance.between(5_000, 20_000), () => {
       for (let left = chance.pick([1, 1, 8]); left > 0; left--) publish(chance.pick([0, 0, 0, 20, 1_500]))
       const i = chance.pick(victims)
@@ -84,10 +95,13 @@ export const queueGroups: Scenario = {
         Promise.all(PUBLISHERS.map((i) => Array.fromAsync(mesh.nodes[i]!.deadLetters.list())))
       )
       const dead = letters.flat().map(({ data }) => jobs[data as number]!)
+      const crashes = letters
+        .flat()
+        .map(({ id, data }) => jobs[data as number]!.crashes + (crashesAfterRuns.get(id)?.[data as number] ?? 0))
       sim.must(
-        dead.every(({ crashes, finishers }) => crashes + finishers.filter((lives) => !lives()).length >= MAX_CRASHES),
+        crashes.every((count) => count >= MAX_CRASHES),
         'only real crashes make a dead letter',
-        { dead }
+        { dead, crashes }
       )
       const unfinished = (): number[] => ids((job) => job.finishers.length === 0 && !dead.includes(job))
       await sim.until(
