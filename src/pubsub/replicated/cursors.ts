@@ -12,7 +12,7 @@ export class OrderedCursors {
 
   constructor(store: CursorStorage, agent: string, name: string) {
     this.#store = store
-    this.#below = `ordered/${encodeURIComponent(agent)}/${encodeURIComponent(name)}/`
+    this.#below = cursorKey(agent, name, '')
   }
 
   /** Rejects with `ERR_STORAGE` or `ERR_MALFORMED`. */
@@ -31,11 +31,7 @@ export class OrderedCursors {
   write(
     positions: Iterable<readonly [group: string, position: number, mark: SequenceMark | undefined]>
   ): Promise<void> {
-    const changes = Array.from(positions, ([group, position, mark]) => {
-      const writer = new ByteWriter(64).number(position)
-      if (mark !== undefined) writer.text(mark.sequence).number(mark.index).number(mark.checksum)
-      return { key: this.#key(group), value: writer.finish() }
-    })
+    const changes = Array.from(positions, ([group, ...at]) => ({ key: this.#key(group), value: encodeCursor(...at) }))
     return changes.length === 0 ? Promise.resolve() : this.#store.write(changes)
   }
 
@@ -49,4 +45,14 @@ export class OrderedCursors {
   #key(group: string): string {
     return this.#below + encodeURIComponent(group)
   }
+}
+
+export function cursorKey(agent: string, name: string, group: string): string {
+  return ['ordered', agent, name, group].map((part) => encodeURIComponent(part.toWellFormed())).join('/')
+}
+
+export function encodeCursor(position: number, mark: SequenceMark | undefined): Uint8Array {
+  const writer = new ByteWriter(64).number(position)
+  if (mark !== undefined) writer.text(mark.sequence).number(mark.index).number(mark.checksum)
+  return writer.finish()
 }

@@ -1,0 +1,27 @@
+/** Reads a consumer's position from the table. A subscription keeps it in an entry, which any client may have written. */
+
+import { ByteReader } from '../../../../protocols/envelope/bytes.ts'
+import { REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
+import { cursorKey } from '../cursors.ts'
+import { type Consumer, finishedOf } from './topic-table.ts'
+
+/** Empty for a queue group. */
+export function agentOf({ key, queue }: Consumer): string {
+  return queue === '' ? (JSON.parse(key) as string[])[1]! : ''
+}
+
+/** The sequence number up to which the consumer needs no publication. */
+export function positionOf(consumer: Consumer): number {
+  if (consumer.queue !== '') return finishedOf(consumer)
+  return numberAt(consumer, cursorKey(agentOf(consumer), consumer.name, REPLICATED_LOG)) ?? consumer.start
+}
+
+/** The number that the entry begins with, if any. */
+function numberAt({ entries }: Consumer, key: string): number | undefined {
+  const value = entries.get(key)
+  try {
+    return value && new ByteReader(value).number()
+  } catch {
+    return undefined
+  }
+}
