@@ -13,6 +13,7 @@ import type { Call, Cursor, EntryChange, MemberReport, StoredPublication, Watche
 /** A name of 128 characters. */
 const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 128
 const isAgent = (value: unknown): boolean => typeof value === 'string' && value.length <= 255
+const isString = (value: unknown): boolean => typeof value === 'string'
 const isQueue = (value: unknown): boolean => value !== '' && isName(value)
 
 const SUBSCRIPTION = { agent: isAgent, name: isName, pattern: isText, member: isCount }
@@ -26,6 +27,8 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
     pages: { pages: counts(1, MAX_PAGES) },
     publish: { session: isCount, serial: isCount },
     replay: { session: isCount, publisher: isName, queue: isQueue },
+    letters: { after: isCount, queue: optional(isString), id: optional(isString) },
+    settle: { letter: isCount, replay: isFlag },
     locate: { time: optional(isCount), sequence: optional(isCount), owed: optional(isFlag) },
     fetch: { pattern: isText, after: isCount, run: isCount, messages: isCount, bytes: isCount },
     watch: {},

@@ -50,5 +50,9 @@ export const MAX_MEMBERS = 4_096
 export const MAX_ENTRY_BYTES = 4 * 2 ** 20
 export const MAX_TOTAL_ENTRY_BYTES = 128 * 2 ** 20
 
+/** The key of the consumer whose entries are the dead letters, and their size unless four messages are larger. */
+export const LETTERS = '["letters"]'
+export const MAX_LETTER_BYTES = 64 * 2 ** 20
+
 /** Entries in one call or reply. No more fit in `MAX_ENTRY_BYTES`. */
 export const MAX_ENTRIES = 65_536

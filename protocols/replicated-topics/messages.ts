@@ -28,6 +28,15 @@ export type Call =
   | { readonly op: 'publish'; readonly session: number; readonly serial: number }
   /** Like `publish` for a dead letter of `publisher`, which only this queue group gets. */
   | { readonly op: 'replay'; readonly session: number; readonly publisher: string; readonly queue: string }
+  /** Lists the dead letters whose number is above `after`. */
+  | {
+      readonly op: 'letters'
+      readonly after: number
+      readonly queue?: string | undefined
+      readonly id?: string | undefined
+    }
+  /** Deletes the dead letter with this number. With `replay`, its publication is stored again for its queue group. */
+  | { readonly op: 'settle'; readonly letter: number; readonly replay: boolean }
   /** Without `time` or `sequence`, it finds the end of the log. With `owed`, an evicted start leads to a gap. */
   | {
       readonly op: 'locate'
@@ -64,6 +73,16 @@ export interface PublishReply {
   readonly exceptions: readonly (readonly [index: number, outcome: number | RemoteErrorShape])[]
   /** The queue groups that read some of these publications from the log. */
   readonly queues: readonly (readonly [queue: string, pattern: string])[]
+}
+
+/** `letters` are dead letter records, oldest first. `last` is the number of the newest match, or 0. */
+export interface LettersReply {
+  readonly letters: readonly Uint8Array[]
+  readonly last: number
+}
+
+export interface SettleReply {
+  readonly found: boolean
 }
 
 /** `time` is the leader's clock. */

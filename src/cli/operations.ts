@@ -138,12 +138,15 @@ export function operationsOf(node: Node): Operations {
       }
     },
     deadLetters: async function* (params) {
-      for await (const letter of node.deadLetters.list(parseParameters(shape.letters, params)))
+      for await (const letter of node.deadLetters.list({
+        ...parseParameters(shape.letters, params),
+        onIncomplete: raise
+      }))
         yield toPrintedLetter(letter)
     },
     deadLetter: async (params) => {
       const { id } = parseParameters(shape.letter, params)
-      for await (const letter of node.deadLetters.list({ id })) return toPrintedLetter(letter)
+      for await (const letter of node.deadLetters.list({ id, onIncomplete: raise })) return toPrintedLetter(letter)
       throw new MeshError('ERR_NO_SUCH_LETTER', `there is no dead letter ${id}`, { details: { id } })
     },
     replayDeadLetter: (params) => node.deadLetters.replay(parseParameters(shape.letter, params).id),
@@ -220,6 +223,10 @@ function targetOf({
   instance?: string | undefined
 }): Target {
   return peer === undefined && instance === undefined ? agent : { name: agent, peer, instance }
+}
+
+function raise(error: MeshError): never {
+  throw error
 }
 
 function toPrintedLetter({ message: _, data, ...letter }: DeadLetter): Record<string, unknown> {

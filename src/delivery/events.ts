@@ -6,7 +6,9 @@ export type DeliveryEvent =
   | { kind: 'dropped'; agent: string; peer: string; code: string; message: string; count: number }
   /** An accepted message failed permanently. If `kept`, it is in `node.deadLetters` under `id`. */
   | { kind: 'dead-letter'; id: string; agent: string; code: string; message: string; attempts: number; kept: boolean }
-  /** The oldest dead letter was evicted because `limits.deadLetters` was reached. */
+  /** `deadLetters.list()` has left out the dead letters that the control plane keeps. */
+  | { kind: 'dead-letters-incomplete'; code: string; message: string }
+  /** A dead letter was evicted because `limits.deadLetters` was reached, or the control plane's room for them. */
   | { kind: 'dead-letter-dropped'; id: string; agent: string; reason: 'full' }
   /** Caller-supplied ids were evicted early because `limits.sentIds` was reached. */
   | { kind: 'ids-forgotten'; count: number }

@@ -269,7 +269,7 @@ export class MeshNode implements Node {
     return {
       list: (options) => {
         this.#assertRunning()
-        if (options !== undefined) checkWaitKeys(options, 'agent', 'id')
+        if (options !== undefined) checkWaitKeys(options, 'agent', 'id', 'onIncomplete')
         return letters.list(options)
       },
       replay: async (id) => {

@@ -81,6 +81,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
       consensus: groups,
       store: components.store,
       topicReplica: components.topicReplica,
+      letterKept: (...letter) => letters.kept(...letter),
       mayVote: (peer) => components.authority.refusalOfHost('vote', peer, CONTROL_PLANE) === undefined
     },
     published: (message, result) => components.sent.published((message as PublishedMessage).draft, result),
@@ -110,6 +111,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
   })
   letters.queueGroups = {
     replay: (queue, message) => pubsub.replay(queue, message),
+    replicated: pubsub.replicatedLetters,
     reveal: (message) => components.unsealing().reveal(message)
   }
   return pubsub

@@ -1,6 +1,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import type { ReplicatedLetters } from '../delivery/sender/dead-letters.ts'
 import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { PublishResult } from '../messaging/types.ts'
@@ -18,6 +19,7 @@ import type {
 } from './common/types.ts'
 import type { RouteExplanation } from './core/explain.ts'
 import type { QueueGroupStatus } from './core/queue-types.ts'
+import { withoutDeadline } from './queue/queue-letters.ts'
 
 /**
  * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately
@@ -150,15 +152,19 @@ class MeshPubSub implements PubSub {
     return [...statuses]
   }
 
+  get replicatedLetters(): ReplicatedLetters {
+    return this.#assembly.replicated.topics.letters
+  }
+
   async replay(queue: string, message: WireMessage): Promise<void> {
     this.#check()
     const {
       queue: { letters },
       replicated
     } = this.#assembly
-    // The leader of the topics group keeps the dead letters of replicated publications.
+    // A leader of release 0.2.0 kept the dead letters of replicated publications on its own disk.
     if (message.guarantee?.replicated && replicated.topics.isMember) {
-      const bytes = letters.withoutDeadline(message)
+      const bytes = withoutDeadline(message, this.#assembly.context.clock.now())
       if (
         await replicated.topics.publisher.replay(queue, authorOf(message.source).peer, message.routing!.topic!, bytes)
       )

@@ -25,11 +25,16 @@ export const deadLetters: Register = (program, cli) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
       const letters: PrintedLetter[] = []
-      for await (const letter of session.stream('deadLetters', { agent: flags.agent })) {
-        if (output.json) output.value(letter, '')
-        else letters.push(letter as PrintedLetter)
+      try {
+        for await (const letter of session.stream('deadLetters', { agent: flags.agent })) {
+          if (output.json) output.value(letter, '')
+          else letters.push(letter as PrintedLetter)
+        }
+      } finally {
+        // The node's own letters come before the error that says that the control plane's are missing.
+        if (letters.length > 0) output.value(letters, table(HEAD, letters.map(row)))
       }
-      if (!output.json) output.value(letters, letters.length === 0 ? 'no dead letters' : table(HEAD, letters.map(row)))
+      if (!output.json && letters.length === 0) output.value(letters, 'no dead letters')
     })
   withRunningNode(group.command('show').description('Show a dead letter and its data').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters show 0190b0a2-…')

@@ -15,7 +15,7 @@ export interface DeadLetterHeader {
   attempts: number
   /** When it failed, in wall-clock ms. */
   at: number
-  /** Its receiver and sequence number, or `''` and 0. */
+  /** Its receiver and sequence number, or `''` and 0. In the topics group: its publisher, and its number there. */
   peer: string
   number: number
   /** Its receivers' consensus group, if they are coordinated. */
@@ -24,8 +24,16 @@ export interface DeadLetterHeader {
   pipeline?: [id: string, stage: string, sequence: number] | undefined
   /** Set for a publication that a queue group gave up on. `agent` is then the name of the group. */
   topic?: string | undefined
+  /** Set if the topics group keeps it: the pattern of the queue group. */
+  pattern?: string | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
+}
+
+/** An encoded dead letter with its decoded header. */
+export interface LetterRecord {
+  readonly head: DeadLetterHeader
+  readonly bytes: Uint8Array
 }
 
 const VERSION = 1

@@ -163,8 +163,7 @@ export class DeadLetterStore {
    */
   take(id: string): StoredDeadLetter {
     const entry = this.#byId.get(id)
-    if (entry === undefined)
-      throw new MeshError('ERR_NO_SUCH_LETTER', `There is no dead letter "${id}".`, { details: { id } })
+    if (entry === undefined) throw noSuchLetter(id)
     this.#takeOut(entry)
     this.#oldest = undefined
     if (entry.name !== undefined) this.#taken.set(entry.name, Promise.withResolvers())
@@ -233,6 +232,10 @@ export class DeadLetterStore {
     for (let n = 2; this.#byId.has(free); n++) free = `${id}#${n}`
     return free
   }
+}
+
+export function noSuchLetter(id: string): MeshError {
+  return new MeshError('ERR_NO_SUCH_LETTER', `There is no dead letter "${id}".`, { details: { id } })
 }
 
 /** The changes that delete a dead letter and its message. */

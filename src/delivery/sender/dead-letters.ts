@@ -2,9 +2,10 @@
 
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
+import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { isSampled } from '../../../protocols/envelope/trace.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
-import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { type MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -16,8 +17,8 @@ import type { Store } from '../../storage/types.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import type { DeliveryEvent } from '../events.ts'
-import type { DeadLetterHeader } from './dead-letter-record.ts'
-import { type DeadLetterStore, deletionOf, type StoredDeadLetter } from './dead-letter-store.ts'
+import { type DeadLetterHeader, decodeDeadLetter, type LetterRecord } from './dead-letter-record.ts'
+import { type DeadLetterStore, deletionOf, noSuchLetter, type StoredDeadLetter } from './dead-letter-store.ts'
 import type { LostItem } from './lost-item.ts'
 import type { Numbering } from './numbering.ts'
 import { attemptKey, restoreSequence } from './outbox-store.ts'
@@ -54,7 +55,8 @@ export interface DeadLetter {
 
 /**
  * The messages that this node accepted but could not deliver. They survive restarts if the node has a `dataDir`. Beyond
- * `limits.deadLetters`, the oldest are evicted.
+ * `limits.deadLetters`, the oldest are evicted. The control plane keeps the dead letters of replicated publications, and
+ * they appear on every node that may subscribe to the pattern of their queue group.
  *
  * @example
  * for await (const letter of node.deadLetters.list({ agent: 'worker' })) {
@@ -62,8 +64,16 @@ export interface DeadLetter {
  * }
  */
 export interface DeadLetters {
-  /** Yields the dead letters, oldest first, optionally for one target agent or with one id. Throws `ERR_STORAGE`. */
-  list(options?: { agent?: string | undefined; id?: string | undefined }): AsyncIterable<DeadLetter>
+  /**
+   * Yields this node's dead letters and then the control plane's, each oldest first, optionally for one target agent or
+   * with one id. If the control plane does not answer within 3 s, the list ends early: the node calls `onIncomplete`
+   * and raises `dead-letters-incomplete`. Throws `ERR_STORAGE`.
+   */
+  list(options?: {
+    agent?: string | undefined
+    id?: string | undefined
+    onIncomplete?: ((error: MeshError) => void) | undefined
+  }): AsyncIterable<DeadLetter>
   /**
    * Sends a dead letter again, with a fresh retry budget and without its old `ttl`. It keeps any sequence number, so
    * the receiver can still detect a duplicate. The send is durable if the node has a `dataDir`.
@@ -71,10 +81,10 @@ export interface DeadLetters {
    * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. A
    * publication goes to its queue group only, and the call resolves with undefined once a member has processed it.
    * For a replicated publication, it resolves once that is stored again for the group.
-   * Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE` or any error of `send()`.
+   * Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE`, `ERR_NO_QUORUM` or any error of `send()`.
    */
   replay(id: string): Promise<Receipt | undefined>
-  /** Deletes a dead letter. Rejects with `ERR_NO_SUCH_LETTER` or `ERR_STORAGE`. */
+  /** Deletes a dead letter. Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE` or `ERR_NO_QUORUM`. */
   drop(id: string): Promise<void>
 }
 
@@ -88,10 +98,23 @@ export interface Undelivered {
   readonly numbering?: Numbering
 }
 
+export type LetterQuery = NonNullable<Parameters<DeadLetters['list']>[0]>
+
+/** The dead letters that the topics group keeps. */
+export interface ReplicatedLetters {
+  /** All of them if this node leads the group, and otherwise none. */
+  led(): Iterable<LetterRecord>
+  /** Asks the leader. Yields nothing if the mesh has no such group. */
+  list(query: LetterQuery, isPatient: boolean): AsyncIterable<LetterRecord>
+  /** Replays or drops the letter with this number. Resolves with false if it is gone. */
+  settle(letter: number, replay: boolean): Promise<boolean>
+}
+
 /** What the dead letters of publications need from publish-subscribe, which is a higher layer. */
 export interface QueueGroupLetters {
   /** Resolves when a member has processed it. If it became a dead letter again, `details.reason` is `dead-lettered`. */
   replay(queue: string, message: WireMessage): Promise<void>
+  readonly replicated: ReplicatedLetters
   /** Decrypts the data in place if this node has encrypted it. */
   reveal(message: WireMessage): void
 }
@@ -117,6 +140,7 @@ export interface DeadLettersComponents {
 
 export class DeadLetterQueue implements DeadLetters {
   readonly #components: DeadLettersComponents
+  readonly #decoder = new StandaloneDecoder()
   /** Set while the node is assembled. */
   queueGroups: QueueGroupLetters | undefined
 
@@ -205,9 +229,15 @@ export class DeadLetterQueue implements DeadLetters {
     claim: Claim | undefined,
     others: readonly Change[]
   ): Promise<void> {
-    const { letterStore, clock, emit } = this.#components
+    const { letterStore, clock } = this.#components
     const { id, gone } = await letterStore.add({ ...given, at: clock.now() }, draft, claim, others)
-    const { agent, code, reason: message, attempts } = given
+    this.kept({ ...given, id }, draft, gone)
+  }
+
+  /** Reports a new dead letter, and those that it has evicted. */
+  kept(given: Omit<DeadLetterHeader, 'at'>, draft: Draft, gone: readonly Pick<DeadLetter, 'id' | 'agent'>[]): void {
+    const { emit } = this.#components
+    const { id, agent, code, reason: message, attempts } = given
     for (const old of gone) emit({ kind: 'dead-letter-dropped', id: old.id, agent: old.agent, reason: 'full' })
     emit({ kind: 'dead-letter', id, agent, code, message, attempts, kept: true })
     this.#trace(given, draft)
@@ -230,45 +260,82 @@ export class DeadLetterQueue implements DeadLetters {
     this.#components.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
   }
 
-  list({ agent, id }: Parameters<DeadLetters['list']>[0] = {}): AsyncGenerator<DeadLetter> {
-    const { letterStore } = this.#components
-    if (id === undefined) return this.#read(letterStore.list(agent))
-    const found = letterStore.find(id)
-    return this.#read(found !== undefined && (agent === undefined || found.agent === agent) ? [found] : [])
+  async *list({ agent, id, onIncomplete }: LetterQuery = {}): AsyncGenerator<DeadLetter> {
+    const { letterStore, emit } = this.#components
+    const found = id === undefined ? undefined : letterStore.find(id)
+    if (id === undefined) yield* this.#read(letterStore.list(agent))
+    else if (found !== undefined) return yield* this.#read((agent ?? found.agent) === found.agent ? [found] : [])
+    try {
+      for await (const record of this.queueGroups?.replicated.list({ agent, id }, false) ?? []) yield this.#open(record)
+    } catch (cause) {
+      const { code, message: reason } = toRemoteShape(cause)
+      const message = `The list lacks dead letters that the control plane keeps. ${reason}`
+      emit({ kind: 'dead-letters-incomplete', code, message })
+      onIncomplete?.(meshErrorOf(code, message))
+    }
   }
 
-  /** Reads up to `limit` dead letters, newest first. `total` counts all that match. */
+  /** The leader of the topics group reports that group's letters to observers as its own, so each is counted once. */
+  led(): LetterRecord[] {
+    return [...(this.queueGroups?.replicated.led() ?? [])]
+  }
+
+  /** Reads the newest `limit` dead letters of this node, and as many that it leads. `total` counts all that match. */
   newest(agent: string | undefined, limit: number): { total: number; letters: AsyncGenerator<DeadLetter> } {
-    const entries = this.#components.letterStore.list(agent)
-    return { total: entries.length, letters: this.#read(entries.reverse().slice(0, limit)) }
+    const entries = this.#components.letterStore.list(agent).reverse()
+    const led = this.led().filter(({ head }) => (agent ?? head.agent) === head.agent)
+    const letters = this.#read(entries.slice(0, limit), led.reverse().slice(0, limit))
+    return { total: entries.length + led.length, letters }
   }
 
   /** Reads the dead letters of a message. The id of a pipeline item's dead letter ends with its message id. */
   ofMessage(messageId: string): AsyncGenerator<DeadLetter> {
     const suffix = `/${messageId}`
     const entries = this.#components.letterStore.list(undefined)
-    return this.#read(entries.filter(({ id }) => id === messageId || id.endsWith(suffix)))
+    const led = this.led().filter(({ head }) => head.id === messageId)
+    return this.#read(
+      entries.filter(({ id }) => id === messageId || id.endsWith(suffix)),
+      led
+    )
   }
 
-  async *#read(entries: readonly StoredDeadLetter[]): AsyncGenerator<DeadLetter> {
+  async *#read(entries: readonly StoredDeadLetter[], led: readonly LetterRecord[] = []): AsyncGenerator<DeadLetter> {
     const { letterStore } = this.#components
     for (const [i, entry] of entries.entries()) {
       if (i % PREFETCH_LETTERS === 0) await letterStore.prefetch(entries.slice(i, i + PREFETCH_LETTERS))
       const letter = await letterStore.read(entry)
-      if (letter === undefined) continue
-      const { head, message } = letter
-      const { id, agent, code, reason, attempts, at, topic } = head
-      if (topic !== undefined) this.queueGroups!.reveal(message)
-      const group = topic === undefined ? undefined : { queue: { name: agent, topic } }
-      const { type, source, data } = message
-      const [pipeline, stage = '', sequence = 0] = head.pipeline ?? []
-      const where = pipeline === undefined ? undefined : { id: pipeline, stage, sequence }
-      yield { id, agent, type, source, data, message, code, reason, attempts, at, pipeline: where, ...group }
+      if (letter !== undefined) yield this.#letterOf(letter.head, letter.message)
     }
+    for (const record of led) yield this.#open(record)
+  }
+
+  /** A replicated letter goes by its number if one of this node's own has its id. */
+  #open({ head, bytes }: LetterRecord): DeadLetter {
+    const id = this.#components.letterStore.find(head.id) === undefined ? head.id : `#${head.number}`
+    return this.#letterOf({ ...head, id }, decodeDeadLetter(bytes, this.#decoder).message!)
+  }
+
+  #letterOf(head: DeadLetterHeader, message: WireMessage): DeadLetter {
+    const { id, agent, code, reason, attempts, at, topic } = head
+    if (topic !== undefined) this.queueGroups!.reveal(message)
+    const group = topic === undefined ? undefined : { queue: { name: agent, topic } }
+    const { type, source, data } = message
+    const [pipeline, stage = '', sequence = 0] = head.pipeline ?? []
+    const where = pipeline === undefined ? undefined : { id: pipeline, stage, sequence }
+    return { id, agent, type, source, data, message, code, reason, attempts, at, pipeline: where, ...group }
+  }
+
+  /** It names the letter by its number, so that a repeated call cannot hit a later letter with the same id. */
+  async #settleReplicated(id: string, replay: boolean): Promise<undefined> {
+    const replicated = typeof id === 'string' ? this.queueGroups?.replicated : undefined
+    for await (const { head } of replicated?.list({ id }, true) ?? [])
+      if (await replicated!.settle(head.number, replay)) return
+    throw noSuchLetter(id)
   }
 
   async replay(id: string): Promise<Receipt | undefined> {
     const { letterStore } = this.#components
+    if (letterStore.find(id) === undefined) return this.#settleReplicated(id, true)
     const entry = letterStore.take(id)
     try {
       const letter = await letterStore.read(entry)
@@ -306,7 +373,8 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   async drop(id: string): Promise<void> {
-    await this.#components.letterStore.drop(id)
+    const { letterStore } = this.#components
+    await (letterStore.find(id) === undefined ? this.#settleReplicated(id, false) : letterStore.drop(id))
   }
 
   async #resend(entry: StoredDeadLetter, draft: Draft, { attempts, code }: DeadLetterHeader): Promise<Receipt> {

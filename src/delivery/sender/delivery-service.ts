@@ -196,7 +196,7 @@ export class DeliveryService {
   get waiting(): { outbox: number; deadLetters: number } {
     return {
       outbox: this.#atLeastOnce.runner.outbox.size + this.#dispatcher.runner.outbox.size,
-      deadLetters: this.#deadLetterStore.size
+      deadLetters: this.#deadLetterStore.size + this.letters.led().length
     }
   }
 

@@ -3,6 +3,7 @@ import { isTraceId } from '../../../protocols/monitoring/codec.ts'
 import { MAX_ITEMS } from '../../../protocols/monitoring/constants.ts'
 import type { Operation } from '../../../protocols/monitoring/messages.ts'
 import { parseJob, parseLetter, parseSpan, parseTotal } from '../../../protocols/monitoring/report-decoder.ts'
+import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { aborted } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -147,6 +148,10 @@ export class Observer implements MeshObserver {
       page.total += parseTotal(value)
       page.letters = letters.sort((a, b) => b.at - a.at).slice(0, limit)
     })
+    // Only the leader of the topics group reports that group's letters.
+    const topics = this.snapshot().groups.find(({ name }) => name === TOPICS_GROUP)
+    if (peer === undefined && topics !== undefined && topics.leader === undefined)
+      page.unreachable = [...new Set([...page.unreachable, ...topics.members.map((member) => member.peer)])]
     return page
   }
 

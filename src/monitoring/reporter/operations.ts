@@ -34,7 +34,8 @@ export async function perform(
       return tracer.traceOfMessage(operation.messageId)
     case 'letters': {
       const newest = letters.newest(operation.agent, operation.limit)
-      for await (const letter of newest.letters) await item(reportOf(host.peer, letter))
+      const reports = await Array.fromAsync(newest.letters, (letter) => reportOf(host.peer, letter))
+      for (const report of reports.sort((a, b) => b.at - a.at).slice(0, operation.limit)) await item(report)
       return newest.total
     }
     case 'jobs': {

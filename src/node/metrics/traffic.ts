@@ -60,7 +60,7 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
       }))
     ),
     gauge('phoenix_scheduled_messages', 'Messages that are waiting for their due time', delivery.scheduler.size),
-    gauge('phoenix_dead_letters', 'Dead letters kept on this node', deadLetters),
+    gauge('phoenix_dead_letters', 'Dead letters kept on this node, and by the topics group if it leads', deadLetters),
     gauge('phoenix_retained_publications', 'Publications retained in the log of this node', pubsub.stats().retained),
     gauge(
       'phoenix_subscription_lag_messages',

@@ -12,6 +12,7 @@ import type { Broadcast, Clock, Disk, Host, RandomSource } from '../../base/port
 import type { CausalDriver } from '../../causality/driver.ts'
 import type { Companion, CompanionLocator } from '../../consensus/companion-types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
+import type { DeadLetterQueue, ReplicatedLetters } from '../../delivery/sender/dead-letters.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
@@ -83,6 +84,7 @@ export interface Replication {
   store(): Store
   /** Reports a denial. */
   mayVote(peer: string): boolean
+  readonly letterKept: DeadLetterQueue['kept']
 }
 
 export interface PublishOptions {
@@ -368,5 +370,6 @@ export interface PubSub {
   queueStatuses(): [queue: string, status: QueueGroupStatus][]
   /** Gives a dead letter to its queue group. Resolves once a member has processed it. */
   replay(queue: string, message: WireMessage): Promise<void>
+  readonly replicatedLetters: ReplicatedLetters
   stop(): Promise<void>
 }

@@ -46,10 +46,10 @@ export class QueueLetters {
 
   /** Gives the publication to this group only. Resolves once a member has processed it. */
   replay(queue: string, message: WireMessage): Promise<void> {
-    const { host, dispatcher, members } = this.#c
+    const { host, clock, dispatcher, members } = this.#c
     const topic = message.routing!.topic!
     const { peer } = authorOf(message.source)
-    const bytes = this.withoutDeadline(message)
+    const bytes = withoutDeadline(message, clock.now())
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const settled: Settled = (failure) => (failure === undefined ? resolve() : reject(replayError(queue, failure)))
     // Other nodes accept a publication only from its publisher.
@@ -60,18 +60,18 @@ export class QueueLetters {
     if (!isTaken) settled('dropped')
     return promise
   }
+}
 
-  /** A signature or seal covers the deadline, so a protected publication keeps it. Throws `ERR_TTL`. */
-  withoutDeadline(message: WireMessage): Uint8Array {
-    const outgoing = message.outgoing()
-    const deadline = outgoing.extra?.deadline
-    if (deadline === undefined) return encodeStandalone(outgoing)
-    if (message.declaredSecurity?.proof === undefined) {
-      return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline: undefined } })
-    }
-    if (this.#c.clock.now() <= deadline) return encodeStandalone(outgoing)
-    throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
+/** A signature or seal covers the deadline, so a protected publication keeps it. Throws `ERR_TTL`. */
+export function withoutDeadline(message: WireMessage, now: number): Uint8Array {
+  const outgoing = message.outgoing()
+  const deadline = outgoing.extra?.deadline
+  if (deadline === undefined) return encodeStandalone(outgoing)
+  if (message.declaredSecurity?.proof === undefined) {
+    return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline: undefined } })
   }
+  if (now <= deadline) return encodeStandalone(outgoing)
+  throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
 }
 
 export function poisonedEvent(
@@ -90,7 +90,7 @@ export function poisonedEvent(
   return { kind: 'queue-poisoned', queue, topic, id, crashes: retries + crashes, message }
 }
 
-function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
+export function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
   const options = { details: { queue, reason } }
   switch (reason) {
     case 'dead-lettered':

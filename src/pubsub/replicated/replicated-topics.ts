@@ -18,6 +18,7 @@ import type { WayContext } from '../way.ts'
 import { GroupFeed } from './client/group-feed.ts'
 import { HeldPosition } from './client/held-position.ts'
 import { IdleWatch } from './client/idle-watch.ts'
+import { LetterClient } from './client/letter-client.ts'
 import { OwnPublications } from './client/own-publications.ts'
 import { QueueFeed } from './client/queue-feed.ts'
 import { ReplicatedPublisher } from './client/replicated-publisher.ts'
@@ -28,6 +29,7 @@ import type { LeaderComponents } from './leader/types.ts'
 
 export class ReplicatedTopics {
   readonly publisher: ReplicatedPublisher
+  readonly letters: LetterClient
   readonly #c: WayContext
   readonly #group: PagedClient<Call, TopicReplica>
   readonly #client: TopicClient
@@ -39,7 +41,7 @@ export class ReplicatedTopics {
   /** The last calls of closed subscriptions. They never reject. */
   readonly #leaving = new Set<Promise<unknown>>()
 
-  constructor(context: WayContext, { limits, consensus, store, mayVote, topicReplica }: Replication) {
+  constructor(context: WayContext, { limits, consensus, store, mayVote, topicReplica, letterKept }: Replication) {
     const { self, clock, links, membership, emit } = context
     this.#c = context
     this.#group = new PagedClient<Call, TopicReplica>({
@@ -55,28 +57,33 @@ export class ReplicatedTopics {
       openMember: async (member) => {
         const Replica =
           (topicReplica as typeof TopicReplica | undefined) ?? (await import('./leader/topic-replica.ts')).TopicReplica
-        return new Replica(this.#leaderComponents({ age: limits.topicRetention, bytes: limits.topicBytes }), member)
+        return new Replica(this.#leaderComponents(limits, letterKept), member)
       }
     })
     const { leader, locator } = this.#group
     this.#client = new TopicClient({ clock, leader, locator, emit })
     this.#watch = new IdleWatch(clock, this.#client)
     this.publisher = new ReplicatedPublisher(context, this.#client)
+    const led = () => this.#group.member?.leadership?.letters.records() ?? []
+    this.letters = new LetterClient({ clock, membership, leader, led })
     membership.set(READER_KEY, 1)
   }
 
-  #leaderComponents(retention: LeaderComponents['limits']['retention']): LeaderComponents {
-    const { self, clock, rng, codec, admission, limits, membership, emit, deadLetter = async () => {} } = this.#c
+  #leaderComponents(own: Replication['limits'], letterKept: Replication['letterKept']): LeaderComponents {
+    const { self, clock, rng, codec, admission, limits, membership, emit } = this.#c
+    const retention = { age: own.topicRetention, bytes: own.topicBytes }
+    const { locator } = this.#group
     return {
       clock,
       rng,
       codec,
       admission,
       emit,
-      deadLetter,
-      limits: { messageBytes: limits.messageBytes, queue: limits.queue, retention },
+      letterKept,
+      limits: { messageBytes: limits.messageBytes, letters: own.deadLetters, queue: limits.queue, retention },
       isGone: (peer) => peer !== self && !membership.partial && membership.member(peer) === undefined,
-      isMember: (peer) => this.#group.locator.admits(peer)
+      isMember: (peer) => locator.admits(peer),
+      isVoter: (peer) => peer === self || (locator.members().includes(peer) && locator.admits(peer))
     }
   }
 

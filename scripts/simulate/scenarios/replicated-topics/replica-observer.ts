@@ -77,7 +77,7 @@ export class ReplicaObserver {
 }
 
 /** Everything that is replicated, including fields that are added later. */
-export function contentsOf({ log, consumers, entryBytes }: TopicTable): unknown {
+export function contentsOf({ log, consumers, letters, entryBytes }: TopicTable): unknown {
   const { onReleased: _, ...fields } = log
-  return { ...fields, batches: [...log.batchesAfter(0)], consumers, entryBytes }
+  return { ...fields, batches: [...log.batchesAfter(0)], consumers, letters, entryBytes }
 }

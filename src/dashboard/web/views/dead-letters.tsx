@@ -58,7 +58,7 @@ export function DeadLetters({ mesh, query }: ViewProps) {
     <>
       <Header
         title={['Dead letters', ...scope].join(' ')}
-        subtitle="Messages that failed permanently. Their data stays on the sender's node."
+        subtitle="Messages that failed permanently. Their data stays on the sender's node or in the control plane."
         {...(scope.length > 0 && { back: { href: href('dead-letters'), label: 'All dead letters' } })}
       >
         {matching.length > letters.length && <Badge>{count(matching.length - letters.length)} new</Badge>}

@@ -1,5 +1,6 @@
 /** The replicated state of the topics group: its log's index, and the positions of its consumers. */
 
+import { LETTERS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { Command, ConsumerName, EntryChange, Section } from '../../../../protocols/replicated-topics/messages.ts'
 import { type StoredBatch, TopicLog } from './topic-log.ts'
 
@@ -63,6 +64,8 @@ function advance(consumer: Consumer, progress: Extract<Section, { kind: 'progres
 export class TopicTable {
   readonly log = new TopicLog()
   readonly consumers = new Map<string, Consumer>()
+  /** Its entries are the dead letters. It is no position, so it is not in `consumers` or in `entryBytes`. */
+  letters: Consumer | undefined
   entryBytes = 0
   /** Increases when a consumer is created or deleted. Not replicated. */
   revision = 0
@@ -82,7 +85,8 @@ export class TopicTable {
   }
 
   #change(section: Exclude<Section, { kind: 'batch' }>, index: number): undefined {
-    const consumer = this.consumers.get(section.consumer) ?? (section.kind === 'attach' && this.#create(section))
+    const known = section.consumer === LETTERS ? this.letters : this.consumers.get(section.consumer)
+    const consumer = known ?? (section.kind === 'attach' && this.#create(section))
     if (consumer === false) return
     if (section.kind === 'save') {
       if (consumer.members.has(section.member)) this.save(consumer, section.changes)
@@ -98,7 +102,8 @@ export class TopicTable {
   addConsumer(fields: Omit<Consumer, 'members' | 'entries' | 'entryBytes' | 'open' | 'early' | 'missed'>): Consumer {
     const sets = { members: new Set<string>(), open: new Set<number>(), early: new Set<number>() }
     const consumer: Consumer = { ...fields, ...sets, entries: new Map(), entryBytes: 0, missed: 0 }
-    this.consumers.set(consumer.key, consumer)
+    if (consumer.key === LETTERS) this.letters = consumer
+    else this.consumers.set(consumer.key, consumer)
     this.revision++
     return consumer
   }
@@ -122,7 +127,7 @@ export class TopicTable {
     for (const { key, value } of changes) {
       const growth = entrySize(key, value) - entrySize(key, consumer.entries.get(key))
       consumer.entryBytes += growth
-      this.entryBytes += growth
+      if (consumer !== this.letters) this.entryBytes += growth
       if (value === undefined) consumer.entries.delete(key)
       else consumer.entries.set(key, value)
     }

@@ -5,7 +5,12 @@ import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../../pro
 import { malformed } from '../../../../protocols/paged-groups/fields.ts'
 import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
 import { MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
-import type { BatchSection, PublishReply, TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
+import type {
+  BatchSection,
+  PublishReply,
+  Section,
+  TopicSpan
+} from '../../../../protocols/replicated-topics/messages.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
 import { canonicalData } from '../../../delivery/sender/canonical-data.ts'
@@ -41,7 +46,8 @@ export class Intake {
     this.#term = term
   }
 
-  async publish(origin: Origin, body: Uint8Array): Promise<PublishReply> {
+  /** `alongside` is called only if something is stored, and returns further sections for the same command. */
+  async publish(origin: Origin, body: Uint8Array, alongside = (): Section[] => []): Promise<PublishReply> {
     const offered = this.#read(origin, body)
     const { log } = this.#term.state.table
     // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
@@ -49,7 +55,7 @@ export class Intake {
       return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), queues: [] }
     const section = this.#sectionOf(origin, offered, body)
     try {
-      await this.#term.commit(section)
+      await this.#term.commit(section, ...alongside())
     } finally {
       for (const [, fingerprint] of section.fingerprints) this.#proposed.delete(fingerprint)
     }

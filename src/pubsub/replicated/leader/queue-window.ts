@@ -1,6 +1,6 @@
 /** Reads a queue group's publications from the log, and commits which of them are finished. */
 
-import type { StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Section, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
@@ -116,9 +116,9 @@ export class QueueWindow {
     return (this.hasProgress = true)
   }
 
-  /** Resolves once everything that was finished so far is committed. */
-  commit(): Promise<unknown> {
-    if (!this.hasProgress && this.#read === this.#committedRead) return this.#committed
+  /** Resolves once everything that was finished so far is committed. `alongside` goes into the same command. */
+  commit(alongside: readonly Section[] = []): Promise<unknown> {
+    if (alongside.length === 0 && !this.hasProgress && this.#read === this.#committedRead) return this.#committed
     const changes = { opened: [...this.#opened], closed: this.#closed, early: this.#newlyEarly }
     const progress = { consumer: this.#key, read: this.#read, missed: this.#missed, ...changes }
     this.#opened.clear()
@@ -127,6 +127,8 @@ export class QueueWindow {
     this.#committedRead = this.#read
     this.hasProgress = false
     this.#commits++
-    return (this.#committed = this.#term.commit({ kind: 'progress', ...progress }).finally(() => this.#commits--))
+    return (this.#committed = this.#term
+      .commit({ kind: 'progress', ...progress }, ...alongside)
+      .finally(() => this.#commits--))
   }
 }

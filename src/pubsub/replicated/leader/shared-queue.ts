@@ -1,6 +1,6 @@
 /** Dispatches the replicated publications of one queue group, with the state machine that a publisher uses. */
 
-import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
+import { toRemoteShape } from '../../../../protocols/errors.ts'
 import type { QueueAssignment } from '../../../../protocols/publish-subscribe/messages.ts'
 import { decodeReport } from '../../../../protocols/publish-subscribe/queue-codec.ts'
 import { encodePublications } from '../../../../protocols/replicated-topics/call-codec.ts'
@@ -106,7 +106,7 @@ export class SharedQueue {
       writable: () => this.#replies.room !== 'none',
       isolated: () => false,
       dropped: (job, reason) => this.#dropped(job, reason),
-      gaveUp: (job, code) => void this.#gaveUp(job, code),
+      gaveUp: (job, code) => this.#gaveUp(job, code),
       charged: (job) => this.#charged(job),
       dispatchAfter: (delay) => {
         this.#wakeUp?.cancel()
@@ -318,19 +318,21 @@ export class SharedQueue {
   #dropped(job: Job, reason: QueueDropReason): void {
     const { bytes, declined, charges } = job
     const isDeclined = reason === 'no-members' && declined !== undefined
-    if (isDeclined && charges !== undefined) return void this.#gaveUp(job, 'ERR_NO_RESPONDERS')
+    if (isDeclined && charges !== undefined) this.#gaveUp(job, 'ERR_NO_RESPONDERS')
     if (!isDeclined) this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
     this.#finish(bytes)
   }
 
-  /** The publication stays unfinished until its dead letter is stored. */
-  async #gaveUp({ topic, bytes, charges }: Job, code: QueueFailure): Promise<void> {
-    const { codec, emit, deadLetter } = this.#term
-    const { queue } = this.#consumer
-    const event = poisonedEvent(queue, topic, codec.header(bytes, this.#jobs.get(bytes)!.publisher).id, charges!, code)
+  /** One command finishes the publication and stores its dead letter. */
+  #gaveUp({ topic, bytes, charges }: Job, code: QueueFailure): void {
+    if (this.#stopped) return
+    const { codec, emit, addLetter } = this.#term
+    const publication = this.#jobs.get(bytes)!
+    const event = poisonedEvent(this.queue, topic, codec.header(bytes, publication.publisher).id, charges!, code)
     emit(event)
-    await deadLetter(queue, bytes, new MeshError(code, event.message), event.crashes)
     this.#finish(bytes)
+    const letter = addLetter(this.#consumer, publication, { code, reason: event.message, attempts: event.crashes })
+    this.#window.commit(letter).catch(() => {})
   }
 
   #send(member: string, { round, mode, messages }: Omit<QueueAssignment, 'session'>): void {

@@ -35,7 +35,7 @@ export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   )
   writeList(out, log.runs, ([run, end]) => out.number(run).number(end))
   writeBatches(out, log)
-  writeList(out, table.consumers.values(), (consumer) => {
+  writeList(out, [...table.consumers.values(), ...(table.letters ? [table.letters] : [])], (consumer) => {
     out.text(consumer.key).text(consumer.name).text(consumer.pattern).text(consumer.queue)
     out.number(Number(consumer.durable)).number(consumer.start).number(consumer.read)
     out.number(consumer.generation).number(consumer.changedAt)

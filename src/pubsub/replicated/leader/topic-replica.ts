@@ -12,6 +12,7 @@ import { Proposer, type ProposerComponents } from '../../../consensus/paged/prop
 import type { Replica } from '../../../consensus/replica/replica.ts'
 import { randomId } from '../../common/random-id.ts'
 import { Consumers } from './consumers.ts'
+import { GroupLetters } from './group-letters.ts'
 import { Intake } from './intake.ts'
 import { LogClock } from './log-clock.ts'
 import { LogReads } from './log-reads.ts'
@@ -41,7 +42,7 @@ export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, 
   }
 }
 
-class TopicProposer extends Proposer<Section> {
+class TopicProposer extends Proposer<readonly Section[]> {
   /** Set once the table has the time of earlier leaders. */
   logTime: (() => number) | undefined
   readonly #run: number
@@ -53,14 +54,15 @@ class TopicProposer extends Proposer<Section> {
     this.#retention = retention
   }
 
-  commit(section: Section): Promise<unknown> {
-    this.addSection(section, 0, sizeOf(section))
+  commit(sections: readonly Section[]): Promise<unknown> {
+    const size = sections.reduce((sum, section) => sum + sizeOf(section), 0)
+    if (sections.length > 0) this.addSection(sections, 0, size)
     return this.committed
   }
 
-  protected encode(now: number, sections: readonly Section[], size: number): Uint8Array {
+  protected encode(now: number, sections: readonly (readonly Section[])[], size: number): Uint8Array {
     const time = this.logTime?.() ?? now
-    return encodeCommand({ time, run: this.#run, retention: this.#retention, sections }, size)
+    return encodeCommand({ time, run: this.#run, retention: this.#retention, sections: sections.flat() }, size)
   }
 }
 
@@ -77,6 +79,7 @@ function sizeOf(section: Section): number {
 /** It begins once the leader's first command is applied, so the table has all that earlier leaders committed. */
 class Leadership implements Leader<Call> {
   readonly consumers: Consumers
+  readonly letters: GroupLetters
   readonly #term: Term
   readonly #proposer: TopicProposer
   readonly #intake: Intake
@@ -101,7 +104,8 @@ class Leadership implements Leader<Call> {
       budgets: { backlogs: new MemoryBudget(queueBytes), replies: new MemoryBudget(queueBytes) },
       checkLeading,
       logTime: proposer.logTime,
-      commit: (section) => proposer.commit(section),
+      commit: (...sections) => proposer.commit(sections),
+      addLetter: (...letter) => this.letters.add(...letter),
       confirm: async () => {
         await replica.reached(await replica.readIndex())
         checkLeading()
@@ -117,6 +121,7 @@ class Leadership implements Leader<Call> {
     })
     this.#proposer = proposer
     this.#intake = new Intake(term)
+    this.letters = new GroupLetters(term, this.#intake)
     this.#reads = new LogReads(term)
     this.consumers = new Consumers(term)
     state.table.onStored = (batches) => {
@@ -140,6 +145,10 @@ class Leadership implements Leader<Call> {
           { publisher: call.publisher, session: call.session, serial: 1, queue: call.queue },
           body
         )
+      case 'letters':
+        return this.letters.list(peer, call)
+      case 'settle':
+        return this.letters.settle(peer, call)
       case 'locate':
         return this.#reads.locate(call)
       case 'fetch':

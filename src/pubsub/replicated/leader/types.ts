@@ -1,14 +1,17 @@
 /** What the parts of the topics group's leader share. */
 
-import type { MeshError } from '../../../../protocols/errors.ts'
-import type { Section, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Section, StoredPublication, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Limiter } from '../../../base/limiter.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
+import type { DeadLetter, DeadLetterQueue } from '../../../delivery/sender/dead-letters.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
 import type { QueueGroupLimits } from '../../core/queue-types.ts'
+import type { Consumer } from '../core/topic-table.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { TopicState } from './topic-state.ts'
+
+export type LetterFailure = Pick<DeadLetter, 'code' | 'reason' | 'attempts'>
 
 /** The parts of the node that a leader uses. */
 export interface LeaderComponents {
@@ -18,6 +21,7 @@ export interface LeaderComponents {
   readonly admission: TopicAuthorizer
   readonly limits: {
     readonly messageBytes: number
+    readonly letters: number
     readonly queue: QueueGroupLimits
     readonly retention: TopicRetention
   }
@@ -25,9 +29,10 @@ export interface LeaderComponents {
   isGone(peer: string): boolean
   /** Whether the peer belongs to the control plane. */
   isMember(peer: string): boolean
+  /** Whether the peer holds a replica of the group. Unlike `isMember`, it reports no denial for other peers. */
+  isVoter(peer: string): boolean
   emit(event: PubSubEvent): void
-  /** Stores a publication that a queue group gave up on. Never rejects. */
-  deadLetter(queue: string, bytes: Uint8Array, error: MeshError, attempts: number): Promise<void>
+  readonly letterKept: DeadLetterQueue['kept']
 }
 
 /** The parts that belong to one leadership. */
@@ -37,10 +42,12 @@ export interface Term extends LeaderComponents {
   readonly reading: Limiter
   /** For the publications that queue groups have read and not finished, and for the replies that carry them. */
   readonly budgets: { readonly backlogs: MemoryBudget; readonly replies: MemoryBudget }
+  /** Returns the sections that store a dead letter. The caller must commit them at once. */
+  addLetter(consumer: Consumer, publication: StoredPublication, failure: LetterFailure): Section[]
   /** The time that a command would get now. Compare the table's times with it, not with the wall clock. */
   logTime(): number
-  /** Resolves once the section is applied. */
-  commit(section: Section): Promise<unknown>
+  /** Proposes the sections in one command. Resolves once they and all earlier ones are applied. */
+  commit(...sections: Section[]): Promise<unknown>
   /** Resolves once a majority has confirmed that this node still leads. */
   confirm(): Promise<void>
   /** Throws `ERR_NOT_LEADER` once the leadership has ended. */

@@ -1,0 +1,79 @@
+/** Names the dead letters of the queue groups, and chooses which to evict. */
+
+import type { DeadLetterHeader } from '../../../delivery/sender/dead-letter-record.ts'
+
+const NUMBERS_PER_MS = 256
+
+interface Usage {
+  readonly letters: number
+  readonly bytes: number
+}
+
+/** The letters of one queue group with their sizes, oldest first. */
+interface Share {
+  readonly sizes: Map<DeadLetterHeader, number>
+  bytes: number
+}
+
+/** Beyond a limit, the group that has the largest share of it loses its oldest letter. */
+export class LetterIndex {
+  readonly #limits: Usage
+  readonly #byNumber = new Map<number, DeadLetterHeader>()
+  readonly #ids = new Set<string>()
+  readonly #shares = new Map<string, Share>()
+  #bytes = 0
+  #last = 0
+
+  constructor(limits: Usage) {
+    this.#limits = limits
+  }
+
+  get(number: number): DeadLetterHeader | undefined {
+    return this.#byNumber.get(number)
+  }
+
+  /** The number follows the log's time, so a later leader does not reuse that of a deleted letter. */
+  next(messageId: string, time: number): Pick<DeadLetterHeader, 'id' | 'number'> {
+    let id = messageId
+    for (let n = 2; this.#ids.has(id); n++) id = `${messageId}#${n}`
+    return { id, number: Math.max(this.#last + 1, time * NUMBERS_PER_MS) }
+  }
+
+  add(head: DeadLetterHeader, size: number): void {
+    const share = this.#shares.get(groupOf(head)) ?? { sizes: new Map(), bytes: 0 }
+    this.#shares.set(groupOf(head), share)
+    share.sizes.set(head, size)
+    share.bytes += size
+    this.#bytes += size
+    this.#byNumber.set((this.#last = head.number), head)
+    this.#ids.add(head.id)
+  }
+
+  delete(head: DeadLetterHeader): void {
+    const share = this.#shares.get(groupOf(head))!
+    const size = share.sizes.get(head)!
+    share.sizes.delete(head)
+    share.bytes -= size
+    this.#bytes -= size
+    this.#byNumber.delete(head.number)
+    this.#ids.delete(head.id)
+    if (share.sizes.size === 0) this.#shares.delete(groupOf(head))
+  }
+
+  /** Deletes letters until the limits hold, and returns them. */
+  evict(): DeadLetterHeader[] {
+    const evicted: DeadLetterHeader[] = []
+    while (this.#bytes > this.#limits.bytes || this.#byNumber.size > Math.max(1, this.#limits.letters)) {
+      const usage = ({ bytes, sizes }: Share): number => (this.#bytes > this.#limits.bytes ? bytes : sizes.size)
+      const largest = this.#shares.values().reduce((a, b) => (usage(b) > usage(a) ? b : a))
+      evicted.push(largest.sizes.keys().next().value!)
+      this.delete(evicted.at(-1)!)
+    }
+    return evicted
+  }
+}
+
+/** A pattern has no space. */
+function groupOf({ pattern, agent }: DeadLetterHeader): string {
+  return `${pattern} ${agent}`
+}

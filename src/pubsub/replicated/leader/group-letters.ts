@@ -1,0 +1,150 @@
+/** Keeps the dead letters of all queue groups in the topic table, and serves the calls about them. */
+
+import { StandaloneDecoder } from '../../../../protocols/envelope/standalone.ts'
+import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts'
+import { meshErrorOf } from '../../../../protocols/errors.ts'
+import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
+import { LETTERS, MAX_LETTER_BYTES } from '../../../../protocols/replicated-topics/constants.ts'
+import type {
+  Call,
+  EntryChange,
+  LettersReply,
+  Section,
+  SettleReply,
+  StoredPublication
+} from '../../../../protocols/replicated-topics/messages.ts'
+import { matches } from '../../../base/core/topic-pattern.ts'
+import {
+  type DeadLetterHeader,
+  decodeDeadLetter,
+  encodeDeadLetter,
+  type LetterRecord
+} from '../../../delivery/sender/dead-letter-record.ts'
+import { Draft } from '../../../messaging/message-builder.ts'
+import { replayError, withoutDeadline } from '../../queue/queue-letters.ts'
+import { LetterIndex } from '../core/letter-index.ts'
+import type { Consumer } from '../core/topic-table.ts'
+import type { Intake } from './intake.ts'
+import type { LetterFailure, Term } from './types.ts'
+
+/** A reply ends with the letter that takes it past one of these. */
+const MAX_REPLY = { letters: 512, bytes: 2 ** 20 }
+
+const HOLDER = { consumer: LETTERS, member: 'leader' } as const
+const ATTACH = { ...HOLDER, kind: 'attach', name: '', pattern: '', queue: '', durable: true, after: undefined } as const
+
+/**
+ * The letters are the entries of one consumer, which voters of every release store without reading them.
+ *
+ * Invariant: a publication becomes a letter, and a letter a publication, in one command.
+ */
+export class GroupLetters {
+  readonly #term: Term
+  readonly #intake: Intake
+  readonly #decoder = new StandaloneDecoder()
+  /** Includes the changes that are not committed yet. If one of them fails, the leadership ends. */
+  readonly #index: LetterIndex
+
+  constructor(term: Term, intake: Intake) {
+    const { letters, messageBytes } = term.limits
+    this.#term = term
+    this.#intake = intake
+    this.#index = new LetterIndex({ letters, bytes: Math.max(MAX_LETTER_BYTES, 4 * messageBytes) })
+    for (const bytes of this.#entries?.values() ?? []) this.#index.add(this.#decode(bytes).head, bytes.length)
+  }
+
+  get #entries(): ReadonlyMap<string, Uint8Array> | undefined {
+    return this.#term.state.table.letters?.entries
+  }
+
+  #decode(bytes: Uint8Array): { head: DeadLetterHeader; message: WireMessage } {
+    const { head, message } = decodeDeadLetter(bytes, this.#decoder)
+    return { head, message: message! }
+  }
+
+  /** The committed letters, oldest first. */
+  *records(): Generator<LetterRecord> {
+    for (const [key, bytes] of this.#entries ?? [])
+      yield { head: this.#index.get(Number(key)) ?? this.#decode(bytes).head, bytes }
+  }
+
+  add(
+    { queue: agent, pattern }: Consumer,
+    { publisher: peer, topic, bytes }: StoredPublication,
+    failure: LetterFailure
+  ): Section[] {
+    const { clock, logTime, letterKept } = this.#term
+    const message = this.#decoder.decode(bytes)
+    const draft = Draft.of(message.outgoing())
+    const names = this.#index.next(message.id, logTime())
+    const head = { ...failure, ...names, agent, pattern, peer, topic, at: clock.now() }
+    const value = encodeDeadLetter(head, draft)
+    this.#index.add(head, value.length)
+    const evicted = this.#index.evict()
+    letterKept(head, draft, evicted)
+    const changes = [{ key: String(head.number), value }, ...evicted.map(deletionOf)]
+    return [...(this.#entries === undefined ? [ATTACH] : []), { ...HOLDER, kind: 'save', changes }]
+  }
+
+  /** A peer has access to the letters of the groups that it may join. Voters have them all on their disks. */
+  #accessOf(peer: string): (head: DeadLetterHeader) => boolean {
+    const { admission, isVoter } = this.#term
+    if (isVoter(peer)) return () => true
+    const known = new Map<string, boolean>()
+    return ({ pattern = '' }) =>
+      known.get(pattern) ?? known.set(pattern, admission.mayRead(peer, pattern)).get(pattern)!
+  }
+
+  async list(peer: string, { after, queue, id }: Extract<Call, { op: 'letters' }>): Promise<LettersReply> {
+    await this.#term.commit()
+    await this.#term.confirm()
+    const mayRead = this.#accessOf(peer)
+    const letters: Uint8Array[] = []
+    let [size, last] = [0, 0]
+    for (const { head, bytes } of this.records()) {
+      const isNamed = id === undefined || id === head.id || id === `#${head.number}`
+      if (head.number <= after || !isNamed || (queue ?? head.agent) !== head.agent || !mayRead(head)) continue
+      last = head.number
+      if (letters.length >= MAX_REPLY.letters || size >= MAX_REPLY.bytes) continue
+      letters.push(bytes)
+      size += bytes.length
+    }
+    return { letters, last }
+  }
+
+  /** Replays or drops a letter. A letter that the peer has no access to counts as not found. */
+  async settle(peer: string, { letter, replay }: Extract<Call, { op: 'settle' }>): Promise<SettleReply> {
+    const { commit, confirm } = this.#term
+    const head = this.#index.get(letter)
+    const bytes = this.#entries?.get(String(letter))
+    if (head === undefined || bytes === undefined || !this.#accessOf(peer)(head)) {
+      // An earlier attempt of this call may be uncommitted.
+      await commit()
+      await confirm()
+      return { found: false }
+    }
+    const remove = (): Section[] => {
+      this.#index.delete(head)
+      return [{ ...HOLDER, kind: 'save', changes: [deletionOf(head)] }]
+    }
+    await (replay ? this.#replay(head, this.#decode(bytes).message, remove) : commit(...remove()))
+    return { found: true }
+  }
+
+  /** The letter stays unless its publication is stored for a group that will read it. */
+  async #replay(head: DeadLetterHeader, message: WireMessage, remove: () => Section[]): Promise<void> {
+    const { agent: queue, peer: publisher, number: session, topic = '' } = head
+    const { state, clock } = this.#term
+    if (!state.table.consumers.values().some((one) => one.queue === queue && matches(one.pattern, topic)))
+      throw replayError(queue, 'dropped')
+    const batch = new BatchWriter()
+    batch.add(topic, withoutDeadline(message, clock.now()))
+    const { exceptions } = await this.#intake.publish({ publisher, session, serial: 1, queue }, batch.finish(), remove)
+    const refusal = exceptions[0]?.[1]
+    if (typeof refusal === 'object') throw meshErrorOf(refusal.code, refusal.message)
+  }
+}
+
+function deletionOf({ number }: DeadLetterHeader): EntryChange {
+  return { key: String(number), value: undefined }
+}
