@@ -9,8 +9,8 @@ import { readCode, readDataOf, writeValue } from './fields.ts'
 import { type Command, type CommandLimits, type Section, type Setbacks, UPDATE_KINDS, type Update } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
-/** `address` sets the agent and worker of the updates that follow. Each kind of update has a tag from `update` on. */
-const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, update: 16 } as const
+/** `address` sets the agent and worker of the updates that follow. Each kind of update has a tag from `update` on, and one from `alias` on. */
+const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, update: 16, alias: 32 } as const
 
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(
@@ -43,7 +43,7 @@ export function encodeCommand(
 
 function writeUpdate(out: ByteWriter, update: Update): void {
   const { kind, id, sequence, attempt, amount, setbacks } = update
-  out.number(Tag.update + UPDATE_KINDS.indexOf(kind)).text(id)
+  out.number((update.isAlias ? Tag.alias : Tag.update) + UPDATE_KINDS.indexOf(kind)).text(id)
   out.number(sequence).number(attempt).number(amount)
   out.bytes(setbacks === undefined ? EMPTY : packMap({ ...setbacks }))
   writeValue(out, update)
@@ -86,7 +86,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 }
 
 function readUpdate(input: ByteReader, tag: number, agent: string, worker: string): Update {
-  const kind = UPDATE_KINDS[tag - Tag.update]
+  const kind = UPDATE_KINDS[tag - (tag < Tag.alias ? Tag.update : Tag.alias)]
   if (kind === undefined) throw malformed('a section')
   const id = input.text(MAX_TEXT_BYTES)
   const sequence = input.number()

@@ -70,6 +70,8 @@ export interface Update extends Value {
   readonly kind: UpdateKind
   readonly agent: string
   readonly id: string
+  /** The id is an alias. 0.2.0 would not find the job, so such an update has a tag that it refuses. */
+  readonly isAlias?: boolean | undefined
   readonly sequence: number
   readonly attempt: number
   /** `''` if there has been none. */

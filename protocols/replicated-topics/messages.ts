@@ -92,7 +92,7 @@ export interface LocateReply extends Cursor {
 
 /** Publications that a reader can no longer get. `messages` may include other topics. */
 export interface Gap {
-  readonly reason: 'evicted' | 'replaced'
+  readonly reason: 'evicted' | 'replaced' | 'lost'
   readonly messages: number
 }
 

@@ -16,7 +16,7 @@ export interface CompanionState {
   readonly state: Replicated
   /** Called once the replica has applied the entries that it knows to be committed. */
   started(replica: Replica): void
-  /** Whether this node has all the data that its applied state refers to. No voter is removed in favour of less. */
+  /** Whether this node has all the data that its state refers to, unless every voter lacks it. No voter is removed in favour of less. */
   isComplete(): boolean
 }
 
@@ -24,6 +24,8 @@ export interface CompanionState {
 export interface CompanionLocator {
   /** The peers that may lead the group, possibly including this node. Empty while none is known. */
   members(): readonly string[]
+  /** The voters of the control plane, whether they run or not. */
+  voters(): readonly string[]
   /** Says why no leader can be reached, and what to do: `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM`. */
   unavailable(): MeshError
   /** Whether the peer may speak for this node's control plane. */

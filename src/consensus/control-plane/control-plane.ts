@@ -110,6 +110,7 @@ export class ControlPlane {
     this.#companions.push(companion)
     return {
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
+      voters: () => this.#situation.voters,
       admits: (peer) => this.#admits(peer),
       unavailable: () => this.unavailable(name),
       onChange: (listener) => void this.#listeners.push(listener)

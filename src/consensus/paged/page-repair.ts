@@ -3,6 +3,7 @@
 import { MAX_PAGES } from '../../../protocols/paged-groups/constants.ts'
 import type { PagesCall } from '../../../protocols/paged-groups/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { CompanionLocator } from '../companion-types.ts'
 import type { PageStore } from './page-store.ts'
 
 /** A reply ends with the page that takes it past this size. */
@@ -10,12 +11,21 @@ const REPLY_BYTES = 2 * 2 ** 20
 const FETCH_TIMEOUT_MS = 10_000
 const PARALLEL_FETCHES = 3
 const RETRY_MS = 1_000
+/** A lost page can still return, with the folder of a former member. */
+const LOST_RETRY_MS = 5_000
 
-/** Answers a `pages` call with the first of the pages, or null for one that this node lacks. */
-export async function supplyPages(store: PageStore<unknown>, pages: readonly number[]): Promise<(Uint8Array | null)[]> {
-  const found: (Uint8Array | null)[] = []
-  for (let bytes = 0; found.length < pages.length && bytes < REPLY_BYTES; bytes += found.at(-1)?.length ?? 0)
-    found.push((await store.bytes(pages[found.length]!)) ?? null)
+/** False if the page is missing on the member. Null if its state does not refer to the page, which may be in its log. */
+type Supplied = Uint8Array | false | null
+
+/** Answers a `pages` call with the first of the pages. */
+export async function supplyPages(store: PageStore<unknown>, pages: readonly number[]): Promise<Supplied[]> {
+  const found: Supplied[] = []
+  let bytes = 0
+  for (const page of pages) {
+    const copy = await store.bytes(page)
+    found.push(copy ?? (store.missing.has(page) ? false : null))
+    if ((bytes += copy?.length ?? 0) >= REPLY_BYTES) break
+  }
   return found
 }
 
@@ -24,8 +34,10 @@ export interface PageRepairComponents {
   readonly channel: {
     call(peer: string, call: PagesCall, body: undefined, timeout: number, lane: 'bulk'): Promise<unknown>
   }
-  /** The other members, the best source first. */
-  sources(): readonly string[]
+  readonly self: string
+  readonly locator: Pick<CompanionLocator, 'members' | 'voters'>
+  /** The group's voters, including those that a change under way removes. */
+  voters(): readonly string[]
   pages(): PageStore<unknown>
 }
 
@@ -42,19 +54,39 @@ export class PageRepair {
     this.#components = components
   }
 
+  /** Returns the pages that one member could supply. If there are none, it notes those that are lost. */
   async fetch(pages: readonly number[]): Promise<Map<number, Uint8Array>> {
-    const { channel, sources } = this.#components
+    const { self, channel, locator } = this.#components
+    const store = this.#components.pages()
     const found = new Map<number, Uint8Array>()
-    for (const peer of sources().toSorted((a, b) => Number(b === this.#source) - Number(a === this.#source))) {
+    const replies = new Map<string, unknown[]>()
+    const sources = locator.members().filter((peer) => peer !== self)
+    for (const peer of sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))) {
       const call = channel.call(peer, { op: 'pages', pages }, undefined, FETCH_TIMEOUT_MS, 'bulk')
-      const supplied = await call.catch(() => [])
-      for (const [i, bytes] of (Array.isArray(supplied) ? supplied : []).slice(0, pages.length).entries())
-        if (bytes instanceof Uint8Array) found.set(pages[i]!, bytes)
+      const reply = await call.catch(() => [])
+      replies.set(peer, Array.isArray(reply) ? reply.slice(0, pages.length) : [])
+      for (const [i, bytes] of replies.get(peer)!.entries())
+        if (bytes instanceof Uint8Array && store.matches(pages[i]!, bytes)) found.set(pages[i]!, bytes)
       if (found.size === 0) continue
       this.#source = peer
-      break
+      return found
     }
+    const holders = this.#possibleHolders(sources)
+    for (const [i, page] of pages.entries())
+      if (store.missing.has(page) && holders?.every((peer) => replies.get(peer)?.[i] === false)) store.lost.add(page)
     return found
+  }
+
+  /**
+   * The members that must lack a page before it is lost. An absent voter is one of them until the control plane has
+   * replaced it. Undefined if they and this node are no majority of the voters.
+   */
+  #possibleHolders(present: readonly string[]): string[] | undefined {
+    const { self, locator } = this.#components
+    const voters = this.#components.voters()
+    const wanted = locator.voters()
+    const counted = voters.filter((peer) => peer === self || present.includes(peer) || wanted.includes(peer))
+    return counted.length > voters.length / 2 ? [...present, ...counted].filter((peer) => peer !== self) : undefined
   }
 
   start(delay = 0): void {
@@ -78,7 +110,7 @@ export class PageRepair {
     }
     await Promise.all(Array.from({ length: PARALLEL_FETCHES }, copy))
     this.#running = false
-    if (missing.size > 0) this.start(RETRY_MS)
+    if (missing.size > 0) this.start(missing.size > store.lost.size ? RETRY_MS : LOST_RETRY_MS)
   }
 
   stop(): void {

@@ -1,5 +1,6 @@
 /** Keeps the committed commands that a group's state still refers to. */
 
+import { crc32 } from 'node:zlib'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { Limiter } from '../../base/limiter.ts'
@@ -32,14 +33,21 @@ export interface PageStoreComponents {
 }
 
 /**
- * A page is the command at one log index, so it never changes and any member's copy will do.
+ * A page is the command at one log index. After a recovery, a former member may have another command at that index, so
+ * the state has a checksum for each page.
  *
- * Invariant: a needed page is in the log, in the store or listed in `missing`. `flush` must therefore precede each
- * snapshot, and a page that is released before then is never written.
+ * Invariants:
+ * - A needed page is in the log, in the store or listed in `missing`. `flush` must therefore precede each snapshot, and
+ *   a page that is released before then is never written.
+ * - A copy that contradicts its checksum counts as missing. It is never read, stored or supplied.
  */
 export class PageStore<Command> {
   /** The pages that a snapshot refers to and this node lacks, and those found damaged. */
   readonly missing = new Set<number>()
+  /** The missing pages that every voter lacks. */
+  readonly lost = new Set<number>()
+  /** In ascending order of pages. A snapshot of 0.2.0 has none. */
+  checksums = new Map<number, number>()
   readonly #format: PageFormat<Command>
   readonly #components: PageStoreComponents
   /** The pages that are only in the log. */
@@ -61,12 +69,27 @@ export class PageStore<Command> {
 
   /** Adds an applied command. The leader passes its decoded form, which it is about to read. */
   add(page: number, bytes: Uint8Array, decoded: Command | undefined): void {
+    this.checksums.set(page, crc32(bytes) | 0)
     if (this.#components.store.version(this.#keyOf(page)) === 0) this.#unsaved.set(page, bytes)
     if (decoded !== undefined) this.#remember(page, decoded, bytes.length)
   }
 
+  /** Whether the bytes can be this history's page. */
+  matches(page: number, bytes: Uint8Array): boolean {
+    const checksum = this.checksums.get(page)
+    return checksum === undefined || checksum === (crc32(bytes) | 0)
+  }
+
+  /** Takes the checksums of a snapshot, and deletes the copies that belong to another history. */
+  replaceChecksums(checksums: Map<number, number>): void {
+    for (const [page, own] of this.checksums) if ((checksums.get(page) ?? own) !== own) this.release(page)
+    this.checksums = checksums
+  }
+
   release(page: number): void {
     const { store } = this.#components
+    this.checksums.delete(page)
+    this.lost.delete(page)
     this.#unsaved.delete(page)
     this.missing.delete(page)
     this.#forget(page)
@@ -96,6 +119,7 @@ export class PageStore<Command> {
     for (const [page] of needed) {
       this.#unsaved.delete(page)
       this.missing.delete(page)
+      this.lost.delete(page)
     }
   }
 
@@ -122,12 +146,13 @@ export class PageStore<Command> {
   async bytes(page: number): Promise<Uint8Array | undefined> {
     const { store, isNeeded, onMissing } = this.#components
     if (this.missing.has(page)) return undefined
-    const bytes = await Promise.resolve(this.#unsaved.get(page) ?? store.get(this.#keyOf(page))).catch(
+    const copy = await Promise.resolve(this.#unsaved.get(page) ?? store.get(this.#keyOf(page))).catch(
       (error: MeshError) => {
         if (error.code !== 'ERR_CORRUPT') throw error
         return undefined
       }
     )
+    const bytes = copy !== undefined && this.matches(page, copy) ? copy : undefined
     if (bytes === undefined && isNeeded(page)) {
       this.missing.add(page)
       onMissing()
@@ -143,7 +168,7 @@ export class PageStore<Command> {
     return bytes && this.#remember(page, this.#format.decode(bytes), bytes.length)
   }
 
-  /** Rejects with `ERR_STORAGE` if no reachable member has the page. */
+  /** Rejects with `ERR_STORAGE` if no reachable member has the page. `lost` then says whether that is final. */
   async read(page: number): Promise<Command> {
     const known = this.peek(page) ?? this.#loading.get(page)
     if (known !== undefined) return known
@@ -153,10 +178,13 @@ export class PageStore<Command> {
   }
 
   async #load(page: number): Promise<Command> {
-    const bytes = (await this.#reads.run(() => this.bytes(page))) ?? (await this.#components.fetch([page])).get(page)
+    let bytes = await this.#reads.run(() => this.bytes(page))
+    if (!this.lost.has(page)) bytes ??= (await this.#components.fetch([page])).get(page)
     if (bytes !== undefined) return this.#remember(page, this.#format.decode(bytes), bytes.length)
-    const problem = `Page ${page} of the ${this.#format.subject} is missing or damaged on every reachable member.`
-    throw new MeshError('ERR_STORAGE', `${problem} Start the other members of the control plane.`)
+    const state = this.lost.has(page)
+      ? 'is lost on every voter, after damage to a disk or a recovery.'
+      : 'is missing or damaged on every reachable voter. Start or replace the other voters of the control plane.'
+    throw new MeshError('ERR_STORAGE', `The payload in page ${page} of the ${this.#format.subject} ${state}`)
   }
 
   #remember(page: number, command: Command, size: number): Command {

@@ -76,7 +76,12 @@ export class PagedReplica<
       channel,
       clock,
       pages: () => this.state.pages,
-      sources: () => locator.members().filter((peer) => peer !== self)
+      self,
+      locator,
+      voters: () => {
+        const { voters = [], outgoing = [] } = this.#replica?.status().configuration ?? {}
+        return [...new Set([...voters, ...outgoing])]
+      }
     })
     this.state = group.createState({
       store,
@@ -93,7 +98,7 @@ export class PagedReplica<
   }
 
   isComplete(): boolean {
-    return this.state.pages.missing.size === 0
+    return this.state.pages.missing.size === this.state.pages.lost.size
   }
 
   /** Defined while this node leads. */

@@ -1,6 +1,7 @@
 /** The part of a paged group's state machine that joins commands and keeps their pages. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { decodeChecksums, encodeChecksums } from '../../../protocols/paged-groups/checksums.ts'
 import { Fragment } from '../../../protocols/paged-groups/constants.ts'
 import { join } from '../core/state/snapshot.ts'
 import type { ApplyContext, Outcome, Replicated } from '../replica/types.ts'
@@ -18,6 +19,8 @@ export abstract class PagedState<Command> implements Replicated {
   /** The entries of a command that is not complete yet. */
   #fragments: readonly Uint8Array[] = []
   #started = false
+  /** While a command is incomplete, the index before its first entry. A snapshot ends there. */
+  boundary: number | undefined
 
   constructor(format: PageFormat<Command>, components: PagedStateComponents) {
     this.#format = format
@@ -42,6 +45,7 @@ export abstract class PagedState<Command> implements Replicated {
     const fragments = [...(continues ? this.#fragments : []), data.subarray(1)]
     const isComplete = fragment === Fragment.whole || fragment === Fragment.last
     this.#fragments = isComplete ? [] : fragments
+    this.boundary = isComplete ? undefined : continues ? this.boundary : index - 1
     if (!isComplete) return INCOMPLETE
     const bytes = fragments.length === 1 ? fragments[0]! : join(fragments)
     const command = this.#decode(bytes, index)
@@ -64,8 +68,9 @@ export abstract class PagedState<Command> implements Replicated {
     return undefined
   }
 
+  /** The checksums take the place of an incomplete command, so that 0.2.0 can read the snapshot and discards them. */
   capture(): Iterable<Uint8Array> {
-    return [this.encodeSnapshot(this.#fragments)]
+    return [this.encodeSnapshot([encodeChecksums(this.pages.checksums)])]
   }
 
   flush(): Promise<void> {
@@ -73,7 +78,11 @@ export abstract class PagedState<Command> implements Replicated {
   }
 
   restore(bytes: Uint8Array): void {
-    this.#fragments = this.loadSnapshot(bytes)
+    const fragments = this.loadSnapshot(bytes)
+    const checksums = decodeChecksums(fragments[0])
+    this.#fragments = checksums === undefined ? fragments : []
+    this.boundary = this.#fragments.length > 0 ? 0 : undefined
+    this.pages.replaceChecksums(checksums ?? new Map())
     if (!this.#started) return
     this.pages.reconcile(this.neededPages())
     // The snapshot has replaced the log that held these pages. The next snapshot repeats a failed write.

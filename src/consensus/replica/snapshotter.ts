@@ -114,7 +114,7 @@ export class Snapshotter {
   async #take(): Promise<SnapshotMeta> {
     const { store, history, options, describe, checkAlive } = this.#components
     checkAlive()
-    const meta = describe(history.last)
+    const meta = describe(this.#components.state.boundary ?? history.last)
     if (meta === undefined || meta.index <= this.#latest.index) return metaOf(this.#latest)
     // Capture synchronously, so that the state matches `meta.index`.
     const captured = this.#components.state.capture()

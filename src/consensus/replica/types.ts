@@ -24,6 +24,8 @@ export interface Replicated {
   /** Never throws. A malformed command has a failed outcome. */
   apply(data: Uint8Array, at: ApplyContext): Outcome
   query(part: string, question: unknown): unknown
+  /** Set while the applied entries end within a command: the earlier index that `capture` describes. */
+  readonly boundary?: number | undefined
   /** Captures the state now and encodes it lazily. `restore` takes the concatenated chunks. */
   capture(): Iterable<Uint8Array>
   /** Stores the data outside the snapshot that the captured state refers to. The log is cut only afterwards. */

@@ -3,6 +3,7 @@
 import { NONE, type Rows } from './rows.ts'
 
 const INITIAL_SLOTS = 512
+const ALIAS = /^unreadable-([0-9a-f]{8})([0-9a-f]{8})([0-9a-f]{8})$/
 
 /** The fingerprint that `fingerprint` computed last. */
 const hash = new Int32Array(3)
@@ -29,6 +30,18 @@ export function fingerprint(agent: string, text: string): Int32Array {
   hash[1] = b
   hash[2] = c
   return hash
+}
+
+/** Stands in for the id of a job that cannot be read. It spells out the job's fingerprint. */
+export function aliasOf({ hash }: Rows, row: number): string {
+  const parts = Array.from(hash.subarray(3 * row, 3 * row + 3), (part) => (part >>> 0).toString(16).padStart(8, '0'))
+  return `unreadable-${parts.join('')}`
+}
+
+/** The fingerprint in an alias. Undefined for any other id. */
+export function fingerprintIn(id: string): Int32Array | undefined {
+  const parts = ALIAS.exec(id)?.slice(1)
+  return parts && Int32Array.from(parts, (part) => Number.parseInt(part, 16))
 }
 
 /** A positive integer for an agent's key. Keys that collide are merely run one after the other. */

@@ -8,7 +8,7 @@ import {
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Command, SubmittedJob, Update, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import { DueHeap } from './due-heap.ts'
-import { fingerprint, IdIndex, keyFingerprint } from './id-index.ts'
+import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
 import { Owners } from './owners.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
@@ -35,6 +35,12 @@ export const STATE_OF: readonly WireState[] = [
   'failed',
   'cancelled'
 ]
+
+/** The priority and type in a flow's name. */
+export function describeFlow({ name, agent }: Flow): { priority: string; type: string } {
+  const priority = name.slice(0, name.indexOf(' '))
+  return { priority, type: name.slice(`${priority} ${agent.length} ${agent} `.length) }
+}
 
 /** The jobs of one agent, type and priority. */
 export interface Flow {
@@ -107,8 +113,13 @@ export class JobTable {
   readonly #freeFlows: number[] = []
   #lastFlow: { attributes: object; flow: Flow } | undefined
 
+  /** Takes a job's id or its alias. */
   find(agent: string, id: string): number {
-    return this.ids.find(fingerprint(agent, id))
+    const row = this.ids.find(fingerprint(agent, id))
+    const hash = row === NONE ? fingerprintIn(id) : undefined
+    if (hash === undefined) return row
+    const aliased = this.ids.find(hash)
+    return aliased !== NONE && this.flowOf(aliased).agent === agent ? aliased : NONE
   }
 
   flowOf(row: number): Flow {
@@ -450,6 +461,15 @@ export class JobTable {
     else {
       this.pages.delete(page)
       this.onReleased(page)
+    }
+  }
+
+  /** The unfinished jobs whose submission or latest update is in one of the pages. */
+  *unfinishedIn(pages: ReadonlySet<number>): Generator<number> {
+    const { status, page, updatePage, end } = this.rows
+    for (let row = 0; row < end; row++) {
+      if (status[row] === Status.free || status[row]! >= Status.succeeded) continue
+      if (pages.has(page[row]!) || pages.has(updatePage[row]!)) yield row
     }
   }
 

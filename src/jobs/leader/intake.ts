@@ -108,15 +108,15 @@ export class Intake {
     const row = state.table.find(attributes.routing!.target!, job.id)
     if (row !== NONE && !mayRead(state.table.ownerOf(row))) return Admission.otherOwner
     const judge = (known: StoredJob): number => {
-      if (known.job.id !== job.id || known.attributes.type !== attributes.type || !isEqualValue(known.job, job))
-        return Admission.idReused
-      if (Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) !== 0) return Admission.idReused
+      if (known.job.id !== job.id || known.attributes.type !== attributes.type) return Admission.idReused
+      const isEqual = isEqualValue(known.job, job) && Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) === 0
+      if (!isEqual && known.unreadable?.submission === undefined) return Admission.idReused
       const { status, endsAt } = state.table.rows
       existing.push([STATE_OF[status[row]!]!, state.table.isFinished(row) ? endsAt[row]! : 0])
       const isSame = known.attributes.source === attributes.source && known.job.time === job.time
       return isSame ? Admission.repeated : Admission.duplicate
     }
-    const admission = row === NONE ? undefined : await state.read(row, judge)
+    const admission = row === NONE ? undefined : await state.readPartly(row, job.id, judge)
     if (admission !== undefined) return admission
     // The client repeats the call, and the id is free by then.
     throw new MeshError('ERR_OVERLOADED', `The record of job "${job.id}" expired while it was being compared.`)

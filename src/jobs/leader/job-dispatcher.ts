@@ -12,6 +12,7 @@ import { hasCode } from '../../delivery/failures.ts'
 import type { Attempt } from '../../delivery/sender/attempt.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempt-runner.ts'
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
+import { aliasOf } from '../core/id-index.ts'
 import type { JobEvent } from '../events.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
@@ -100,7 +101,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** Builds the send of a job. It is in no queue yet. */
-  create(row: number, { attributes, owner, zone, job, update, updatedAt }: StoredJob): JobSend {
+  create(row: number, { attributes, owner, zone, job, update, updatedAt, unreadable }: StoredJob): JobSend {
     const { state, templates } = this.#components
     const { sequence, endsAt } = state.table.rows
     const template = templates.for(attributes, owner, zone, job.note !== undefined)
@@ -113,6 +114,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     }
     const send = new JobSend(template, draft, row, sequence[row]!, job.time, recorded)
     if (update?.kind === 'running') send.startedAt = updatedAt
+    send.isAlias = unreadable !== undefined && job.id === aliasOf(state.table.rows, row)
     return send
   }
 
@@ -301,10 +303,11 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Returns the update's index in its command. */
   #record(send: JobSend, kind: UpdateKind, attempt: number, { code, data } = NO_VALUE, amount = 0): number {
-    const { template, id, sequence, worker, storedSetbacks: setbacks } = send
+    const { template, id, isAlias, sequence, worker, storedSetbacks: setbacks } = send
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
-    return this.#components.proposer.add({ kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data })
+    const update = { kind, agent, id, isAlias, sequence, attempt, worker, amount, setbacks, code, data }
+    return this.#components.proposer.add(update)
   }
 
   /**

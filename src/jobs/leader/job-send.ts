@@ -57,6 +57,8 @@ export class JobSend extends PendingSend {
   adoptedAt: number | undefined
   /** The process that said so, once this node knows it. */
   adoptedFrom: Member | undefined
+  /** Its submission cannot be read, and `id` is an alias. */
+  isAlias = false
   /** The handler has failed or postponed the open attempt. */
   answered = false
   /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */

@@ -42,6 +42,8 @@ const TICK_MS = 100
 /** How often the table is searched for expired jobs, and how many are failed at a time. */
 const EXPIRY_MS = 500
 const MAX_EXPIRED = 16_384
+/** How often it is searched for unfinished jobs in lost pages, after a search that found none. */
+const LOST_SCAN_MS = 5_000
 /** Finished jobs are evicted with other commands. An idle leader does it at most this often. */
 const EVICTION_MS = 1_000
 
@@ -65,6 +67,7 @@ export class Leadership implements TableObserver {
   #sweeping = false
   /** Monotonic ms. */
   #expireAt = 0
+  #failLostAt = 0
   #evictAt = 0
   #stopped = false
 
@@ -162,7 +165,7 @@ export class Leadership implements TableObserver {
       return index === undefined ? undefined : this.#proposer.committed.then(({ results }) => results[index] === 1)
     }
     const wasAborted = call.op === 'cancel' && row !== NONE && (await this.#dispatcher.abortClaimed(row))
-    const changed = wasAborted || (row !== NONE && (await this.#state.read(row, change)) === true)
+    const changed = wasAborted || (row !== NONE && (await this.#state.readPartly(row, id, change)) === true)
     const current = table.find(agent, id)
     return { changed, state: current === NONE ? undefined : STATE_OF[table.rows.status[current]!] }
   }
@@ -182,6 +185,8 @@ export class Leadership implements TableObserver {
     const { status, endsAt } = this.#state.table.rows
     if (status[row] !== Status.failed && status[row] !== Status.cancelled) return undefined
     if (finishedAt !== undefined && finishedAt !== endsAt[row]) return undefined
+    const problem = stored.unreadable?.submission ?? (stored.unreadable?.lost ? undefined : stored.unreadable?.update)
+    if (problem !== undefined) throw problem
     const send = this.#dispatcher.create(row, stored)
     const { sending, commandLimits } = this.#components
     const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true
@@ -230,8 +235,7 @@ export class Leadership implements TableObserver {
     const dispatcher = this.#dispatcher
     const isExempt = (row: number): boolean => {
       const send = dispatcher.get(row)
-      if (send !== undefined) return send.gone || send.holder !== undefined
-      return table.isQueued(row) && this.#roster.awaits(table.flowOf(row).agent)
+      return send === undefined ? this.#mayBeHeld(row) : send.gone || send.holder !== undefined
     }
     const time = clock.now()
     const rows = table.expired(time, MAX_EXPIRED, isExempt)
@@ -246,7 +250,33 @@ export class Leadership implements TableObserver {
       await this.#state.read(row, fail).catch(() => {})
     }
     if (rows.length > 0) await this.#proposer.committed.catch(() => {})
+    if (this.#state.pages.lost.size > 0 && clock.monotonic() >= this.#failLostAt) await this.#failLost()
     this.#expireAt = clock.monotonic() + EXPIRY_MS
+  }
+
+  /** A job that a worker holds, or whose data is still in memory, may finish. */
+  async #failLost(): Promise<void> {
+    const { table, pages } = this.#state
+    const dispatcher = this.#dispatcher
+    const rows = table.unfinishedIn(pages.lost).take(MAX_EXPIRED).toArray()
+    for (const row of rows) {
+      await this.#state.readPartly(row, undefined, (stored) => {
+        const [lost, send] = [stored.unreadable?.lost, dispatcher.get(row)]
+        if (this.#stopped || lost === undefined || table.isFinished(row)) return
+        if (send === undefined ? this.#mayBeHeld(row) : send.gone || send.hasData || send.holder !== undefined) return
+        const remedy = stored.unreadable!.submission ? 'Send the job again with a new id.' : 'You can retry the job.'
+        const error = new MeshError('ERR_STORAGE', `${lost.message} The job may have started. ${remedy}`)
+        dispatcher.fail(send ?? dispatcher.create(row, stored), error)
+      })
+    }
+    if (rows.length > 0) await this.#proposer.committed.catch(() => {})
+    this.#failLostAt = this.#components.sending.clock.monotonic() + (rows.length > 0 ? 0 : LOST_SCAN_MS)
+  }
+
+  /** Whether a worker that has not reported to this leader may have the job. */
+  #mayBeHeld(row: number): boolean {
+    const { table } = this.#state
+    return table.isQueued(row) && this.#roster.awaits(table.flowOf(row).agent)
   }
 
   stop(): void {

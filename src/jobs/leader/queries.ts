@@ -1,6 +1,7 @@
 /** Answers the calls that read jobs. */
 
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
+import { toRemoteShape } from '../../../protocols/errors.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
@@ -18,7 +19,7 @@ import type { Clock } from '../../base/ports.ts'
 import { type JobAccess, type MayRead, READS_ALL } from '../access.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
-import type { JobState, StoredJob } from '../replica/job-state.ts'
+import type { JobState, StoredJob, Unreadable } from '../replica/job-state.ts'
 import type { JobCounts } from '../types.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 
@@ -222,13 +223,14 @@ export class Queries {
     turn: 'subject' | 'note' | undefined
   ): Promise<WireRecord | undefined> {
     const { state } = this.#components
-    const found = await state.read(row, (stored) => {
-      const { job, attributes } = stored
+    const found = await state.readPartly(row, call?.id, (stored) => {
+      const { job, attributes, unreadable } = stored
+      if (call !== undefined && unreadable !== undefined) this.#checkReadable(row, unreadable, data, turn !== undefined)
       if ((call !== undefined && job.id !== call.id) || (turn && job.note === undefined)) return undefined
       const record = this.#recordOf(row, stored, data)
       const lastPart = state.table.progress.get(row)?.parts.slice(-3) ?? []
       // The client of an MCP or A2A task owns its turns, but must not see their stacks.
-      if (call?.op === 'get' && (job.note === undefined || call.caller === undefined))
+      if (call?.op === 'get' && ((job.note ?? unreadable?.submission) === undefined || call.caller === undefined))
         return { record: { ...record, history: historyOf(record, stored) }, lastPart }
       if (turn === undefined) return { record, lastPart }
       return {
@@ -238,17 +240,23 @@ export class Queries {
     })
     if (found === undefined || !progress || found.lastPart.length === 0) return found?.record
     const [page, item] = found.lastPart
-    const part = await this.#part(page!, item!)
+    const part = await this.#part(page!, item!).catch(() => undefined)
     return { ...found.record, progress: part && { code: part.code, data: part.data } }
   }
 
-  /** Undefined if the part has been dropped meanwhile. */
+  /** Throws if the answer needs a page that an absent voter may have. A turn is of no use without its note. */
+  #checkReadable(row: number, { submission, update, lost }: Unreadable, data: boolean, isTurn: boolean): void {
+    if (submission !== undefined && (isTurn || (data && lost === undefined))) throw submission
+    if (update !== undefined && lost === undefined && this.#components.state.table.isFinished(row)) throw update
+  }
+
+  /** Undefined if the part has been dropped meanwhile, or is lost. */
   async #part(page: number, item: number): Promise<Update | undefined> {
     const { pages, table } = this.#components.state
     try {
       return (await pages.read(page)).items[item] as Update
     } catch (error) {
-      if (table.pages.has(page)) throw error
+      if (table.pages.has(page) && !pages.lost.has(page)) throw error
       return undefined
     }
   }
@@ -262,12 +270,14 @@ export class Queries {
       : STATE_OF[status]!
   }
 
-  #recordOf(row: number, { attributes, owner, job, submittedAt, update }: StoredJob, data: boolean): WireRecord {
+  #recordOf(row: number, stored: StoredJob, data: boolean): WireRecord {
+    const { attributes, owner, job, submittedAt, update, unreadable } = stored
     const { state, dispatcher } = this.#components
     const { dueAt, endsAt } = state.table.rows
     const name = this.#stateOf(row)
     const send = name === 'running' ? dispatcher.get(row) : undefined
     const { traceparent = rootTrace(job.id, false).traceparent } = job.extra ?? {}
+    const problem = unreadable?.update ?? (state.table.isFinished(row) ? undefined : unreadable?.submission)
     return {
       agent: attributes.routing!.target!,
       id: job.id,
@@ -283,22 +293,28 @@ export class Queries {
       finishedAt: state.table.isFinished(row) ? endsAt[row] : undefined,
       worker: (send ?? update)?.worker || undefined,
       progress: undefined,
-      result: name === 'succeeded' ? { code: update!.code, data: update!.data } : undefined,
-      error: update?.setbacks?.error,
+      result: name === 'succeeded' && update ? { code: update.code, data: update.data } : undefined,
+      error: problem === undefined ? update?.setbacks?.error : toRemoteShape(problem),
       traceId: traceparent.slice(3, 35),
-      data: data ? { code: job.code, data: job.data } : undefined,
+      data: data && !unreadable?.submission ? { code: job.code, data: job.data } : undefined,
       truncated: false
     }
   }
 
+  /** The number of the last part that is not lost. */
   #lastPart(row: number): number {
-    const progress = this.#components.state.table.progress.get(row)
-    return progress === undefined ? 0 : progress.dropped + progress.parts.length / 3
+    const { table, pages } = this.#components.state
+    const { dropped = 0, parts = [] } = table.progress.get(row) ?? {}
+    let end = parts.length
+    while (end > 0 && pages.lost.has(parts[end - 3]!)) end -= 3
+    return end === 0 ? 0 : dropped + end / 3
   }
 
   async #partsAfter(row: number, after: number): Promise<PollReply['parts']> {
-    const { dropped = 0, parts = [] } = this.#components.state.table.progress.get(row) ?? {}
-    const first = Math.max(after, dropped)
+    const { table, pages } = this.#components.state
+    const { dropped = 0, parts = [] } = table.progress.get(row) ?? {}
+    let first = Math.max(after, dropped)
+    while (pages.lost.has(parts[3 * (first - dropped)]!)) first++
     const wanted = parts.slice(3 * (first - dropped), 3 * (first - dropped + POLL_PARTS))
     const found: PollReply['parts'][number][] = []
     for (let at = 0, bytes = 0; at < wanted.length && bytes < POLL_BYTES; at += 3) {

@@ -62,10 +62,16 @@ export class ReportHandler {
       const loaded = dispatcher.get(row)
       const verdict =
         loaded === undefined
-          ? await state.read(row, (stored) => {
+          ? await state.readPartly(row, run.id, (stored) => {
               checkLeading()
               if (this.#serials.get(peer) !== serial || !table.isQueued(row)) return Verdict.drop
-              return this.#apply(dispatcher.get(row) ?? dispatcher.create(row, stored), peer, run, header, i)
+              const send = dispatcher.get(row)
+              if (send !== undefined || stored.unreadable === undefined)
+                return this.#apply(send ?? dispatcher.create(row, stored), peer, run, header, i)
+              // A job that cannot be read is not loaded. Its run may go on, and only a success is recorded.
+              if (!run.outcome?.ok) return run.outcome || run.phase === 'claiming' ? Verdict.drop : Verdict.keep
+              const job = stored.unreadable.submission ? { ...stored.job, time: run.time } : stored.job
+              return this.#apply(dispatcher.create(row, { ...stored, job }), peer, run, header, i)
             })
           : this.#apply(loaded, peer, run, header, i)
       if (loaded === undefined && this.#serials.get(peer) !== serial) return { epoch, serial }

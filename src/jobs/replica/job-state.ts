@@ -1,10 +1,14 @@
 /** The state machine of the jobs group, as Raft sees it. */
 
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { Command, SubmittedJob, Update } from '../../../protocols/replicated-jobs/messages.ts'
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
-import { JobTable } from '../core/job-table.ts'
+import { aliasOf } from '../core/id-index.ts'
+import { describeFlow, JobTable } from '../core/job-table.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
 
 /** What the pages say about a job. */
@@ -12,6 +16,16 @@ export interface StoredJob extends SubmittedJob {
   readonly submittedAt: number
   readonly update: Update | undefined
   readonly updatedAt: number | undefined
+  /** Set only by `readPartly`. */
+  readonly unreadable?: Unreadable
+}
+
+/** Why the submission or the latest update could not be read. The table's own facts then stand in for it. */
+export interface Unreadable {
+  readonly submission: MeshError | undefined
+  readonly update: MeshError | undefined
+  /** Set if one of the two is lost on every voter. */
+  readonly lost: MeshError | undefined
 }
 
 /** With fewer unfinished jobs, the leader is about to read what it applies. */
@@ -79,7 +93,15 @@ export class JobState extends PagedState<Command> {
    * Reads a job and passes it to `use`, which sees the table in the same state. Resolves with undefined if the job has
    * been evicted meanwhile. Rejects with `ERR_STORAGE`.
    */
-  async read<T>(row: number, use: (job: StoredJob) => T): Promise<T | undefined> {
+  read<T>(row: number, use: (job: StoredJob) => T): Promise<T | undefined> {
+    return this.readPartly(row, undefined, (job) => {
+      if (job.unreadable === undefined) return use(job)
+      throw job.unreadable.submission ?? job.unreadable.update
+    })
+  }
+
+  /** Like `read`, but also for a job whose pages cannot be read. `id` is the id by which the row was found. */
+  async readPartly<T>(row: number, id: string | undefined, use: (job: StoredJob) => T): Promise<T | undefined> {
     const { table } = this
     const { rows } = table
     const sequence = rows.sequence[row]
@@ -89,17 +111,36 @@ export class JobState extends PagedState<Command> {
       const isCurrent = (): boolean =>
         exists() && rows.updatePage[row] === updatePage && rows.updateItem[row] === updateItem
       const reads = [this.pages.read(rows.page[row]!), updatePage === 0 ? undefined : this.pages.read(updatePage)]
-      const [submitted, updated] = await Promise.all(reads).catch((error: unknown) => {
-        if (isCurrent()) throw error
-        return []
-      })
-      if (isCurrent()) return use(storedJob(submitted!, rows.item[row]!, updated, updateItem))
+      const results = await Promise.allSettled(reads)
+      if (!isCurrent()) continue
+      const [submitted, updated] = results.map((result) => (result.status === 'fulfilled' ? result.value : undefined))
+      const [submission, update] = results.map((result) => (result.status === 'rejected' ? result.reason : undefined))
+      const command = submitted ?? this.#standIn(row, id ?? (updated?.items[updateItem] as Update | undefined)?.id)
+      const job = storedJob(command, submitted === undefined ? 0 : rows.item[row]!, updated, updateItem)
+      if ((submission ?? update) === undefined) return use(job)
+      const { lost } = this.pages
+      const loss = lost.has(rows.page[row]!) ? submission : lost.has(updatePage) ? update : undefined
+      return use({ ...job, unreadable: { submission, update, lost: loss } })
     }
     return undefined
   }
+
+  /** A submission without data, source or time. It must never be sent to a worker. */
+  #standIn(row: number, id = aliasOf(this.table.rows, row)): Pick<Command, 'time' | 'items'> {
+    const flow = this.table.flowOf(row)
+    const { priority, type } = describeFlow(flow)
+    const attributes = { source: '', type, routing: { target: flow.agent, priority } } as AttributeSet
+    const job = { ...NO_VALUE, id, time: 0, delay: 0, at: 0, ttl: undefined, key: undefined, extra: undefined }
+    return { time: 0, items: [{ kind: 'job', owner: this.table.ownerOf(row), zone: '', attributes, job }] }
+  }
 }
 
-function storedJob(submitted: Command, item: number, updated: Command | undefined, updateItem: number): StoredJob {
+function storedJob(
+  submitted: Pick<Command, 'time' | 'items'>,
+  item: number,
+  updated: Command | undefined,
+  updateItem: number
+): StoredJob {
   const { kind, owner, zone, attributes, job } = submitted.items[item] as SubmittedJob
   const update = updated?.items[updateItem] as Update | undefined
   return { kind, owner, zone, attributes, job, submittedAt: submitted.time, update, updatedAt: updated?.time }

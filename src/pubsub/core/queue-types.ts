@@ -10,7 +10,7 @@ export interface QueueGroupLimits {
   readonly maxCrashes: number
 }
 
-export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted'
+export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted' | 'lost'
 
 export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress' | 'failing'
 

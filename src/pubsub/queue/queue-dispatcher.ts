@@ -331,7 +331,12 @@ export class QueueDispatcher {
       settled(reason === 'closed' ? 'closed' : 'dropped')
       return
     }
-    if (reason !== 'member-lost' && reason !== 'evicted' && this.#groups.get(queue)?.acknowledges) {
+    if (
+      reason !== 'member-lost' &&
+      reason !== 'evicted' &&
+      reason !== 'lost' &&
+      this.#groups.get(queue)?.acknowledges
+    ) {
       this.lost({ queue, publisher: this.#c.self, reason, messages: 1, topics: [[topic, 0]] })
     }
     const key = `${reason} ${queue}`

@@ -62,8 +62,13 @@ export class LogReads {
       checkLeading()
       const { log } = state.table
       const start = log.resume(cursor, wants)
-      const { to, publications } = await state.read(start.after, wants, limit)
-      return { ...start, run: log.run, to, head: log.head, publications: encodePublications(publications) }
+      const { to, publications, lost } = await state.read(start.after, wants, limit)
+      const reply = { ...start, run: log.run, to, head: log.head, publications: encodePublications(publications) }
+      if (lost === undefined) return reply
+      // A reply has one gap, so the loss follows in the next.
+      return start.gap
+        ? { ...reply, to: start.after }
+        : { ...reply, after: to, gap: { reason: 'lost', messages: lost } }
     })
   }
 

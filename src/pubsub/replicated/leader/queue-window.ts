@@ -4,6 +4,7 @@ import type { Section, StoredPublication } from '../../../../protocols/replicate
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
+import type { ReadResult } from './topic-state.ts'
 import type { Term } from './types.ts'
 
 /** Bounds the reports of publications that have not been read again yet. */
@@ -39,6 +40,8 @@ export class QueueWindow {
   #committed: Promise<unknown> = Promise.resolve()
   /** Whether a publication has been finished, or a gap found or reported, since the last commit. */
   hasProgress = false
+  /** Why `missed` has last grown. It is not replicated. */
+  gapReason: 'evicted' | 'lost' = 'evicted'
 
   constructor(term: Term, { key, pattern, queue, read, open, early, missed }: Consumer) {
     this.#term = term
@@ -84,9 +87,7 @@ export class QueueWindow {
     this.#read = read.to
     for (const sequence of this.#early) if (sequence <= read.to) this.#early.delete(sequence)
     this.hasProgress ||= publications.length < read.publications.length
-    const evicted = gap?.messages ?? 0
-    this.missed += evicted
-    return { publications, evicted }
+    return this.#miss(read, publications, (gap?.messages ?? 0) + (read.lost ?? 0))
   }
 
   async #readAgain(limit: FetchCapacity): Promise<WindowRead> {
@@ -99,7 +100,11 @@ export class QueueWindow {
     const publications = read.publications.filter(
       ({ sequence }) => due.delete(sequence) && this.#unfinished.has(sequence)
     )
-    const evicted = [...due].filter((sequence) => this.finish(sequence)).length
+    return this.#miss(read, publications, [...due].filter((sequence) => this.finish(sequence)).length)
+  }
+
+  #miss({ lost }: ReadResult, publications: readonly StoredPublication[], evicted: number): WindowRead {
+    if (evicted > 0) this.gapReason = lost === undefined ? 'evicted' : 'lost'
     this.missed += evicted
     return { publications, evicted }
   }

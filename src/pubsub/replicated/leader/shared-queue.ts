@@ -157,7 +157,7 @@ export class SharedQueue {
     const messages = this.#hasGapFor(outbox) ? this.#window.missed - this.#told : 0
     if (messages > 0) outbox.gap = { serial, messages }
     this.#told += messages
-    const gap = messages > 0 ? ({ reason: 'evicted', messages } as const) : undefined
+    const gap = messages > 0 ? { reason: this.#window.gapReason, messages } : undefined
     return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap })
   }
 
@@ -285,7 +285,7 @@ export class SharedQueue {
   }
 
   #missed(messages: number): void {
-    this.#term.emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason: 'evicted', messages })
+    this.#term.emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason: this.#window.gapReason, messages })
     this.#pulls.wake()
   }
 

@@ -30,6 +30,8 @@ const FORMAT: PageFormat<Command> = {
 export interface ReadResult {
   readonly to: number
   readonly publications: StoredPublication[]
+  /** If set, there are no publications, and about this many wanted ones up to `to` are lost on every voter. */
+  readonly lost?: number
 }
 
 /** Applies commands to the topic table, and reads publications from their pages. */
@@ -74,7 +76,7 @@ export class TopicState extends PagedState<Command> {
 
   /**
    * Reads from `after`, which must not be evicted. It stops early at a batch that is evicted meanwhile. Rejects with
-   * `ERR_STORAGE` if no reachable member has the first page.
+   * `ERR_STORAGE` if no reachable member has the first page, unless it is lost.
    */
   async read(after: number, wants: Selector, limit: FetchCapacity): Promise<ReadResult> {
     const { log } = this.table
@@ -86,8 +88,9 @@ export class TopicState extends PagedState<Command> {
       try {
         command ??= await this.pages.read(page)
       } catch (error) {
-        if (publications.length === 0 && first >= log.first) throw error
-        return { to: Math.max(after, first - 1), publications }
+        if (publications.length > 0 || first < log.first) return { to: Math.max(after, first - 1), publications }
+        if (!this.pages.lost.has(page)) throw error
+        return this.#skipLost(Math.max(after, first - 1), wants)
       }
       const { publisher, batch } = command.sections[item] as BatchSection
       const isFull = (): boolean => publications.length >= limit.messages || bytes >= limit.bytes
@@ -100,6 +103,18 @@ export class TopicState extends PagedState<Command> {
       if (isFull()) return { to: publications.at(-1)!.sequence, publications }
     }
     return { to: end, publications }
+  }
+
+  /** Passes the lost batches up to the next wanted one that is not, so that they make one gap. */
+  #skipLost(after: number, wants: Selector): ReadResult {
+    let [to, lost] = [after, 0]
+    for (const batch of this.table.log.batchesAfter(after).take(MAX_SCANNED)) {
+      if (!hasWanted(batch, after, wants)) continue
+      if (!this.pages.lost.has(batch.page)) break
+      to = batch.first + batch.count - 1
+      for (const { key, count } of batch.spans) if (wants(key)) lost += count
+    }
+    return { to, publications: [], lost }
   }
 
   /** Returns the next batches with wanted publications, and the sequence number up to which there are no others. */
