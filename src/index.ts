@@ -81,6 +81,7 @@ export type {
   OpenConsensus,
   ProposeResult,
   ReadOptions,
+  StopSafety,
   WatchedCommand,
   WatchedValue,
   WatchOptions,

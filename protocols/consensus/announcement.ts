@@ -81,6 +81,6 @@ function isGroupId(value: unknown): value is string {
   return typeof value === 'string' && GROUP_ID.test(value)
 }
 
-function isIndex(value: unknown): value is number {
+export function isIndex(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }

@@ -42,7 +42,17 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'delegation'
   ],
   datagram: ['datagram', 'real-time'],
-  consensus: ['consensus', 'raft', 'control-plane', 'voters', 'linearizab', 'total-order', 'companion', 'coordinated'],
+  consensus: [
+    'consensus',
+    'raft',
+    'control-plane',
+    'voters',
+    'rolling-update',
+    'linearizab',
+    'total-order',
+    'companion',
+    'coordinated'
+  ],
   'rate-limits': ['rate'],
   delivery: [
     'at-least-once',

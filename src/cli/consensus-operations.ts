@@ -31,6 +31,7 @@ export function consensusOperations(node: Node): Operations {
       return [companion ?? own(groupOf(node, group))]
     },
     controlPlane: () => node.controlPlane(),
+    safeToStop: () => node.safeToStop(),
     transferLeadership: async (params, signal) => {
       const { group, to } = parseParameters(shape, params)
       const one = groupOf(node, group)

@@ -40,6 +40,7 @@ import { ReplicaManager, type ReplicaManagerComponents } from './replica/replica
 import { groupEntry } from './total-order/sequences.ts'
 import type { OrderingClient, OrderingGroups } from './total-order/types.ts'
 import type { ConsensusGroup, ConsensusOptions, ConsensusStatus, ControlPlaneStatus, ElectionAgent } from './types.ts'
+import { type HeldGroup, VoterSurvey } from './voter-survey.ts'
 
 export interface GroupsComponents
   extends Pick<ControlPlaneComponents, 'settings' | 'hasBootstrap' | 'host' | 'directory' | 'mayVote' | 'mayStandBy'> {
@@ -79,6 +80,7 @@ const MAX_GROUPS = 1_024
 const RELEASE_TIMEOUT_MS = 500
 
 export class ConsensusGroups implements OrderingGroups {
+  readonly survey: VoterSurvey
   readonly #components: GroupsComponents
   readonly #replicas: ReplicaManager
   readonly #driver: ConsensusDriver
@@ -116,6 +118,8 @@ export class ConsensusGroups implements OrderingGroups {
         this.#add(CONTROL_PLANE, { voters: opening.voters, learners: [], machine: keyValue() }, opening),
       failed: (error) => this.#fail(error)
     })
+    const controlPlane = (): HeldGroup[] => this.#controlPlane.heldGroups()
+    this.survey = new VoterSurvey({ ...parts, controlPlane, ownGroups: () => this.#ownGroups() })
     const late = (): MeshError => this.#controlPlane.unavailable()
     this.#waiting = new WaitingCalls(clock, late)
     this.#publications = new WaitingCalls(clock, () => (this.#open.has(CONTROL_PLANE) ? readersTimeout() : late()))
@@ -130,6 +134,12 @@ export class ConsensusGroups implements OrderingGroups {
 
   get controlPlane(): ControlPlaneStatus {
     return this.#controlPlane.status()
+  }
+
+  #ownGroups(): HeldGroup[] {
+    return [...this.#open.values()].flatMap(({ parts: { name, client, replica } }) =>
+      name === CONTROL_PLANE ? [] : { shown: name, wire: name, rules: name, voters: client.members.voters, replica }
+    )
   }
 
   /** Registers a group that lives on the control plane's members. Call it before the node starts. */

@@ -241,6 +241,13 @@ export interface ElectionAgent {
   readonly instance: string
 }
 
+/** The result of `node.safeToStop()`. */
+export interface StopSafety {
+  readonly safe: boolean
+  /** One message for each group that would lose its majority. It names the voters that have not caught up. */
+  readonly reasons: readonly string[]
+}
+
 /** What a node knows about the control plane. It is read from the node's view of the mesh, without any call. */
 export interface ControlPlaneStatus {
   /** The group id, which is empty if it was founded with `controlPlane.voters`. Undefined if the node knows none. */

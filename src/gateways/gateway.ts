@@ -25,7 +25,7 @@ import type { A2aEvent } from './a2a/events.ts'
 import type { McpEvent } from './mcp/events.ts'
 
 /** Only a `ready` node should be given traffic. */
-export type Readiness = 'starting' | 'joining' | 'ready' | 'draining'
+export type Readiness = 'starting' | 'joining' | `catching-up: ${string}` | 'ready' | 'draining'
 
 /** The node services that a gateway can use. */
 export interface GatewayComponents {

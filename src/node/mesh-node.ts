@@ -12,7 +12,7 @@ import type { Placement } from '../agent/placement/types.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import { withDeadline } from '../base/deadline.ts'
 import type { Reachability } from '../base/ports.ts'
-import type { ConsensusGroup, ControlPlaneStatus, OpenConsensus } from '../consensus/types.ts'
+import type { ConsensusGroup, ControlPlaneStatus, OpenConsensus, StopSafety } from '../consensus/types.ts'
 import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contracts/types.ts'
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
 import { gossipOf } from '../gossip/api.ts'
@@ -255,6 +255,11 @@ export class MeshNode implements Node {
     checkWait(wait)
     checkWaitKeys(wait)
     return this.#services.pipelines.create(id, options, wait)
+  }
+
+  async safeToStop(): Promise<StopSafety> {
+    this.#assertRunning()
+    return this.#services.consensus.survey.safeToStop()
   }
 
   controlPlane(): ControlPlaneStatus {

@@ -9,7 +9,7 @@ import type { AgentKeys } from '../agent/host/keys.ts'
 import type { Placement } from '../agent/placement/types.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { Reachability } from '../base/ports.ts'
-import type { ConsensusGroup, ControlPlaneStatus, OpenConsensus } from '../consensus/types.ts'
+import type { ConsensusGroup, ControlPlaneStatus, OpenConsensus, StopSafety } from '../consensus/types.ts'
 import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contracts/types.ts'
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
 import type { Gossip } from '../gossip/api-types.ts'
@@ -274,6 +274,11 @@ export interface Node extends AsyncDisposable {
   consensusGroups(): ConsensusGroup[]
   /** Reports which control plane this node sees, its own role in it, and what is wrong, if anything. */
   controlPlane(): ControlPlaneStatus
+  /**
+   * Asks the other voters whether those that have caught up are a majority in each group in which this node votes.
+   * Resolves within about two seconds. The answer reserves nothing, so stop one voter at a time.
+   */
+  safeToStop(): Promise<StopSafety>
   /** Assigns agents registered with `placed` to nodes, and moves them. */
   readonly placement: Placement
   /**

@@ -10,8 +10,9 @@ const DNS_ADDRESS = /^\/dns([46]?)\/([^/]+)(.*)$/
 export class ReadinessTracker {
   readonly #services: Services
   #state: Readiness = 'starting'
-  /** Shared by concurrent probes, which are unauthenticated and must not pile up DNS lookups. */
+  /** These two are shared by concurrent probes, which are unauthenticated and must not pile up lookups or calls. */
   #seedCheck: Promise<void> | undefined
+  #survey: Promise<string | undefined> | undefined
   #wasReady = false
 
   constructor(services: Services) {
@@ -21,14 +22,19 @@ export class ReadinessTracker {
   started(): void {
     if (this.#state !== 'starting') return
     this.#state = 'joining'
+    this.#services.consensus.survey.beginSearch()
     this.#services.membership.joined(1).then(
-      () => this.#joined(),
+      () => {
+        if (this.#state === 'joining') this.#services.consensus.survey.beginSearch()
+        this.#joined()
+      },
       () => {}
     )
   }
 
   stopping(): void {
     this.#state = 'draining'
+    this.#services.consensus.survey.isStopping = true
   }
 
   async current(): Promise<Readiness> {
@@ -36,11 +42,14 @@ export class ReadinessTracker {
       this.#seedCheck ??= this.#checkSeed().finally(() => (this.#seedCheck = undefined))
       await this.#seedCheck
     }
-    const { platform, agents } = this.#services
+    const { platform, agents, consensus } = this.#services
     const isLoading = platform.isLoading?.() || (!this.#wasReady && this.#state === 'ready' && agents.awaitsGroup)
     const state = this.#state !== 'draining' && isLoading ? 'starting' : this.#state
-    this.#wasReady ||= state === 'ready'
-    return state
+    if (state !== 'ready') return state
+    this.#wasReady = true
+    this.#survey ??= consensus.survey.lag().finally(() => (this.#survey = undefined))
+    const lag = await this.#survey
+    return lag === undefined ? this.#state : `catching-up: ${lag}`
   }
 
   #joined(): void {

@@ -216,6 +216,10 @@ describe('every command, against a live node [slow]', () => {
       await openGroup('transferred', node, other)
       await command('transferred', ...data).exits(0, /transferred leadership/)
     },
+    'consensus safe-to-stop': async (command) => {
+      await command(...data).exits(1, /"config" has 0 of 1 voters.*not safe/s)
+      await command('--json', ...data).exits(1, /^\{"safe":false,"reasons":\["/)
+    },
     'consensus snapshot': (command) => command('config', ...data).exits(0, /snapshot at index/),
     'consensus add': async (command) => {
       const group = await openGroup('grown', node)

@@ -5,7 +5,8 @@ import { DeliveryPath, DestinationKind } from '../../../protocols/causality/cons
 import * as consensus from '../../../protocols/consensus/codec.ts'
 import { decodeAnnouncement } from '../../../protocols/consensus/inquiry.ts'
 import type { Call } from '../../../protocols/consensus/messages.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { parseVoterReport } from '../../../protocols/consensus/voter-report.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { decodeGossip, encodeGossip } from '../../../protocols/gossip/codec.ts'
 import { BUCKETS } from '../../../protocols/gossip/constants.ts'
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../../protocols/gossip/map-codec.ts'
@@ -173,6 +174,12 @@ export const groups: readonly Target[] = [
       { ...candidate, proposal: { id: '0123456789abcdef', founders: ['a', 'b', 'c'], confirmed: false } },
       { ...candidate, id: '', companions: { jobs: { voters: ['a'], member: true, complete: true, applied: 7 } } }
     ]
+  }),
+  target({
+    name: 'voter report',
+    read: (input) => parseVoterReport(unpack(input)),
+    write: (report) => pack(report),
+    values: [{ state: 'following', commit: 9, applied: 7, voters: ['a', 'b', 'c'], outgoing: ['a'] }]
   }),
   target({
     name: 'gossip',

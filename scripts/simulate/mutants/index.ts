@@ -19,6 +19,7 @@ import { raft } from './raft.ts'
 import { recovery } from './recovery.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics.ts'
+import { rollingUpdate } from './rolling-update.ts'
 import { topicViews } from './topic-views.ts'
 import { totalOrder } from './total-order.ts'
 import type { Mutant } from './types.ts'
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...consensus,
   ...recovery,
   ...controlPlane,
+  ...rollingUpdate,
   ...replicatedJobs,
   ...replicatedTopics,
   ...gossip,

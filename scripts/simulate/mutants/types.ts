@@ -20,6 +20,7 @@ export type Invariant =
   | 'a consensus group is consistent'
   | 'a group survives restores'
   | 'one control plane forms and keeps its voters'
+  | 'a rolling update loses nothing'
   | 'replicated jobs survive faults'
   | 'replicated topics survive faults'
   | 'gossip converges'

@@ -8,6 +8,7 @@ import { lateDisks } from './consensus/late-disks.ts'
 import { consensusRecovery } from './consensus/recovery.ts'
 import { voterDisks } from './consensus/voter-disks.ts'
 import { controlPlane } from './control-plane/control-plane.ts'
+import { rollingUpdate } from './control-plane/rolling-update.ts'
 import { dataFaults } from './data-faults/data-faults.ts'
 import { determinism } from './determinism.ts'
 import { durable } from './durable.ts'
@@ -79,6 +80,7 @@ const claims: readonly Scenario[] = [
   consensus,
   consensusRecovery,
   controlPlane,
+  rollingUpdate,
   lateDisks,
   voterDisks,
   replicatedJobs,

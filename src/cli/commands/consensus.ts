@@ -1,7 +1,8 @@
 /** `phoenix consensus`: inspects and administers a node's Raft groups. */
 
 import { type Command, Option } from 'commander'
-import type { ControlPlaneStatus } from '../../consensus/types.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { ControlPlaneStatus, StopSafety } from '../../consensus/types.ts'
 import type { Peer } from '../../node/node.ts'
 import type { Cli, Register } from '../cli.ts'
 import type { GroupStatus } from '../consensus-operations.ts'
@@ -49,6 +50,17 @@ export const consensus: Register = (program, cli) => {
     const taken = (await call('snapshot')) as { group: string; index: number; term: number }
     return [taken, `${taken.group}: snapshot at index ${taken.index}, term ${taken.term}`]
   })
+  withRunningNode(
+    group.command('safe-to-stop').description('Check that every group keeps its majority without this node')
+  )
+    .addHelpText('after', SAFE_TO_STOP_HELP)
+    .action(async (flags: Flags) => {
+      await using session = await openRunningSession(cli, flags, 'phoenix consensus')
+      const result = (await session.call('safeToStop', {})) as StopSafety
+      new Output(cli, flags).value(result, result.safe ? 'It is safe to stop this node.' : result.reasons.join('\n'))
+      if (!result.safe)
+        throw new MeshError('ERR_NO_QUORUM', 'It is not safe to stop this node. Wait for the other voters.')
+    })
   consensusMembers(group, cli)
   consensusRecover(group, cli)
 }
@@ -69,6 +81,12 @@ function action(cli: Cli, command: Command, ask: (call: (name: string) => Promis
 
 const STATUS = ['GROUP', 'ROLE', 'TERM', 'LEADER', 'COMMIT', 'APPLIED', 'VOTERS']
 const MEMBERS = ['GROUP', 'PEER', 'ROLE', 'STATE', 'LOG', 'IN-MESH', 'NAME']
+
+const SAFE_TO_STOP_HELP = `
+The exit code is 0 if the other voters that run and have caught up are a majority in every group, and 1 otherwise.
+
+Example:
+  $ phoenix consensus safe-to-stop --data ./data && systemctl restart phoenix`
 
 const MEMBERS_HELP = `
 IN-MESH says whether this node sees the member now. Only the leader knows LOG, the last index that a member has

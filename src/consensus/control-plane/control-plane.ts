@@ -10,13 +10,14 @@ import type { Group } from '../group.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ReplicaManager } from '../replica/replica-manager.ts'
 import type { ControlPlaneStatus } from '../types.ts'
+import type { HeldGroup } from '../voter-survey.ts'
 import { Announcements } from './announcements.ts'
 import { CompanionGroup } from './companion-group.ts'
 import { diagnose, errorOf, type Situation } from './diagnosis.ts'
 import { DistantNodes, type DistantNodesComponents } from './distant-nodes.ts'
 import { FormationDriver } from './formation-driver.ts'
 import { readFormationRecord } from './formation-record.ts'
-import { CONTROL_PLANE } from './names.ts'
+import { CONTROL_PLANE, companionGroup, wireName } from './names.ts'
 import { ControlPlaneReporter } from './reporter.ts'
 import { statusOf } from './status.ts'
 import { VoterReplacer } from './voter-replacer.ts'
@@ -76,6 +77,7 @@ export class ControlPlane {
   /** Whether a call needs the group itself, and not only a companion. */
   #wanted = false
   #opening = false
+  #isClientOnly = false
   #started = false
   #stopped = false
   #scheduled = false
@@ -153,6 +155,7 @@ export class ControlPlane {
     await Promise.all(groups.map((one) => one.load()))
     this.#id = id
     this.#group = group
+    this.#isClientOnly = clientOnly
     this.#companionGroups = groups
     this.#replacer = new VoterReplacer({ id, group, announcements, replaceAfter: settings.replaceAfter, emit })
     group.parts.replica.onChange(this.#schedule)
@@ -162,6 +165,24 @@ export class ControlPlane {
   /** The peers that announce themselves as members of this node's control plane. */
   members(): string[] {
     return this.#nodes().flatMap(({ peer, member }) => (member ? peer : []))
+  }
+
+  /** The groups in which this node may have to vote. Until it has seen a member, it must assume that it does. */
+  heldGroups(): HeldGroup[] {
+    const { self, marks } = this.#components
+    if (this.#isClientOnly || (this.#group ?? this.#formation) === undefined) return []
+    const { client, replica } = this.#group?.parts ?? {}
+    const id = this.#id ?? this.#announcements.ids()[0] ?? CONFIGURED_ID
+    const nodes = this.#announcements.of(id)
+    const announced = this.#announcements.votersOf(id)
+    const assumed = nodes.some(({ member }) => member) ? announced : [...new Set([self, ...announced])]
+    const shared = { rules: CONTROL_PLANE, voters: client?.isMember ? client.members.voters : assumed }
+    const companions = (marks === undefined ? [] : this.#companions).map(({ name }): HeldGroup => {
+      const { replica, isComplete = false } = this.#companionGroups.find((group) => group.name === name) ?? {}
+      const unfit = nodes.filter(({ companions }) => companions?.[name] === undefined).map(({ peer }) => peer)
+      return { ...shared, shown: name, wire: wireName(companionGroup(name), id), replica, isComplete, unfit }
+    })
+    return [{ ...shared, shown: CONTROL_PLANE, wire: wireName(CONTROL_PLANE, id), replica }, ...companions]
   }
 
   /** Says why the control plane, or the named companion group, has not answered. */

@@ -25,11 +25,14 @@ const ELECTION_TICKS = 10
 
 export class Replica {
   readonly group: string
+  /** Whether the replica has followed a leader since it was opened. */
+  hasFollowed = false
   readonly #components: ReplicaComponents
   readonly #engine: RaftDriver
   readonly #peerFilter: PeerFilter
   readonly #recovery: Recovery
   #reconfiguring = false
+  #leaderCommit = 0
 
   /** Throws `ERR_CORRUPT` if the snapshot cannot be restored. */
   constructor(components: ReplicaComponents) {
@@ -182,6 +185,17 @@ export class Replica {
     return this.#recovery.status
   }
 
+  /** Whether the replica knows a leader, or is one, and has applied an entry of that leader's term. */
+  get followsLeader(): boolean {
+    const { log, term, applied } = this.#engine.view
+    return this.#engine.leader !== undefined && log.term(applied) === term
+  }
+
+  /** The highest index that is known to be committed. It may be beyond the end of the local log. */
+  get knownCommit(): number {
+    return Math.max(this.#leaderCommit, this.#engine.view.commit)
+  }
+
   /** Index of the last entry that `query` sees. */
   get applied(): number {
     return this.#engine.applier.index
@@ -212,7 +226,10 @@ export class Replica {
   /** Drops messages from unknown peers and unknown stores. `store` is undefined if the sender is an older version. */
   receive(message: Message, store?: string): void {
     const known = this.#peerFilter.has(message.from)
-    if (this.#recovery.admit(message, known, store)) this.#engine.input({ kind: 'receive', message })
+    if (!this.#recovery.admit(message, known, store)) return
+    if (message.kind === 'append') this.#leaderCommit = message.commit
+    else if (message.kind === 'snapshot') this.#leaderCommit = message.meta.index
+    this.#engine.input({ kind: 'receive', message })
   }
 
   receiveStores(from: string, list: StoreList): void {
@@ -238,6 +255,7 @@ export class Replica {
     if (this.ended !== undefined) return
     this.#engine.tick()
     this.#recovery.tick()
+    this.hasFollowed ||= this.followsLeader
   }
 
   /** Reports that a message was lost because the peer's link is closed or full. */

@@ -3,9 +3,10 @@
 import { ANNOUNCEMENT_KEY, type Announcement } from '../../../../protocols/consensus/announcement.ts'
 import type { CompanionLocator } from '../../../../src/consensus/companion-types.ts'
 import type { Replica } from '../../../../src/consensus/replica/replica.ts'
-import type { Outcome, Replicated } from '../../../../src/consensus/replica/types.ts'
+import type { Outcome, ReplicaOptions, Replicated } from '../../../../src/consensus/replica/types.ts'
 import type { Node, NodeEvent, NodeOptions } from '../../../../src/index.ts'
 import { MeshNode } from '../../../../src/node/mesh-node.ts'
+import { ReadinessTracker } from '../../../../src/node/readiness.ts'
 import { Services } from '../../../../src/node/services.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'
 import { World, type WorldOptions } from '../../../../src/testing/world.ts'
@@ -40,6 +41,7 @@ export interface ClusterNode {
   readonly address: string
   readonly node: Node
   readonly services: Services
+  readonly readiness: ReadinessTracker
   readonly locator: CompanionLocator
   readonly notes: Notes
   /** The `control-plane` events of this incarnation. */
@@ -55,6 +57,7 @@ export interface StartOptions extends NodeOptions {
   disk?: boolean
   /** Default true. */
   complete?: boolean
+  replicaOptions?: Partial<ReplicaOptions>
 }
 
 export class Cluster implements AsyncDisposable {
@@ -73,11 +76,17 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** Starts or restarts a node. By default it bootstraps from all running nodes. */
-  async start(label: string, { disk = true, complete = true, ...options }: StartOptions = {}): Promise<ClusterNode> {
+  async start(
+    label: string,
+    { disk = true, complete = true, replicaOptions = {}, ...options }: StartOptions = {}
+  ): Promise<ClusterNode> {
     const { address, ...place } = await this.world.place(label)
     const bootstrap = Array.from(this.nodes.values(), (other) => other.address)
     const config = resolveSimulatedConfig({ name: label, bootstrap, ...options }, disk)
-    const services = new Services(config, disk ? place : { ...place, disk: undefined, marks: undefined })
+    const services = new Services(
+      config,
+      disk ? { ...place, replicaOptions } : { ...place, disk: undefined, marks: undefined }
+    )
     const set = services.membership.set.bind(services.membership)
     services.membership.set = (key, value) => {
       if (key === ANNOUNCEMENT_KEY) this.onAnnounce(label, value as Announcement)
@@ -97,6 +106,7 @@ export class Cluster implements AsyncDisposable {
       address,
       node,
       services,
+      readiness: new ReadinessTracker(services),
       locator,
       notes,
       events: [],
@@ -105,8 +115,14 @@ export class Cluster implements AsyncDisposable {
     }
     void collectEvents(one)
     await this.run(node.start())
+    one.readiness.started()
     this.nodes.set(label, one)
     return one
+  }
+
+  /** The body of the node's `/readyz`. */
+  readiness(label: string): Promise<string> {
+    return this.run(this.nodes.get(label)!.readiness.current())
   }
 
   crash(label: string): void {

@@ -18,7 +18,7 @@ import { type Files, type Hosts, MEMBERS, type MemberStatus } from './hosts.ts'
 import { changeVoters, statusOf } from './member.ts'
 
 /** A few commands fill a log, so snapshots are taken and sent in several chunks. */
-const SMALL_LOGS: Partial<ReplicaOptions> = {
+export const SMALL_LOGS: Partial<ReplicaOptions> = {
   snapshotBytes: 6_000,
   snapshotFactor: 1,
   trailingBytes: 1_000,

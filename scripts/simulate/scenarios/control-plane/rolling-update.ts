@@ -1,0 +1,167 @@
+/** An operator restarts voters and replaces their disks under load, steered only by readiness and `safeToStop()`. */
+
+import type { Agent, NodeOptions } from '../../../../src/index.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
+import { SMALL_LOGS } from '../paged-groups/simulated-hosts.ts'
+import type { Scenario } from '../types.ts'
+import { Cluster, type ClusterNode } from './cluster.ts'
+
+const VOTERS = ['a', 'b', 'c']
+const LIMIT_MS = 120_000
+
+export const rollingUpdate: Scenario = {
+  name: 'rolling-update',
+  async play(sim) {
+    const operator = new Operator(sim)
+    const { world } = operator.cluster
+    try {
+      await operator.coldStart()
+      for (const label of sim.chance.shuffled(VOTERS)) await operator.replace(label)
+      await operator.loseMajority()
+      await operator.audit()
+    } finally {
+      await operator.cluster[Symbol.asyncDispose]()
+      sim.include({ messages: 0, faults: 0, elapsed: world.time.now, trace: world.trace.lines })
+    }
+  }
+}
+
+class Operator {
+  readonly cluster: Cluster
+  readonly #sim: SimulationRun
+  readonly #accepted: string[] = []
+  #controlPlane: NonNullable<NodeOptions['controlPlane']> = { expect: 3 }
+  #front: Agent | undefined
+
+  constructor(sim: SimulationRun) {
+    const { chance, seed } = sim
+    this.#sim = sim
+    const disks = { syncLatency: [0.2, chance.pick([2, 10, 60])] as const }
+    this.cluster = new Cluster({ ...sim.network(0.01), latency: [0.2, chance.pick([2, 10, 30])], seed, disks })
+  }
+
+  /** Each voter may have to be ready before the next one starts, as in a StatefulSet with `OrderedReady`. */
+  async coldStart(): Promise<void> {
+    const { cluster } = this
+    const { chance } = this.#sim
+    if (chance.happens(0.5))
+      this.#controlPlane = { voters: await Promise.all(VOTERS.map((one) => cluster.peerOf(one))) }
+    const isOrdered = chance.happens(0.5)
+    for (const label of VOTERS) {
+      await this.#start(label)
+      if (isOrdered) await this.#until('a cold start becomes ready', () => this.#isReady(label))
+    }
+    this.#front = await cluster.run((await cluster.start('client', { disk: false })).node.agent('front'))
+    await this.#submit(10)
+    for (const label of VOTERS) await this.#until('a cold start becomes ready', () => this.#isReady(label))
+  }
+
+  async replace(label: string): Promise<void> {
+    const { cluster } = this
+    const sim = this.#sim
+    const { chance } = sim
+    const [witness, third] = chance.shuffled(VOTERS.filter((other) => other !== label)) as [string, string]
+    const wipes = chance.happens(0.7)
+    sim.faults++
+    if (wipes) cluster.wipe(label)
+    else cluster.crash(label)
+    sim.must(!(await this.#isSafe(witness)), 'no voter may stop while another is down')
+    if (!wipes || chance.happens(0.5)) await this.#submit(chance.pick([1, 12]))
+    const committed = [witness, third].map((other) => appliedOf(cluster.nodes.get(other)!))
+    const losesThird = wipes && chance.happens(0.3)
+    if (losesThird) cluster.crash(third)
+    const voter = await this.#start(label, chance.happens(0.5))
+    if (losesThird) {
+      await this.#stays(label, false, 'a voter without its data is not ready while the majority is lost')
+      await this.#start(third)
+    }
+    const completeAt = cluster.world.time.now + chance.pick([0, 3_000, 7_000])
+    const steersByStop = chance.happens(0.3)
+    await this.#until('a replaced voter catches up', async () => {
+      voter.complete ||= cluster.world.time.now >= completeAt
+      if (chance.happens(0.1)) void this.#send()
+      return steersByStop ? this.#isSafe(witness) : this.#isReady(label)
+    })
+    const applied = appliedOf(voter)
+    const isBehind = committed.some((other) => [...other].some(([group, index]) => (applied.get(group) ?? -1) < index))
+    sim.must(!isBehind, 'a voter counts only when it has applied what was committed before its start', { applied })
+    sim.must(voter.complete, 'a voter counts only when it has all payloads')
+    const restored = statusesOf(voter).filter(([, { recovery }]) => recovery !== undefined)
+    sim.must(restored.length === 0, 'a voter counts only when it votes', { restored })
+    for (const other of VOTERS) await this.#until('every voter becomes ready', () => this.#isReady(other))
+  }
+
+  async loseMajority(): Promise<void> {
+    const { cluster } = this
+    const [survivor, ...lost] = this.#sim.chance.shuffled(VOTERS) as [string, ...string[]]
+    this.#sim.faults++
+    for (const label of lost) cluster.crash(label)
+    await this.#stays(survivor, true, 'a survivor stays ready without a majority')
+    for (const label of lost) await this.#start(label)
+  }
+
+  async audit(): Promise<void> {
+    const { jobs } = this.cluster.nodes.get('client')!.node
+    await this.#submit(1)
+    const read = Promise.all(
+      this.#accepted.map((id) => jobs.get('worker', id, { data: true, timeout: 60_000 }).catch(() => undefined))
+    )
+    const found = await this.cluster.run(read)
+    const lost = this.#accepted.filter((id, i) => found[i]?.data !== dataOf(id))
+    this.#sim.must(lost.length === 0, 'every accepted job keeps its payload', { lost })
+  }
+
+  #start(label: string, complete = true): Promise<ClusterNode> {
+    return this.cluster.start(label, { controlPlane: this.#controlPlane, complete, replicaOptions: SMALL_LOGS })
+  }
+
+  async #isReady(label: string): Promise<boolean> {
+    return (await this.cluster.readiness(label)) === 'ready'
+  }
+
+  async #isSafe(label: string): Promise<boolean> {
+    return (await this.cluster.run(this.cluster.nodes.get(label)!.node.safeToStop())).safe
+  }
+
+  async #stays(label: string, isReady: boolean, invariant: string): Promise<void> {
+    for (const end = this.cluster.world.time.now + 7_000; this.cluster.world.time.now < end; ) {
+      this.#sim.must((await this.#isReady(label)) === isReady, invariant)
+      await this.cluster.advance(200)
+    }
+  }
+
+  async #send(): Promise<void> {
+    const id = `job-${this.#sim.messages++}`
+    await this.#front!.send('worker', dataOf(id), { id, durable: 'replicated', timeout: 20_000 }).then(
+      () => this.#accepted.push(id),
+      () => {}
+    )
+  }
+
+  async #submit(count: number): Promise<void> {
+    const enough = this.#accepted.length + count
+    await this.#until('jobs are accepted', async () => {
+      await this.cluster.run(this.#send())
+      return this.#accepted.length >= enough
+    })
+  }
+
+  async #until(invariant: string, holds: () => Promise<boolean>): Promise<void> {
+    const { cluster } = this
+    for (const end = cluster.world.time.now + LIMIT_MS; !(await holds()); await cluster.advance(20))
+      if (cluster.world.time.now > end)
+        this.#sim.must(false, invariant, { nodes: [...cluster.nodes.values()].map(statusesOf) })
+  }
+}
+
+function dataOf(id: string): string {
+  return id.padEnd(800, '.')
+}
+
+function statusesOf({ services }: ClusterNode): ReturnType<ClusterNode['services']['consensus']['statuses']> {
+  return services.consensus.statuses()
+}
+
+function appliedOf(voter: ClusterNode): Map<string, number> {
+  return new Map(statusesOf(voter).map(([group, { applied }]) => [group, applied]))
+}
