@@ -4,13 +4,16 @@ export interface QueueGroupLimits {
   /** Bounds of one group's backlog at one publisher. */
   readonly messages: number
   readonly bytes: number
-  /** ms for which a group outlasts its last matching member, and for which a full backlog blocks a publication. */
+  /**
+   * ms for which a group outlasts its last matching member, for which a full backlog blocks a publication, and for which a
+   * publication that all members decline waits for a member that has left.
+   */
   readonly retention: number
   readonly maxRetries: number
   readonly maxCrashes: number
 }
 
-export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted' | 'lost'
+export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted' | 'filtered' | 'lost'
 
 export type QueueWaitReason = 'no-members' | 'backlog-full' | 'no-progress' | 'failing'
 

@@ -334,6 +334,7 @@ export class QueueDispatcher {
     if (
       reason !== 'member-lost' &&
       reason !== 'evicted' &&
+      reason !== 'filtered' &&
       reason !== 'lost' &&
       this.#groups.get(queue)?.acknowledges
     ) {

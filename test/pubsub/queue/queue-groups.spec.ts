@@ -76,6 +76,28 @@ describe('queue groups', () => {
     })
   }
 
+  it('hold what every filter rejects for ten minutes after a member has left', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const drops: unknown[] = []
+    void (async () => {
+      for await (const event of mesh.nodes[0]!.events())
+        if (event.kind === 'queue-dropped') drops.push([event.reason, event.messages])
+    })()
+    const third = (n: number): SubscribeOptions => ({ ...RELIABLE, filter: ({ data }) => data % 3 === n })
+    const stays = await join(mesh, 1, third(0))
+    await (await join(mesh, 1, third(1))).subscription.close()
+    await mesh.advance(1_000)
+    await publish(mesh, 0, range(9))
+    await mesh.advance(590_000)
+    const returned = await join(mesh, 1, third(1))
+    await mesh.advance(1_000)
+    assert.deepEqual([started(stays), started(returned), drops], [[0, 3, 6], [1, 4, 7], []])
+    await mesh.advance(12_000)
+    await publish(mesh, 0, [11, 12])
+    await mesh.advance(2_000)
+    assert.deepEqual([started(stays), drops], [[0, 3, 6, 12], [['filtered', 3]]])
+  })
+
   it('share the backlogs of several publishers with members that join later', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     const pool = [await join(mesh, 0, RELIABLE, () => 120_000)]

@@ -68,7 +68,7 @@ describe('replicated publications under adverse conditions', () => {
     assert.deepEqual(got, ['live'])
   })
 
-  it('become dead letters if a member leaves them unfinished and the others filter them out', async () => {
+  it('become dead letters if a member leaves them unfinished and the others filter them out [slow]', async () => {
     await using kit = await start()
     const { mesh, shop } = kit
     await kit.subscribe({ ...SHARED, filter: () => false })
@@ -76,7 +76,7 @@ describe('replicated publications under adverse conditions', () => {
     for (const n of [0, 1]) await shop.publish('orders', n, REPLICATED)
     await mesh.advance(500)
     await taker.subscription.close()
-    await mesh.advance(2_000)
+    await mesh.advance(602_000)
     const letters = await Array.fromAsync(mesh.nodes[0]!.deadLetters.list())
     assert.deepEqual(
       letters.map(({ code, data }) => [code, data]),

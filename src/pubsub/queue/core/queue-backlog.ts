@@ -16,6 +16,8 @@ export interface Job {
   redelivered: boolean
   /** Keys of the members whose filter or rules rejected it. */
   declined: string[] | undefined
+  /** Set once all members have declined it soon after another has left: how long it waits for a new member. */
+  heldUntil?: number
   /** Undefined until an attempt ends without success. */
   charges: Charges | undefined
   /** When it was last assigned, and when a loop last threw on it. */

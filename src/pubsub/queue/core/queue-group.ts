@@ -101,13 +101,16 @@ export function memberKey(peer: string, member: number): string {
  * A job that was lost with a member is no longer batched. Before the deciding crash it is a suspect, and its member
  * gets no further work, so that one poison job does not take others with it.
  *
- * Invariant: a job is either in the backlog or in flight to exactly one member.
+ * Invariant: a job is in the backlog, held, or in flight to exactly one member.
  */
 export class QueueGroup {
   readonly #limits: QueueGroupLimits
   readonly #ports: QueueGroupPorts
   /** Has a lane for each pattern, and one for each member for the jobs that other members failed or declined. */
   readonly #backlog = new QueueBacklog()
+  /** The jobs that all members have declined, while a member that has left may return. They block nothing. */
+  readonly #held = new QueueBacklog()
+  #heldDueAt = NEVER
   readonly #identities = new WorkerIdentities()
   /** By pattern. A judge outlasts its members while the pattern is vacant. */
   readonly #judges = new Map<string, OutlierDetector<string>>()
@@ -125,6 +128,8 @@ export class QueueGroup {
   /** Whether the group has had an at-least-once member. */
   acknowledges = false
   latestTopic = ''
+  /** Until when a member that has left may return. */
+  awaitedUntil: number = Number.NEGATIVE_INFINITY
 
   constructor(limits: QueueGroupLimits, ports: QueueGroupPorts) {
     this.#limits = limits
@@ -142,7 +147,7 @@ export class QueueGroup {
 
   /** Whether `tick` has anything to watch. */
   get active(): boolean {
-    if (this.waiting > 0 || this.#vacant.size > 0 || this.#lost.size > 0) return true
+    if (this.waiting + this.#held.length > 0 || this.#vacant.size > 0 || this.#lost.size > 0) return true
     return this.#members.values().some(({ inFlight, removeAt }) => inFlight.size > 0 || removeAt !== undefined)
   }
 
@@ -265,7 +270,10 @@ export class QueueGroup {
       removeAt: undefined,
       lostAt: undefined
     })
-    if (this.#vacant.delete(member.pattern)) this.#ports.vacanciesChanged()
+    if (this.#vacant.delete(member.pattern)) {
+      this.awaitedUntil = now + this.#limits.retention
+      this.#ports.vacanciesChanged()
+    }
     this.#reindex(now)
   }
 
@@ -275,6 +283,7 @@ export class QueueGroup {
     if (member === undefined || member.removeAt !== undefined) return
     const { pattern, delivery, worker } = member
     const collects = delivery === 'at-least-once'
+    this.awaitedUntil = now + this.#limits.retention
     member.removeAt = failed ? now : now + LAST_REPORT_MS
     member.lostAt = failed && collects ? now : undefined
     this.#identities.leave(worker, now, (gone) => {
@@ -493,6 +502,7 @@ export class QueueGroup {
       this.#ports.vacanciesChanged()
       this.#reindex(now)
     }
+    if (now >= this.#heldDueAt) for (const job of this.#release()) this.#enqueue(job, 'back', now)
     const isFailing = this.waiting > 0 && this.status(now).isFailing
     if (isFailing) this.#reportWait('failing', now)
     const reason = this.#waitReason(now)
@@ -509,6 +519,7 @@ export class QueueGroup {
   /** Ends the group because its publisher stops. */
   close(): void {
     for (const job of this.#backlog.clear()) this.#ports.dropped(job, 'closed')
+    for (const job of this.#release()) this.#ports.dropped(job, job.redelivered ? 'closed' : 'filtered')
     for (const { inFlight, handedOver, removeAt } of this.#members.values()) {
       for (const job of inFlight.values()) {
         if (removeAt !== undefined && !handedOver) this.#ports.dropped(job, 'closed')
@@ -652,9 +663,28 @@ export class QueueGroup {
       declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#retryLanes(job, now, takers)
     if (lanes.length > 0) this.#backlog.add(job, lanes, end)
     else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(job, [VACANT_LANE], end)
+    else if (this.#hold(job, now)) return
     else if (hasFailed) this.#ports.gaveUp(job, 'ERR_NO_RESPONDERS')
-    // A new job that every member declined is not a loss.
     else if (declined === undefined || redelivered || settled !== undefined) this.#ports.dropped(job, 'no-members')
+    // A new job that every member declined is not a loss, unless a member that has left may have wanted it.
+    else if (job.heldUntil !== undefined) this.#ports.dropped(job, 'filtered')
+  }
+
+  /** A job keeps its first deadline. One with `settled` is stored elsewhere, so its owner decides. */
+  #hold(job: Job, now: number): boolean {
+    if (job.declined === undefined || job.settled !== undefined) return false
+    if (now < this.awaitedUntil) job.heldUntil ??= this.awaitedUntil
+    const { heldUntil = 0 } = job
+    if (now >= heldUntil || this.#held.length >= this.#limits.messages || this.#held.bytes >= this.#limits.bytes)
+      return false
+    this.#held.add(job, [], 'back')
+    this.#heldDueAt = Math.min(this.#heldDueAt, heldUntil)
+    return true
+  }
+
+  #release(): Job[] {
+    this.#heldDueAt = NEVER
+    return this.#held.clear()
   }
 
   /** The lanes of a job that some member has failed or declined. Empty if no member could ever take it. */
@@ -714,7 +744,7 @@ export class QueueGroup {
     this.#patterns = [...new Set(this.#present().map(({ pattern }) => pattern))]
     const isKnown = (pattern: string): boolean => this.#patterns.includes(pattern) || this.#vacant.has(pattern)
     for (const pattern of this.#judges.keys()) if (!isKnown(pattern)) this.#judges.delete(pattern)
-    for (const job of this.#backlog.clear()) this.#enqueue(job, 'back', now)
+    for (const job of [...this.#backlog.clear(), ...this.#release()]) this.#enqueue(job, 'back', now)
   }
 }
 

@@ -9,7 +9,14 @@ import {
   MAX_TOTAL_ENTRY_BYTES,
   POLL_MS
 } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Call, Gap, HoldReply, MemberCall, PullReply } from '../../../../protocols/replicated-topics/messages.ts'
+import type {
+  Call,
+  Gap,
+  HoldReply,
+  MemberCall,
+  PullReply,
+  Section
+} from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedSet } from '../../../base/core/bounded-map.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-types.ts'
@@ -18,6 +25,7 @@ import { type Consumer, consumerKey, entrySize } from '../core/topic-table.ts'
 import { UnreadCounter } from '../core/unread-counter.ts'
 import { HeldCalls } from './held-calls.ts'
 import { MemberLeases } from './member-leases.ts'
+import { absenceSection } from './queue-holds.ts'
 import { SharedQueue } from './shared-queue.ts'
 import type { Term } from './types.ts'
 
@@ -108,14 +116,20 @@ export class Consumers {
     const isNamesake = (other: Consumer): boolean => other.durable && other.queue === queue && other.name === name
     const namesake = queue !== '' && durable && !consumer?.durable && this.#consumers.values().find(isNamesake)
     if (namesake) throw otherPattern(namesake.pattern)
-    await this.#term.commit({ kind: 'attach', consumer: key, member, name, pattern, queue, durable, after })
+    // The other members of a group that had none may still be starting.
+    const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
+    await this.#term.commit({ kind: 'attach', consumer: key, member, name, pattern, queue, durable, after }, ...absence)
+  }
+
+  #absence(key: string, member: string): Section[] {
+    return this.#consumers.get(key)?.queue ? [absenceSection(key, member, this.#term.logTime())] : []
   }
 
   async #detach({ key, member }: Caller, hasCrashed: boolean, forget = false): Promise<void> {
     const queue = this.#queues.get(key)
     this.#inherited.delete(member)
     queue?.leave(member, hasCrashed)
-    await this.#term.commit({ kind: 'detach', consumer: key, member, forget })
+    await this.#term.commit(...this.#absence(key, member), { kind: 'detach', consumer: key, member, forget })
     this.#leases.end(member)
     if (!this.#consumers.has(key)) this.#closeQueue(key)
     this.#held.wake((waiting) => waiting === key)

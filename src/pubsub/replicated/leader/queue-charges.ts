@@ -3,6 +3,7 @@
 import { MAX_TOTAL_ENTRY_BYTES } from '../../../../protocols/replicated-topics/constants.ts'
 import { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Consumer } from '../core/topic-table.ts'
+import { ABSENCE } from './queue-holds.ts'
 import type { Term } from './types.ts'
 
 /** Keeps a group's entries well below `MAX_ENTRY_BYTES`. Further publications are counted in memory only. */
@@ -20,6 +21,7 @@ export class QueueCharges {
     this.#term = term
     this.#key = key
     for (const [entry, value] of entries) {
+      if (entry === ABSENCE) continue
       const sequence = Number(entry)
       // A leader of an older release finishes publications without deleting their entries.
       if (value.length === 8 && (open.has(sequence) || sequence > read)) this.#counts.set(sequence, value)

@@ -4,6 +4,7 @@ import type { Section, StoredPublication } from '../../../../protocols/replicate
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
+import { QueueHolds } from './queue-holds.ts'
 import type { ReadResult } from './topic-state.ts'
 import type { Term } from './types.ts'
 
@@ -22,12 +23,16 @@ export interface WindowRead {
  * Invariant: after the next `commit`, the consumer's `read`, `open`, `early` and `missed` equal the fields here.
  */
 export class QueueWindow {
+  readonly holds: QueueHolds
   readonly #term: Term
   readonly #key: string
   readonly #wants: Selector
   readonly #unfinished: Set<number>
   /** The unfinished publications that must be read again, the oldest last. */
-  readonly #reread: number[]
+  #reread: number[]
+  /** They join `#reread` between reads, because a read takes every number below its end for evicted unless it has it. */
+  #released: number[] = []
+  #isRereading = false
   /** Publications above `#read` that members have finished for an earlier dispatcher. */
   readonly #early: Set<number>
   readonly #opened = new Set<number>()
@@ -46,6 +51,7 @@ export class QueueWindow {
   constructor(term: Term, { key, pattern, queue, read, open, early, missed }: Consumer) {
     this.#term = term
     this.#key = key
+    this.holds = new QueueHolds(term.budgets.holds.share())
     this.#wants = selectorOf(pattern, queue)
     this.#unfinished = new Set(open)
     this.#reread = [...open].sort((a, b) => b - a)
@@ -70,13 +76,21 @@ export class QueueWindow {
   }
 
   get hasMore(): boolean {
-    return this.#reread.length > 0 || this.#read < this.#term.state.table.log.head
+    return this.#reread.length + this.#released.length > 0 || this.#read < this.#term.state.table.log.head
+  }
+
+  /** Offers the held publications that are due at this time again, by default all. */
+  release(now?: number): void {
+    for (const sequence of this.holds.release(now)) this.#released.push(sequence)
   }
 
   /** Call it one at a time. Rejects with `ERR_STORAGE`. */
   async next(limit: FetchCapacity): Promise<WindowRead> {
     const { state } = this.#term
-    if (this.#reread.length > 0) return this.#readAgain(limit)
+    if (this.#released.length > 0) this.#reread = this.#reread.concat(this.#released.splice(0)).sort((a, b) => b - a)
+    // Old and new publications take turns, so that held ones do not delay the others for long.
+    this.#isRereading = this.#reread.length > 0 && (!this.#isRereading || this.#read >= state.table.log.head)
+    if (this.#isRereading) return this.#readAgain(limit)
     const { after, gap } = state.table.log.skipEvicted(this.#read, this.#wants)
     const read = await state.read(after, this.#wants, limit)
     const publications = read.publications.filter(({ sequence }) => !this.#early.delete(sequence))
@@ -117,6 +131,7 @@ export class QueueWindow {
       this.hasProgress = true
     }
     if (!this.#unfinished.delete(sequence)) return false
+    this.holds.delete(sequence)
     if (!this.#opened.delete(sequence)) this.#closed.push(sequence)
     return (this.hasProgress = true)
   }

@@ -23,6 +23,7 @@ import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { HeldCalls } from './held-calls.ts'
 import { type MemoryShare, SCARCE_BYTES } from './memory-budget.ts'
 import { QueueCharges } from './queue-charges.ts'
+import { lastAbsenceOf } from './queue-holds.ts'
 import { QueueWindow } from './queue-window.ts'
 import type { Term } from './types.ts'
 
@@ -106,7 +107,7 @@ export class SharedQueue {
       writable: () => this.#replies.room !== 'none',
       isolated: () => false,
       dropped: (job, reason) => this.#dropped(job, reason),
-      gaveUp: (job, code) => this.#gaveUp(job, code),
+      gaveUp: (job, code) => (code === 'ERR_NO_RESPONDERS' ? this.#declined(job) : this.#gaveUp(job, code)),
       charged: (job) => this.#charged(job),
       dispatchAfter: (delay) => {
         this.#wakeUp?.cancel()
@@ -180,6 +181,7 @@ export class SharedQueue {
     const delivery = acknowledges ? 'at-least-once' : 'at-most-once'
     this.#outboxes.set(memberKey(peer, member), outbox)
     this.#group.join({ peer, member, pattern, queue, delivery }, this.#term.clock.monotonic())
+    this.#window.release()
     this.#schedule()
     return outbox
   }
@@ -293,7 +295,8 @@ export class SharedQueue {
     const { topic, bytes, sequence } = publication
     this.#jobs.set(bytes, publication)
     this.#backlog.add(bytes.length + JOB_BYTES)
-    this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes), this.#charges.get(sequence))
+    const charges = this.#window.holds.chargesOf(sequence) ?? this.#charges.get(sequence)
+    this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes), charges)
   }
 
   /** A new leader must find out again that the pool is failing. One retry is kept for that, so that it costs no job. */
@@ -308,19 +311,38 @@ export class SharedQueue {
   #finish(bytes: Uint8Array): void {
     const publication = this.#jobs.get(bytes)
     if (publication === undefined || this.#stopped) return
-    this.#jobs.delete(bytes)
-    this.#backlog.add(-bytes.length - JOB_BYTES)
+    this.#unload(bytes)
     this.#window.finish(publication.sequence)
     this.#charges.delete(publication.sequence)
   }
 
-  /** A publication that every member has declined is no loss, unless a former member left it unfinished. */
+  #unload(bytes: Uint8Array): void {
+    this.#jobs.delete(bytes)
+    this.#backlog.add(-bytes.length - JOB_BYTES)
+  }
+
   #dropped(job: Job, reason: QueueDropReason): void {
-    const { bytes, declined, charges } = job
-    const isDeclined = reason === 'no-members' && declined !== undefined
-    if (isDeclined && charges !== undefined) this.#gaveUp(job, 'ERR_NO_RESPONDERS')
-    if (!isDeclined) this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
+    if (reason === 'no-members' && job.declined !== undefined) this.#declined(job)
+    else this.#drop(job.bytes, reason)
+  }
+
+  #drop(bytes: Uint8Array, reason: QueueDropReason): void {
+    this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
     this.#finish(bytes)
+  }
+
+  /** No present member takes the publication. That is no loss unless a former member began it, or may have wanted it. */
+  #declined(job: Job): void {
+    const { bytes, charges } = job
+    const { clock, logTime, limits } = this.#term
+    const { sequence, time } = this.#jobs.get(bytes)!
+    // The latest departure may not be committed yet.
+    const awaited = logTime() + this.#group.awaitedUntil - clock.monotonic()
+    const until = Math.max(awaited, lastAbsenceOf(this.#consumer) + limits.queue.retention)
+    if (this.#window.holds.hold(sequence, charges, until, logTime())) this.#unload(bytes)
+    else if (charges !== undefined) this.#gaveUp(job, 'ERR_NO_RESPONDERS')
+    else if (time < until) this.#drop(bytes, 'filtered')
+    else this.#finish(bytes)
   }
 
   /** One command finishes the publication and stores its dead letter. */
@@ -360,6 +382,7 @@ export class SharedQueue {
     const { clock, emit } = this.#term
     const now = clock.monotonic()
     this.#group.tick(now)
+    this.#window.release(this.#term.logTime())
     this.#schedule()
     for (const [reason, messages] of this.#drops)
       emit({ kind: 'queue-dropped', queue: this.#consumer.queue, reason, messages })
@@ -378,6 +401,7 @@ export class SharedQueue {
     this.#pulls.stop()
     this.#backlog.close()
     this.#replies.close()
+    this.#window.holds.close()
   }
 }
 

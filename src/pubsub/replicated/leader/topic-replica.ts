@@ -27,6 +27,8 @@ const MAX_READING = 16
 /** The memory for queue groups is a quarter of the log's size within these bounds, or four of the largest messages. */
 const MIN_QUEUE_BYTES = 4 * 2 ** 20
 const MAX_QUEUE_BYTES = 256 * 2 ** 20
+/** A queue group may take half of it, which is 131,072 held publications. */
+const HOLD_BYTES = 32 * 2 ** 20
 
 export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, Leadership> {
   constructor(components: LeaderComponents, member: PagedReplicaComponents) {
@@ -101,7 +103,11 @@ class Leadership implements Leader<Call> {
       ...components,
       state,
       reading: new Limiter(MAX_READING),
-      budgets: { backlogs: new MemoryBudget(queueBytes), replies: new MemoryBudget(queueBytes) },
+      budgets: {
+        backlogs: new MemoryBudget(queueBytes),
+        replies: new MemoryBudget(queueBytes),
+        holds: new MemoryBudget(HOLD_BYTES)
+      },
       checkLeading,
       logTime: proposer.logTime,
       commit: (...sections) => proposer.commit(sections),

@@ -40,8 +40,8 @@ export interface Term extends LeaderComponents {
   readonly state: TopicState
   /** Each read of the log takes a turn, because one publication can wake thousands of readers. */
   readonly reading: Limiter
-  /** For the publications that queue groups have read and not finished, and for the replies that carry them. */
-  readonly budgets: { readonly backlogs: MemoryBudget; readonly replies: MemoryBudget }
+  /** For the publications that queue groups have read and not finished, for the replies that carry them, and for held ones. */
+  readonly budgets: Readonly<Record<'backlogs' | 'replies' | 'holds', MemoryBudget>>
   /** Returns the sections that store a dead letter. The caller must commit them at once. */
   addLetter(consumer: Consumer, publication: StoredPublication, failure: LetterFailure): Section[]
   /** The time that a command would get now. Compare the table's times with it, not with the wall clock. */
