@@ -11,6 +11,7 @@ import { gossip } from './gossip.ts'
 import { jobEngine } from './job-engine.ts'
 import { keyOrder } from './key-order.ts'
 import { keys } from './keys.ts'
+import { lostPayloads } from './lost-payloads.ts'
 import { messageLoss } from './message-loss.ts'
 import { overlay } from './overlay.ts'
 import { protection } from './protection.ts'
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...totalOrder,
   ...consensus,
   ...recovery,
+  ...lostPayloads,
   ...controlPlane,
   ...rollingUpdate,
   ...replicatedJobs,

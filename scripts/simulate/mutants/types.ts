@@ -23,6 +23,7 @@ export type Invariant =
   | 'a rolling update loses nothing'
   | 'replicated jobs survive faults'
   | 'replicated topics survive faults'
+  | 'a lost payload affects nothing else'
   | 'gossip converges'
   | 'the overlay stays connected'
   | 'revocations are permanent'

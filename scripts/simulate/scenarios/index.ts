@@ -23,6 +23,7 @@ import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
 import { keyOrder } from './key-order.ts'
+import { lostPayloads } from './lost-payloads/lost-payloads.ts'
 import { membership } from './membership.ts'
 import { monitoring } from './monitoring.ts'
 import { overlays } from './overlays.ts'
@@ -83,6 +84,7 @@ const claims: readonly Scenario[] = [
   rollingUpdate,
   lateDisks,
   voterDisks,
+  lostPayloads,
   replicatedJobs,
   replicatedTopics
 ]

@@ -1,12 +1,14 @@
 /** Production nodes with a control plane, on simulated disks, network and time. */
 
+import type { Disk } from '../../../../src/base/ports.ts'
 import { markRestored } from '../../../../src/consensus/replica/restore-marker.ts'
 import type { ReplicaOptions } from '../../../../src/consensus/replica/types.ts'
 import type { Node, NodeOptions } from '../../../../src/index.ts'
 import { assemble } from '../../../../src/node/assemble.ts'
 import type { Platform } from '../../../../src/node/platform.ts'
 import { FolderFiles } from '../../../../src/storage/folder-files.ts'
-import { repairFolder } from '../../../../src/storage/open-folder.ts'
+import { openFolder, repairFolder } from '../../../../src/storage/open-folder.ts'
+import type { Store } from '../../../../src/storage/types.ts'
 import type { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'
 import { seededRng } from '../../../../src/testing/random.ts'
@@ -134,10 +136,20 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
   }
 
   async repair(host: number): Promise<void> {
+    await this.run(repairFolder(this.#folderOf(host)))
+  }
+
+  /** Opens the store of a host that is down. */
+  protected async offline<T>(host: number, use: (store: Store, marks: Disk) => Promise<T>): Promise<T> {
+    const { store, marks, close } = await this.run(openFolder(this.#folderOf(host)))
+    return this.run(use(store, marks).finally(close))
+  }
+
+  #folderOf(host: number): Parameters<typeof repairFolder>[0] {
     const root = this.#disk(host).attach(this.world.time.clock())
     const folder = new FolderFiles(root, root.folder('groups'))
     const rng = seededRng(`${this.#sim.seed}/repair/${this.#starts}`)
-    await this.run(repairFolder({ folder, peer: this.peerOf(host), rng, markRestored }))
+    return { folder, peer: this.peerOf(host), rng, markRestored }
   }
 
   files(host: number): Files {
