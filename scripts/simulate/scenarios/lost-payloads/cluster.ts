@@ -76,12 +76,10 @@ export class Cluster extends SimulatedHosts<{ agent: Agent }> {
     return `${kind}-${String(++this.#items).padStart(3, '0')}`
   }
 
-  /** `host` may be a voter, whose own calls reach it during a partition. */
   async submit(agent: string, bytes: number, options: object = {}, host = CLIENT): Promise<string> {
     const id = this.#next('job')
     this.sent.set(id, id.padEnd(bytes, '.'))
-    const { node, agent: front = await node.agent(id) } = this.running.get(host)!
-    await front.send(agent, this.sent.get(id), { ...REPLICATED, id, ...options })
+    await this.running.get(host)!.agent!.send(agent, this.sent.get(id), { ...REPLICATED, id, ...options })
     return id
   }
 
@@ -91,9 +89,8 @@ export class Cluster extends SimulatedHosts<{ agent: Agent }> {
 
   async publish(bytes: number, host = CLIENT): Promise<void> {
     const item = this.#next('publication')
-    const { node, agent = await node.agent(item) } = this.running.get(host)!
     this.published.push(item)
-    await agent.publish('orders', item.padEnd(bytes, '.'), REPLICATED)
+    await this.running.get(host)!.agent!.publish('orders', item.padEnd(bytes, '.'), REPLICATED)
   }
 
   /** The result and the two parts of progress repeat the job's id. */

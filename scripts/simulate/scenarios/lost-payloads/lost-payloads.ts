@@ -4,12 +4,14 @@ import { CLIENT, Cluster, must, READERS, type Reading, VOTERS } from './cluster.
 
 /** Beyond this size, the leader proposes each command without waiting for the earlier ones. */
 const LARGE_BYTES = 132_000
+/** A client has one call open at a time, so each uncommitted command needs its own. */
+const WRITERS = [5, 6, 7, 8]
 
 /** Payloads are missing on some voters or on all, or differ between two histories of a group. */
 export const lostPayloads: Scenario = {
   name: 'lost-payloads',
   async play(sim) {
-    const cluster = new Cluster(sim, { group: 'jobs', hasDisk: (host) => host !== CLIENT })
+    const cluster = new Cluster(sim, { group: 'jobs', hasDisk: (host) => host < CLIENT })
     try {
       for (const host of [...VOTERS, CLIENT]) await cluster.start(host)
       await cluster.healthy(VOTERS)
@@ -99,11 +101,12 @@ async function recoverOtherHistory(cluster: Cluster): Promise<void> {
     group === 'jobs' ? cluster.submit('late', bytes, {}, host) : cluster.publish(bytes, host)
   const survivor = await cluster.leader(group, VOTERS)
   const others = VOTERS.filter((host) => host !== survivor)
-  await cluster.call(write(100, survivor))
+  for (const host of WRITERS) await cluster.start(host)
+  await cluster.call(Promise.all(WRITERS.map((host) => write(100, host))))
   await cluster.crash(...others)
-  for (let i = 0; i < 4; i++) write(LARGE_BYTES, survivor).catch(() => {})
-  await cluster.wait(300)
-  await cluster.crash(survivor)
+  for (const host of WRITERS) write(LARGE_BYTES, host).catch(() => {})
+  await cluster.wait(400)
+  await cluster.crash(survivor, ...WRITERS)
   for (const host of others) await cluster.start(host)
   const [sent, published] = [cluster.sent.size, cluster.published.length]
   for (let i = 0; i < 4; i++) await cluster.call(write(3_000))
