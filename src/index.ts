@@ -44,6 +44,7 @@ export type {
   SpanReport,
   SubscriptionReport
 } from '../protocols/monitoring/messages.ts'
+export type { DeclareReply, PositionRecord } from '../protocols/replicated-topics/messages.ts'
 export type { Agent } from './agent/agent.ts'
 export type { ContractHandlers, OperationHandler } from './agent/contract-handlers.ts'
 export type { GatherOptions, GatherResult } from './agent/gather.ts'
@@ -173,6 +174,8 @@ export type { Pipeline } from './pipeline/pipeline.ts'
 export type {
   LogOffset,
   LogProgress,
+  PositionName,
+  Positions,
   PublishOptions,
   SubscribeFrom,
   SubscribeOptions,

@@ -12,10 +12,11 @@ import type { Call, Cursor, EntryChange, MemberReport, StoredPublication, Watche
 
 /** A name of 128 characters. */
 const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 128
-const isAgent = (value: unknown): boolean => typeof value === 'string' && value.length <= 255
 const isString = (value: unknown): boolean => typeof value === 'string'
+export const isAgent = (value: unknown): boolean => typeof value === 'string' && value.length <= 255
 const isQueue = (value: unknown): boolean => value !== '' && isName(value)
 
+const CONSUMER = { agent: isAgent, name: isName, pattern: isText, queue: optional(isQueue) }
 const SUBSCRIPTION = { agent: isAgent, name: isName, pattern: isText, member: isCount }
 const QUEUE_MEMBER = { ...SUBSCRIPTION, queue: isQueue }
 
@@ -44,6 +45,10 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
       serial: isCount
     },
     report: QUEUE_MEMBER,
+    positions: { after: optional(isString) },
+    declare: { ...CONSUMER, after: optional(isCount) },
+    delete: CONSUMER,
+    skipped: { ...CONSUMER, after: isCount },
     release: { ...SUBSCRIPTION, queue: optional(isQueue), forget: isFlag }
   }
 }

@@ -65,6 +65,13 @@ export type Call =
   /** The body is a `MemberReport`. */
   | ({ readonly op: 'report' } & MemberCall)
   | ({ readonly op: 'release'; readonly forget: boolean } & MemberCall)
+  /** `after` is the `next` of the previous page. */
+  | { readonly op: 'positions'; readonly after?: string | undefined }
+  /** Creates a durable consumer without members, by default at the end of the log. */
+  | ({ readonly op: 'declare'; readonly after?: number | undefined } & ConsumerName)
+  | ({ readonly op: 'delete' } & ConsumerName)
+  /** Counts the consumer's retained publications up to `after`. */
+  | ({ readonly op: 'skipped'; readonly after: number } & ConsumerName)
 
 export interface PublishReply {
   /** The sequence number of the first publication that is not listed in `exceptions`. The others follow it. */
@@ -137,6 +144,42 @@ export interface PullReply extends Cursor {
   readonly serial: number
   readonly assignments: readonly PulledAssignment[]
   readonly gap?: Gap | undefined
+  /** Where the group starts, if this call has created it. */
+  readonly start?: number | undefined
+}
+
+/** The position of a subscription with `durable: 'replicated'`, or of a queue group. */
+export interface PositionRecord {
+  /** Exactly one of `agent` and `queue` is set. It owns the position. */
+  readonly agent?: string | undefined
+  readonly queue?: string | undefined
+  readonly name?: string | undefined
+  readonly pattern: string
+  /** False for a queue group that expires once it has no members. */
+  readonly durable: boolean
+  /** The number of open subscriptions that hold the position. */
+  readonly members: number
+  /** The peer IDs of their nodes, at most 16. */
+  readonly holders: readonly string[]
+  /** The matching publications that it has not finished. */
+  readonly lag: number
+  /** The age of the oldest of them in ms, or 0. */
+  readonly oldestUnreadAge: number
+  /** When it was last held or else declared, in ms by the leader's clock. After a crash, up to a minute too early. */
+  readonly lastUsedAt: number
+}
+
+export interface PositionsReply {
+  readonly positions: readonly PositionRecord[]
+  readonly next?: string | undefined
+}
+
+/** The result of `node.positions.declare()`. */
+export interface DeclareReply {
+  /** False if the position existed. */
+  readonly created: boolean
+  /** The retained matching publications before the start of a new position. */
+  readonly skipped: number
 }
 
 export interface MemberReport {

@@ -22,6 +22,7 @@ import { keysOperations } from './keys-operations.ts'
 import { mcpOperations } from './mcp-operations.ts'
 import { parseParameters } from './parameters.ts'
 import { toPlainMessage } from './plain-message.ts'
+import { positionOperations } from './position-operations.ts'
 import { traceOperations } from './trace-operations.ts'
 
 /** The agent that sends on behalf of CLI commands. */
@@ -91,6 +92,7 @@ export function operationsOf(node: Node): Operations {
     ...gossipOperations(node),
     ...authorityOperations(node),
     ...jobOperations(node),
+    ...positionOperations(node.positions),
     ...keysOperations(node),
     ...traceOperations(node),
     ...dashboardOperations(node, sender),

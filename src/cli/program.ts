@@ -22,6 +22,7 @@ import { jobs } from './commands/jobs.ts'
 import { keys } from './commands/keys.ts'
 import { mcp } from './commands/mcp.ts'
 import { peers } from './commands/peers.ts'
+import { positions } from './commands/positions.ts'
 import { publish } from './commands/publish.ts'
 import { request } from './commands/request.ts'
 import { send } from './commands/send.ts'
@@ -43,6 +44,7 @@ const COMMANDS: readonly Register[] = [
   jobs,
   publish,
   subscribe,
+  positions,
   explain,
   deadLetters,
   consensus,

@@ -4,6 +4,7 @@
  */
 
 import type { AgentDescription } from '../../protocols/discovery/messages.ts'
+import type { PositionRecord } from '../../protocols/replicated-topics/messages.ts'
 import type { JobCounts, JobRecord, JobState, ScheduleRecord } from '../jobs/types.ts'
 import type {
   DeadLetterPage,
@@ -14,6 +15,7 @@ import type {
   TraceSummary
 } from '../monitoring/types.ts'
 import type { Explanation } from '../node/explain/types.ts'
+import type { PositionName } from '../pubsub/common/types.ts'
 import type { Sample } from './core/history.ts'
 
 export interface Calls {
@@ -43,6 +45,9 @@ export interface Calls {
   retryJob(params: JobName): boolean
   schedules(params: Record<string, never>): ScheduleRecord[]
   ordinaryJobs(params: Omit<JobReportQuery, 'limit'>): JobReportPage
+  /** The positions that match the filter, highest lag first. `total` includes those that do not fit. */
+  positions(params: { filter: string | undefined }): { positions: PositionRecord[]; total: number }
+  deletePosition(params: PositionName): boolean
 }
 
 type JobName = Pick<JobRecord, 'agent' | 'id'>

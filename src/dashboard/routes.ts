@@ -55,6 +55,8 @@ export function routesOf(
     retryJob: forward('dashboardRetryJob'),
     schedules: forward('dashboardSchedules'),
     ordinaryJobs: forward('dashboardOrdinaryJobs'),
+    positions: forward('dashboardPositions'),
+    deletePosition: forward('deletePosition'),
     send: stream('dashboardSend'),
     tail: stream('dashboardTail')
   }

@@ -117,6 +117,11 @@ export function messageOf(event: NodeEvent): string {
         'replicated-log-unreadable: subscriptions get no replicated publications at present. They keep their positions ' +
         `and try again. ${event.code}: ${event.message}`
       )
+    case 'publications-skipped':
+      return (
+        `publications-skipped: the new position of "${event.owner}" on "${event.pattern}" starts after ${event.messages} ` +
+        "retained publications. To read them, delete the position and create it with from: 'start'."
+      )
     case 'subscription-standby':
       return (
         `subscription-standby: the subscription "${event.name}" of agent "${event.owner}" to "${event.pattern}" ` +

@@ -24,6 +24,7 @@ import type { MeshObserver } from '../monitoring/types.ts'
 import type { PipelineFeed } from '../pipeline/feed.ts'
 import type { PipelineOptions } from '../pipeline/options.ts'
 import type { Pipeline } from '../pipeline/pipeline.ts'
+import type { Positions } from '../pubsub/common/types.ts'
 import { rateLimits } from '../rate-limits/rate-limits.ts'
 import type { RateLimits } from '../rate-limits/types.ts'
 import type { AgentChange } from '../routing/events.ts'
@@ -54,6 +55,7 @@ export class MeshNode implements Node {
   readonly peerId: PeerId
   readonly pipelines: { get(id: string): PipelineFeed }
   readonly jobs: Jobs
+  readonly positions: Positions
   readonly deadLetters: DeadLetters
   readonly rateLimits: RateLimits
   readonly authority: AccessPolicy
@@ -81,6 +83,7 @@ export class MeshNode implements Node {
     this.peerId = peerIdFromString(peer)
     this.pipelines = { get: (id) => services.pipelines.get(id) }
     this.jobs = services.jobs.api()
+    this.positions = services.pubsub.positions(() => this.#assertRunning())
     this.deadLetters = this.#deadLetters(services.delivery.letters)
     this.authority = accessPolicy(services.authority, (...given) => services.agents.delegate(...given))
     this.rateLimits = rateLimits(services.rates, () => this.#assertRunning())

@@ -19,6 +19,7 @@ import type { MeshObserver } from '../monitoring/types.ts'
 import type { PipelineFeed } from '../pipeline/feed.ts'
 import type { PipelineOptions } from '../pipeline/options.ts'
 import type { Pipeline } from '../pipeline/pipeline.ts'
+import type { Positions } from '../pubsub/common/types.ts'
 import type { RateLimits } from '../rate-limits/types.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
@@ -243,6 +244,8 @@ export interface Node extends AsyncDisposable {
   readonly keys: AgentKeys
   /** The jobs that any node has sent with `durable: 'replicated'`, and their schedules. */
   readonly jobs: Jobs
+  /** Lists, declares and deletes the positions of replicated subscriptions and queue groups. */
+  readonly positions: Positions
   /** Lists, replays and drops messages that this node accepted but could not deliver. */
   readonly deadLetters: DeadLetters
   /** The node's access rules. */

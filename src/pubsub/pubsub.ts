@@ -2,6 +2,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { ReplicatedLetters } from '../delivery/sender/dead-letters.ts'
+import type { PositionRecord } from '../../protocols/replicated-topics/messages.ts'
 import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { PublishResult } from '../messaging/types.ts'
@@ -10,6 +11,7 @@ import { checkPublish, isOrdered } from './common/options.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type {
   Memory,
+  Positions,
   PublishOptions,
   PubSub,
   PubSubComponents,
@@ -20,6 +22,7 @@ import type {
 import type { RouteExplanation } from './core/explain.ts'
 import type { QueueGroupStatus } from './core/queue-types.ts'
 import { withoutDeadline } from './queue/queue-letters.ts'
+import { positionsOf } from './replicated/client/positions.ts'
 
 /**
  * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately
@@ -138,6 +141,17 @@ class MeshPubSub implements PubSub {
     const backlogs = new Map(queue.dispatcher.backlogs())
     for (const [name, messages] of replicated.backlogs()) backlogs.set(name, (backlogs.get(name) ?? 0) + messages)
     return [...backlogs]
+  }
+
+  positions(checkRunning: () => void): Positions {
+    return positionsOf(() => {
+      checkRunning()
+      return this.#assembly.replicated.topics.client
+    })
+  }
+
+  ledPositions(): PositionRecord[] {
+    return this.#components.replication ? this.#assembly.replicated.topics.positions() : []
   }
 
   queueStatuses(): [queue: string, status: QueueGroupStatus][] {

@@ -87,7 +87,7 @@ async function follow(cli: Cli, session: Session, pattern: string, flags: Flags)
 }
 
 /** Parses --from into a form that can be sent as JSON. */
-function parseFrom(text: string): From {
+export function parseFrom(text: string): From {
   if (text === 'now' || text === 'start') return text
   if (/^[1-9]\d{0,14}$/.test(text)) return { sequence: Number(text) }
   // `Date.parse` would accept 0, -1 and 1.5 as dates.

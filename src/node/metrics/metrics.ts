@@ -5,6 +5,7 @@ import { certificateMetrics } from './certificates.ts'
 import { incidentMetrics } from './incidents.ts'
 import { replicatedJobMetrics } from './jobs.ts'
 import { consensusMetrics, meshMetrics } from './mesh.ts'
+import { positionMetrics } from './positions.ts'
 import { trafficMetrics, waitingMetrics } from './traffic.ts'
 
 /** Collects all of a node's metrics. Calling it also enables the measurement of durations. */
@@ -17,6 +18,7 @@ export function metricsOf(parts: Services): Metric[] {
     ...agentMetrics(parts.registry),
     ...waitingMetrics(parts),
     ...replicatedJobMetrics(parts.jobs.counts()),
+    ...positionMetrics(parts.pubsub.ledPositions()),
     ...meshMetrics(parts),
     ...certificateMetrics(parts),
     ...consensusMetrics(parts.consensus.statuses()),

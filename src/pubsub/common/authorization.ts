@@ -41,6 +41,8 @@ export function topicAuthorizer(
     awaitsRole: (publisher, source) => !authority.open && authority.roles?.fetchRole(publisher, source) !== undefined,
     reads: (peer, pattern) => authority.refusalOfHost('subscribe', peer, pattern) === undefined,
     mayRead: (peer, pattern) => authority.checkHost('subscribe', peer, pattern) === undefined,
+    allows: (action, peer, to) =>
+      (peer === self ? authority.checkOwn(action, to) : authority.checkHost(action, peer, to)) === undefined,
     hosts: (peer, agent) => !authority.refuses(agent, peer),
     onChange: (listener) => authority.onChange(listener)
   }

@@ -12,6 +12,8 @@ export interface TopicAuthorizer {
   reads(peer: string, pattern: string): boolean
   /** Like `reads`, without reporting. */
   mayRead(peer: string, pattern: string): boolean
+  /** Whether the rules allow a node the action, also if it is this node. Reports nothing. */
+  allows(action: 'publish' | 'subscribe' | 'admin', peer: string, to: string): boolean
   /** Whether the peer may act for an agent of this name. */
   hosts(peer: string, agent: string): boolean
   /** Calls the listener when the rules change. */
@@ -24,6 +26,7 @@ export const ALLOW_ALL: TopicAuthorizer = {
   awaitsRole: () => false,
   reads: () => true,
   mayRead: () => true,
+  allows: () => true,
   hosts: () => true,
   onChange: () => {}
 }

@@ -5,6 +5,7 @@ import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { Scratch } from '../../../protocols/envelope/scratch.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
+import type { DeclareReply, PositionRecord } from '../../../protocols/replicated-topics/messages.ts'
 import type { OverflowStrategy } from '../../base/core/overflow.ts'
 import type { QueueOptions } from '../../base/core/queue-options.ts'
 import type { Limits } from '../../base/limits.ts'
@@ -16,7 +17,7 @@ import type { DeadLetterQueue, ReplicatedLetters } from '../../delivery/sender/d
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
-import type { PublishResult } from '../../messaging/types.ts'
+import type { PublishResult, WaitOptions } from '../../messaging/types.ts'
 import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../../storage/spill-queue.ts'
@@ -269,6 +270,28 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
   stats(): SubscriptionStats
 }
 
+/** Identifies a queue group by `queue` and `pattern`, or a subscription by `agent`, `name` and `pattern`. */
+export type PositionName = Pick<PositionRecord, 'agent' | 'queue' | 'name' | 'pattern'>
+
+/**
+ * The [positions](docs/replicated-topics.md#list-and-delete-positions) that the control plane keeps. Calls reject with
+ * `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM` after `timeout`, by default 10 s, and with `ERR_UNSUPPORTED` if the leader runs
+ * 0.2.0.
+ */
+export interface Positions {
+  /** Yields the positions whose pattern this node may subscribe to. `timeout` applies to each page. */
+  list(options?: WaitOptions): AsyncIterableIterator<PositionRecord>
+  /**
+   * Creates a durable position before its first subscriber exists. An existing position is not moved.
+   *
+   * @example
+   * await node.positions.declare({ queue: 'renderers', pattern: 'jobs.>' })
+   */
+  declare(position: PositionName, options?: WaitOptions & { from?: SubscribeFrom | undefined }): Promise<DeclareReply>
+  /** Resolves with false if there is no such position. Rejects with `ERR_ALREADY_REGISTERED` while it is held. */
+  delete(position: PositionName, options?: WaitOptions): Promise<boolean>
+}
+
 export interface SubscriptionLag {
   owner: string
   pattern: string
@@ -325,6 +348,8 @@ export type PubSubEvent =
   | { kind: 'replicated-log-unreadable'; code: string; message: string }
   /** Another process holds the position of a `durable: 'replicated'` subscription, until an event with `released`. */
   | { kind: 'subscription-standby'; owner: string; pattern: string; name: string; released: boolean }
+  /** A new replicated position starts after `messages` retained publications. `owner` is its agent or queue group. */
+  | { kind: 'publications-skipped'; owner: string; name: string; pattern: string; messages: number }
   | OrderedEvent
 
 /** The persistent storage of publish-subscribe. */
@@ -367,6 +392,10 @@ export interface PubSub {
   lag(): SubscriptionLag[]
   /** Publications of this node that wait for a member, by queue group. */
   backlogs(): [queue: string, messages: number][]
+  /** Builds `node.positions`. */
+  positions(checkRunning: () => void): Positions
+  /** Empty unless this node leads the topics group. */
+  ledPositions(): PositionRecord[]
   queueStatuses(): [queue: string, status: QueueGroupStatus][]
   /** Gives a dead letter to its queue group. Resolves once a member has processed it. */
   replay(queue: string, message: WireMessage): Promise<void>

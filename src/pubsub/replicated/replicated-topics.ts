@@ -3,7 +3,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import { TOPIC_CALLS } from '../../../protocols/replicated-topics/call-codec.ts'
 import { READER_KEY, TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
-import type { Call, MemberCall } from '../../../protocols/replicated-topics/messages.ts'
+import type { Call, MemberCall, PositionRecord } from '../../../protocols/replicated-topics/messages.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { PagedClient } from '../../consensus/paged/paged-client.ts'
 import { randomId } from '../common/random-id.ts'
@@ -30,9 +30,9 @@ import type { LeaderComponents } from './leader/types.ts'
 export class ReplicatedTopics {
   readonly publisher: ReplicatedPublisher
   readonly letters: LetterClient
+  readonly client: TopicClient
   readonly #c: WayContext
   readonly #group: PagedClient<Call, TopicReplica>
-  readonly #client: TopicClient
   readonly #watch: IdleWatch
   readonly #feeds = new Map<OpenSubscription, GroupFeed | QueueFeed>()
   readonly #callers = new WeakMap<OpenSubscription, MemberCall>()
@@ -61,11 +61,11 @@ export class ReplicatedTopics {
       }
     })
     const { leader, locator } = this.#group
-    this.#client = new TopicClient({ clock, leader, locator, emit })
-    this.#watch = new IdleWatch(clock, this.#client)
-    this.publisher = new ReplicatedPublisher(context, this.#client)
     const led = () => this.#group.member?.leadership?.letters.records() ?? []
     this.letters = new LetterClient({ clock, membership, leader, led })
+    this.client = new TopicClient({ clock, leader, locator, emit })
+    this.#watch = new IdleWatch(clock, this.client)
+    this.publisher = new ReplicatedPublisher(context, this.client)
     membership.set(READER_KEY, 1)
   }
 
@@ -96,7 +96,7 @@ export class ReplicatedTopics {
   join(subscription: OpenSubscription, options: SubscribeOptions, storage?: CursorStorage): Promise<void> | undefined {
     const { clock, admission, limits, emit } = this.#c
     const { owner } = subscription
-    const shared = { clock, client: this.#client, from: logStartOf(options.from) }
+    const shared = { clock, client: this.client, from: logStartOf(options.from) }
     let feed: GroupFeed | QueueFeed
     if (subscription instanceof QueueSubscription) {
       const caller = this.#callerOf(subscription, options)
@@ -108,7 +108,12 @@ export class ReplicatedTopics {
         record: new CursorStore(storage, owner, name)
       }
       const own = this.#own.get(subscription) ?? new OwnPublications(this.publisher.submitter, subscription.signal)
-      const parts = { watch: this.#watch, own, cursorInterval: limits.log.cursor }
+      const parts = {
+        watch: this.#watch,
+        own,
+        cursorInterval: limits.log.cursor,
+        consumer: this.#callers.get(subscription)
+      }
       feed = subscription.replicated = new GroupFeed({ ...shared, ...parts, admission, subscription, stored, emit })
     } else return undefined
     this.#feeds.set(subscription, feed)
@@ -127,7 +132,7 @@ export class ReplicatedTopics {
     this.#own.set(subscription, new OwnPublications(this.publisher.submitter, subscription.signal))
     return new HeldPosition({
       clock: this.#c.clock,
-      client: this.#client,
+      client: this.client,
       caller: this.#callerOf(subscription, options),
       signal: subscription.signal,
       waiting,
@@ -152,12 +157,16 @@ export class ReplicatedTopics {
   /** Deletes the position of a closed subscription, unless its queue group has other members. */
   async forget(subscription: OpenSubscription): Promise<void> {
     const caller = this.#callers.get(subscription)!
-    await this.#client.call({ op: 'release', ...caller, forget: true }, { timeout: DEFAULT_TIMEOUT_MS })
+    await this.client.call({ op: 'release', ...caller, forget: true }, { timeout: DEFAULT_TIMEOUT_MS })
   }
 
   /** The unfinished publications of each queue group, if this node leads. */
   backlogs(): [queue: string, messages: number][] {
     return this.#group.member?.leadership?.consumers.backlogs() ?? []
+  }
+
+  positions(): PositionRecord[] {
+    return this.#group.member?.leadership?.consumers.reports.all() ?? []
   }
 
   statuses(): [queue: string, status: QueueGroupStatus][] {

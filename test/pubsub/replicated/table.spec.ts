@@ -234,7 +234,7 @@ describe('the consumers of replicated publications', () => {
       let read = 0
       model.step([{ ...attach, pattern, queue: 'q', member: 'p 1' }])
       const consumer = table.consumers.get('c')!
-      const counter = new UnreadCounter(table.log, consumer)
+      const counter = new UnreadCounter(table)
       const unfinished = (after: number, to: number): number[] =>
         range(after + 1, to + 1).filter((n) => !finished.has(n))
       const sections = (): Section[] => {
@@ -251,7 +251,8 @@ describe('the consumers of replicated publications', () => {
         assert.deepEqual([...consumer.open], unfinished(0, read))
         assert.deepEqual(consumer.early, new Set([...finished].filter((n) => n > read)))
         assert.equal(finishedOf(consumer), (unfinished(0, read)[0] ?? read + 1) - 1)
-        if (chance.happens(0.6)) assert.equal(counter.count(), model.count(pattern, Math.max(read, model.evicted)))
+        if (chance.happens(0.6))
+          assert.equal(counter.count(consumer, read).messages, model.count(pattern, Math.max(read, model.evicted)))
         assert.deepEqual(contentsOf(decodeTable(encodeTable({ table, fragments: [] })).table), contentsOf(table))
       }
       return { sections, check }

@@ -7,6 +7,7 @@ import { Table } from '../components/table.tsx'
 import { matches, plural, rate, sum } from '../model/format.ts'
 import { LAG_THRESHOLD } from '../model/problems.ts'
 import { href } from '../route.ts'
+import { Positions } from './positions.tsx'
 import { Tail } from './tail.tsx'
 import type { ViewProps } from './view.ts'
 
@@ -86,6 +87,7 @@ export function Topics({ mesh, query }: ViewProps) {
           />
         </Card>
       )}
+      <Positions mesh={mesh} query={query} />
       <Tail key={query.tail} pattern={query.tail} />
     </>
   )

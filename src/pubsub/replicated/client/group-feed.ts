@@ -1,8 +1,14 @@
 /** Feeds one acknowledged subscription from the log of the topics group. */
 
 import { decodePublications } from '../../../../protocols/replicated-topics/call-codec.ts'
-import { FETCH_POLL_MS, REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Cursor, FetchReply, WatchedPattern } from '../../../../protocols/replicated-topics/messages.ts'
+import { FETCH_POLL_MS, POLL_MS, REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
+import type {
+  ConsumerName,
+  Cursor,
+  FetchReply,
+  LocateReply,
+  WatchedPattern
+} from '../../../../protocols/replicated-topics/messages.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { CompletionCursor } from '../../../consensus/total-order/core/completion-cursor.ts'
 import { WriteBehind } from '../../../storage/write-behind.ts'
@@ -30,6 +36,8 @@ export interface GroupFeedComponents {
   readonly from: LogStart
   /** Undefined unless the subscription is durable. `record` says how it was created. */
   readonly stored: { readonly cursors: OrderedCursors; readonly record: CursorStore } | undefined
+  /** Set if the group keeps the position. */
+  readonly consumer: ConsumerName | undefined
   /** Time between cursor writes, in ms. */
   readonly cursorInterval: number
   emit(event: PubSubEvent): void
@@ -64,20 +72,20 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   }
 
   async #start(): Promise<void> {
-    const { clock, client, subscription, stored, own } = this.#c
+    const { clock, client, subscription, stored, own, consumer } = this.#c
     const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
     try {
       const known = stored && (await stored.cursors.load(REPLICATED_LOG))
       if (known !== undefined) return this.#begin({ after: known.position, run: known.mark?.index ?? 0 })
       const { from = this.#c.from, created = subscription.created } = (stored && (await stored.record.load())) ?? {}
       const located = locateFrom(from, locate)
-      if (located !== undefined) return this.#begin(await located)
       const since = Math.min(created, subscription.created)
       // A subscription with a replicated position may have waited long for the group before this feed began.
       const isOwed = since < subscription.created || clock.now() - since >= READY_TIMEOUT_MS
       const age = (): number | undefined => (this.#isLate || isOwed ? clock.now() - since : undefined)
-      const { after, run } = await locateEnd(locate, age)
-      this.#begin({ after: Math.min(after, own.after), run })
+      const { after, run } = await (located ?? locateEnd(locate, age))
+      this.#begin({ after: located ? after : Math.min(after, own.after), run })
+      if (consumer !== undefined) client.countSkipped(consumer, this.#cursor.after, subscription.signal)
     } finally {
       own.stop()
     }
@@ -94,7 +102,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
     const { pattern, signal } = subscription
     while (!signal.aborted) {
       if (subscription.full) {
-        await new Promise<void>((resolve) => (this.#onCapacity = resolve))
+        await this.#awaitCapacity()
         continue
       }
       const call = { op: 'fetch', pattern, ...this.#cursor, ...subscription.room } as const
@@ -103,6 +111,18 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
       this.#deliver(reply)
       if (reply.publications.length === 0 && reply.to === reply.head) await watch.add(this)
     }
+  }
+
+  /** A full subscription fetches nothing, so it asks for the end of the log to keep its lag current. */
+  async #awaitCapacity(): Promise<void> {
+    const { clock, client, subscription } = this.#c
+    const timer = clock.after(POLL_MS, () => {
+      const located = client.call<LocateReply>({ op: 'locate' }, { timeout: POLL_MS, signal: subscription.signal })
+      located.then(({ after }) => (this.#head = after)).catch(() => {})
+      this.relieved()
+    })
+    await new Promise<void>((resolve) => (this.#onCapacity = resolve))
+    timer.cancel()
   }
 
   #deliver({ after, run, to, head, gap, publications }: FetchReply): void {

@@ -89,8 +89,9 @@ export class QueueFeed {
     const { subscription, caller, durable } = this.#c
     const known = { session: this.#session, serial: this.#serial, after: this.#start?.after, run: this.#start?.run }
     const call = { op: 'pull', ...caller, durable, acknowledges: subscription.throwsOnGap, ...known } as const
-    const { session, serial, after, run, assignments, gap } = await this.#call<PullReply>(call, POLL_MS)
+    const { session, serial, after, run, assignments, gap, start } = await this.#call<PullReply>(call, POLL_MS)
     if (subscription.signal.aborted) return
+    if (start !== undefined) this.#c.client.countSkipped(caller, start, subscription.signal)
     this.#hasCalled = true
     this.#serial = serial
     this.#start = subscription.throwsOnGap ? { after, run } : undefined

@@ -1,7 +1,7 @@
 /** Calls the leader of the topics group, and waits for the group if there is none yet. */
 
 import type { MeshError } from '../../../../protocols/errors.ts'
-import type { Call } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Call, ConsumerName } from '../../../../protocols/replicated-topics/messages.ts'
 import { backoff } from '../../../base/core/retry.ts'
 import { abortable, withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -58,15 +58,22 @@ export class TopicClient {
     const { clock } = this.#components
     const { timeout, signal } = options
     const ended = new AbortController()
-    const late = (): MeshError => this.leader.unavailable()
+    const last: { refusal?: MeshError | undefined } = {}
+    const late = (): MeshError => last.refusal ?? this.leader.unavailable()
     try {
-      return (await withDeadline(this.#repeat(call, options, ended), clock, { timeout, signal }, late)) as Reply
+      return (await withDeadline(this.#repeat(call, options, ended, last), clock, { timeout, signal }, late)) as Reply
     } finally {
       ended.abort()
     }
   }
 
-  async #repeat(call: Call, { body, wait, timeout }: CallOptions, ended: AbortController): Promise<unknown> {
+  /** Sets `last.refusal` while a limit refuses this call. The node's other calls may succeed meanwhile. */
+  async #repeat(
+    call: Call,
+    { body, wait, timeout }: CallOptions,
+    ended: AbortController,
+    last: { refusal?: MeshError | undefined }
+  ): Promise<unknown> {
     const { leader } = this
     for (let failures = 1; !ended.signal.aborted; failures++) {
       try {
@@ -75,6 +82,7 @@ export class TopicClient {
         return reply
       } catch (error) {
         if (!leader.isTransient(error)) throw error
+        last.refusal = (error as MeshError).code === 'ERR_OVERLOADED' ? (error as MeshError) : undefined
         if (leader.hasTarget) this.#failingSince ??= this.#components.clock.monotonic()
         this.#reportOutage()
         await (leader.hasTarget || timeout !== undefined ? leader.pause(failures) : this.#nextSearch(ended.signal))
@@ -110,6 +118,19 @@ export class TopicClient {
         await abortable(promise, signal).finally(() => timer.cancel())
       }
     }
+  }
+
+  /** Reports what a new position skips. A leader of 0.2.0 cannot tell. */
+  countSkipped(consumer: ConsumerName, after: number, signal: AbortSignal): void {
+    if (after === 0) return
+    this.call<number>({ op: 'skipped', ...consumer, after }, { signal })
+      .then((messages) => this.reportSkipped(consumer, messages))
+      .catch(() => {})
+  }
+
+  reportSkipped({ agent, name, pattern, queue }: ConsumerName, messages: number): void {
+    if (messages > 0)
+      this.#components.emit({ kind: 'publications-skipped', owner: queue ?? agent, name, pattern, messages })
   }
 
   #reportOutage(): void {

@@ -5,6 +5,13 @@ import { REPLICATED_LOG } from '../../../../protocols/replicated-topics/constant
 import { cursorKey } from '../cursors.ts'
 import { type Consumer, finishedOf } from './topic-table.ts'
 
+/** The entry in which the leader notes that a subscription's holder is alive. A crash leaves `changedAt` as it is. */
+export const USED_KEY = 'used'
+
+export function lastUseOf(consumer: Consumer): number {
+  return Math.max(consumer.changedAt, numberAt(consumer, USED_KEY) ?? 0)
+}
+
 /** Empty for a queue group. */
 export function agentOf({ key, queue }: Consumer): string {
   return queue === '' ? (JSON.parse(key) as string[])[1]! : ''

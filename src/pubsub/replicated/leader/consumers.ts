@@ -7,10 +7,13 @@ import {
   MAX_ENTRY_BYTES,
   MAX_MEMBERS,
   MAX_TOTAL_ENTRY_BYTES,
-  POLL_MS
+  POLL_MS,
+  REPLICATED_LOG
 } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
   Call,
+  ConsumerName,
+  DeclareReply,
   Gap,
   HoldReply,
   MemberCall,
@@ -18,13 +21,17 @@ import type {
   Section
 } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedSet } from '../../../base/core/bounded-map.ts'
+import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
+import { validatePattern } from '../../../base/core/topic.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-types.ts'
 import { memberKey } from '../../queue/core/queue-group.ts'
+import { lastUseOf, USED_KEY } from '../core/positions.ts'
 import { type Consumer, consumerKey, entrySize } from '../core/topic-table.ts'
-import { UnreadCounter } from '../core/unread-counter.ts'
+import { cursorKey, encodeCursor } from '../cursors.ts'
 import { HeldCalls } from './held-calls.ts'
-import { MemberLeases } from './member-leases.ts'
+import { MemberLeases, peerOf } from './member-leases.ts'
+import { PositionReports } from './position-reports.ts'
 import { absenceSection } from './queue-holds.ts'
 import { SharedQueue } from './shared-queue.ts'
 import type { Term } from './types.ts'
@@ -39,6 +46,11 @@ interface Caller {
 
 /** The closed subscriptions that are remembered, so that a delayed call does not attach one again. */
 const MAX_RELEASED = 16_384
+/** How often the use of a subscription's position is committed. */
+const USED_MS = 60_000
+/** In a log of more publications, the consumers created within this time share the pass that counts what they skip. */
+const LONG_LOG = 10_000
+const COUNT_DELAY_MS = 250
 
 /**
  * A subscription's position has one holder, and further subscriptions with its name wait. A queue group's position is
@@ -47,6 +59,7 @@ const MAX_RELEASED = 16_384
  * Invariant: the members of a consumer change one at a time, so each check sees the result of the previous change.
  */
 export class Consumers {
+  readonly reports: PositionReports
   readonly #term: Term
   readonly #leases: MemberLeases
   /** The interest is a consumer's key. */
@@ -56,11 +69,11 @@ export class Consumers {
   readonly #released = new BoundedSet<string>(MAX_RELEASED)
   /** The members that may still work on what an earlier leader gave them. */
   readonly #inherited: Set<string>
-  readonly #unread = new WeakMap<Consumer, UnreadCounter>()
 
   constructor(term: Term) {
     this.#term = term
     this.#leases = new MemberLeases(term)
+    this.reports = new PositionReports(term, this.#leases)
     this.#held = new HeldCalls(term.clock)
     const queues = this.#consumers.values().filter(({ queue }) => queue !== '')
     this.#inherited = new Set(queues.flatMap(({ members }) => members))
@@ -80,6 +93,18 @@ export class Consumers {
     const pattern = this.#consumers.get(key)?.pattern ?? call.pattern
     if (pattern !== call.pattern) throw otherPattern(pattern)
     return { key, member: memberKey(peer, call.member) }
+  }
+
+  /** Allows an admin, and a node that could subscribe. A publisher of the whole pattern may also declare a queue group. */
+  #checkManager(peer: string, { op, agent, pattern, queue }: CallOf<'declare' | 'delete'>): void {
+    const { allows, hosts } = this.#term.admission
+    validatePattern(pattern)
+    if (allows('subscribe', peer, pattern) && (queue !== undefined || hosts(peer, agent))) return
+    if (op === 'declare' && queue !== undefined && allows('publish', peer, pattern)) return
+    if (allows('admin', peer, CONTROL_PLANE)) return
+    const needed = `"subscribe" for "${pattern}"${queue === undefined ? ` and "host" for "${agent}"` : ''}`
+    const problem = `The voters' access rules do not allow ${peer} to ${op} this position.`
+    throw new MeshError('ERR_FORBIDDEN', `${problem} It needs ${needed}, or "admin" for "${CONTROL_PLANE}".`)
   }
 
   #isAttached({ key, member }: Caller): boolean {
@@ -102,14 +127,16 @@ export class Consumers {
     this.#term.checkLeading()
   }
 
-  async #attach({ key, member }: Caller, call: MemberCall, durable: boolean, after?: number): Promise<void> {
+  /** Throws at once if the member is refused. */
+  #attach({ key, member }: Caller, call: ConsumerName, durable: boolean, after?: number): Promise<unknown> {
     const { name, pattern, queue = '' } = call
     const consumer = this.#consumers.get(key)
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     if (consumer !== undefined && consumer.pattern !== pattern) throw otherPattern(consumer.pattern)
     if (consumer === undefined && this.#consumers.size >= MAX_CONSUMERS) {
       const problem = `The control plane already keeps ${MAX_CONSUMERS} subscriptions and queue groups.`
-      throw new MeshError('ERR_OVERLOADED', `${problem} Call unsubscribe() on those that are no longer needed.`)
+      const advice = 'Find unused ones with "phoenix positions list", and remove them with "phoenix positions delete".'
+      throw new MeshError('ERR_OVERLOADED', `${problem} ${advice}`)
     }
     if (consumer !== undefined && consumer.members.size >= MAX_MEMBERS)
       throw new MeshError('ERR_OVERLOADED', `Queue group "${queue}" already has ${MAX_MEMBERS} members.`)
@@ -118,7 +145,7 @@ export class Consumers {
     if (namesake) throw otherPattern(namesake.pattern)
     // The other members of a group that had none may still be starting.
     const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
-    await this.#term.commit({ kind: 'attach', consumer: key, member, name, pattern, queue, durable, after }, ...absence)
+    return this.#term.commit({ kind: 'attach', consumer: key, member, name, pattern, queue, durable, after }, ...absence)
   }
 
   #absence(key: string, member: string): Section[] {
@@ -141,6 +168,7 @@ export class Consumers {
     const { generation } = call
     if (this.#isAttached(caller)) {
       this.#leases.renew(member, isWanted)
+      this.#noteUse(caller)
       if (generation === this.#consumers.get(key)!.generation) await this.#held.hold(POLL_MS, key)
     } else if (!generation) {
       if (generation === 0 && !this.#isFree(key)) await this.#held.hold(POLL_MS, key)
@@ -158,9 +186,16 @@ export class Consumers {
     return { generation: current, entries: encodeEntries(entries.entries().map(([key, value]) => ({ key, value }))) }
   }
 
+  #noteUse({ key, member }: Caller): void {
+    const now = this.#term.logTime()
+    if (now - lastUseOf(this.#consumers.get(key)!) < USED_MS) return
+    const changes = [{ key: USED_KEY, value: encodeCursor(now, undefined) }]
+    this.#term.commit({ kind: 'save', consumer: key, member, changes }).catch(() => {})
+  }
+
   async #fenced({ agent, name }: MemberCall): Promise<never> {
     await this.#term.confirm()
-    const problem = `Another process has taken over the subscription "${name}" of agent "${agent}"`
+    const problem = `Another process has taken over or deleted the subscription "${name}" of agent "${agent}"`
     throw new MeshError(
       'ERR_FENCED',
       `${problem}, because this one was out of contact. Subscribe again to wait for it.`
@@ -191,8 +226,10 @@ export class Consumers {
     const { key, member } = caller
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     const { after, gap } = await this.#startOf(key, call)
+    let isNew = false
     if (!this.#isAttached(caller) || this.#changing.has(key)) {
       await this.#change(key, async () => {
+        isNew = !this.#consumers.has(key) && call.session === 0
         if (!this.#isAttached(caller)) await this.#attach(caller, call, call.durable, after)
         this.#leases.renew(member, isWanted)
       })
@@ -203,6 +240,7 @@ export class Consumers {
       throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     this.#leases.renew(member, isWanted)
     const reply = await this.#queueOf(consumer).pull(peer, call)
+    if (isNew) return { ...reply, gap: gap ?? reply.gap, start: consumer.start }
     return gap === undefined ? reply : { ...reply, gap }
   }
 
@@ -253,6 +291,60 @@ export class Consumers {
     throw new MeshError('ERR_ALREADY_REGISTERED', `${problem} Close it there before you delete it.`)
   }
 
+  /** A member attaches, saves a subscription's first cursor and detaches, so voters of 0.2.0 can apply it. */
+  async declare(peer: string, call: CallOf<'declare'>): Promise<DeclareReply> {
+    this.#checkManager(peer, call)
+    const { state, commit, confirm } = this.#term
+    const [key, member] = [consumerKey(call), `${peer} declaring`]
+    let start: number | undefined
+    await this.#change(key, async () => {
+      const consumer = this.#consumers.get(key)
+      if (consumer?.durable && consumer.pattern === call.pattern) return confirm()
+      const { head, run } = state.table.log
+      if (consumer === undefined) start = Math.min(call.after ?? head, head)
+      const commits = [this.#attach({ key, member }, call, true, start)]
+      if (call.queue === undefined) {
+        const value = encodeCursor(start!, { sequence: '', index: run, checksum: 0 })
+        const changes = [{ key: cursorKey(call.agent, call.name, REPLICATED_LOG), value }]
+        commits.push(commit({ kind: 'save', consumer: key, member, changes }))
+      }
+      await Promise.all([...commits, commit({ kind: 'detach', consumer: key, member, forget: false })])
+    })
+    return { created: start !== undefined, skipped: await this.#countSkipped(key, start ?? 0) }
+  }
+
+  skipped(peer: string, call: CallOf<'skipped'>): Promise<number> {
+    return this.#countSkipped(this.#identify(peer, { ...call, member: 0 }).key, call.after)
+  }
+
+  async #countSkipped(key: string, after: number): Promise<number> {
+    const { first, head } = this.#term.state.table.log
+    if (after < first) return 0
+    if (head - first > LONG_LOG) await this.#held.hold(COUNT_DELAY_MS, key)
+    this.#term.checkLeading()
+    const consumer = this.#consumers.get(key)
+    return consumer === undefined ? 0 : this.reports.skipped(consumer, after)
+  }
+
+  /** Resolves with whether the consumer existed. */
+  async delete(peer: string, call: CallOf<'delete'>): Promise<boolean> {
+    this.#checkManager(peer, call)
+    const key = consumerKey(call)
+    let exists = false
+    await this.#change(key, async () => {
+      await this.#term.confirm()
+      const consumer = this.#consumers.get(key)
+      if (consumer?.pattern !== call.pattern) return
+      exists = true
+      await this.#detachLapsed(key)
+      const [holder] = consumer.members
+      if (holder === undefined) return this.#detach({ key, member: '' }, false, true)
+      const problem = `The position is held by a subscription on ${peerOf(holder)}.`
+      throw new MeshError('ERR_ALREADY_REGISTERED', `${problem} Close its subscriptions before you delete it.`)
+    })
+    return exists
+  }
+
   async #detachLapsed(key: string): Promise<void> {
     const lapsed = [...(this.#consumers.get(key)?.members ?? [])].filter((member) => this.#leases.hasLapsed(member))
     await Promise.all(lapsed.map((member) => this.#detach({ key, member }, true)))
@@ -278,7 +370,7 @@ export class Consumers {
     const { logTime, limits, emit } = this.#term
     const { key, queue, durable, changedAt } = consumer
     if (durable || logTime() - changedAt < limits.queue.retention) return
-    const messages = this.#backlogOf(consumer)
+    const messages = this.reports.unfinished(consumer).lag
     this.#change(key, async () => {
       await this.#detach({ key, member: '' }, false, true)
       if (messages > 0) emit({ kind: 'queue-dropped', queue, reason: 'no-members', messages })
@@ -297,18 +389,12 @@ export class Consumers {
   /** The publications that each queue group has not finished. */
   backlogs(): [queue: string, messages: number][] {
     const queues = this.#consumers.values().filter(({ queue }) => queue !== '')
-    return Array.from(queues, (consumer) => [consumer.queue, this.#backlogOf(consumer)])
+    return Array.from(queues, (consumer) => [consumer.queue, this.reports.unfinished(consumer).lag])
   }
 
   /** Covers the queue groups that have had a member recently. */
   statuses(): [queue: string, status: QueueGroupStatus][] {
     return Array.from(this.#queues.values(), (shared) => [shared.queue, shared.status()])
-  }
-
-  #backlogOf(consumer: Consumer): number {
-    const counter = this.#unread.get(consumer) ?? new UnreadCounter(this.#term.state.table.log, consumer)
-    this.#unread.set(consumer, counter)
-    return Math.max(0, counter.count() - consumer.early.size) + consumer.open.size
   }
 
   stop(): void {

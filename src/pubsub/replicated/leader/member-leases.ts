@@ -32,6 +32,11 @@ export class MemberLeases {
     this.#leases.delete(member)
   }
 
+  /** False while a member has only the lease that a new leader grants. */
+  hasCalled(member: string): boolean {
+    return this.#leases.has(member)
+  }
+
   hasLapsed(member: string): boolean {
     const { renewedAt, isLinked } = this.#leases.get(member) ?? this.#initial
     const age = this.#term.clock.monotonic() - renewedAt
@@ -40,6 +45,6 @@ export class MemberLeases {
 }
 
 /** The inverse of `memberKey`. */
-function peerOf(member: string): string {
+export function peerOf(member: string): string {
   return member.slice(0, member.indexOf(' '))
 }

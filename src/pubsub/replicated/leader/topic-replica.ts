@@ -171,6 +171,14 @@ class Leadership implements Leader<Call> {
         return this.consumers.report(peer, call, body)
       case 'release':
         return this.consumers.release(peer, call)
+      case 'positions':
+        return this.consumers.reports.page(peer, call.after)
+      case 'declare':
+        return this.consumers.declare(peer, call)
+      case 'delete':
+        return this.consumers.delete(peer, call)
+      case 'skipped':
+        return this.consumers.skipped(peer, call)
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }
