@@ -99,6 +99,23 @@ groups:
           summary: Agent {{ $labels.agent }} stays over 1,000 publications behind on {{ $labels.pattern }}.
           description: Speed up the subscriber, or share its work in a queue group.
 
+      # The leader of the replicated topics reports these two. The windows bridge a change of leader.
+      - alert: PhoenixPositionLagging
+        expr: max by (job, agent, queue, name, pattern) (max_over_time(phoenix_position_lag_messages[2m])) > 1000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.agent }}{{ $labels.queue }} is {{ $value }} replicated publications behind on {{ $labels.pattern }}."
+          description: Run `phoenix positions list` to see whether it has a holder. If so, speed it up or add members.
+
+      - alert: PhoenixPositionStalled
+        expr: max by (job, agent, queue, name, pattern) (max_over_time(phoenix_position_oldest_unread_seconds[2m])) > 1800
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.agent }}{{ $labels.queue }} has left a publication on {{ $labels.pattern }} unread for {{ $value | humanizeDuration }}."
+          description: Start or repair its subscriber before the publication is evicted. If it is retired, run `phoenix positions delete`.
+
       - alert: PhoenixGroupWithoutLeader
         expr: max by (job, group) (phoenix_consensus_has_leader) == 0
         for: 1m

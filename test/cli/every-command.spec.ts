@@ -181,6 +181,17 @@ describe('every command, against a live node [slow]', () => {
       await node.jobs.schedule('yearly', { cron: '0 2 1 1 *', agent: 'nobody', ...WAIT })
       await inBothSessions(/yearly +0 2 1 1 \* +UTC +nobody .*-01-01T02:00/, ...PATIENT)(command)
     },
+    'positions declare': inBothSessions(/declared|already exists/, 'idle', '--queue', 'declared', ...PATIENT),
+    'positions list': async (command) => {
+      await node.positions.declare({ queue: 'listed', pattern: 'idle' }, WAIT)
+      await inBothSessions(/queue +listed +- +idle +0/, ...PATIENT)(command)
+    },
+    'positions delete': async (command) => {
+      for (const session of sessions) {
+        await node.positions.declare({ queue: 'deleted', pattern: 'idle' }, WAIT)
+        await command('idle', '--queue', 'deleted', ...PATIENT, ...session).exits(0, /deleted/)
+      }
+    },
     publish: async (command) => {
       await using subscription = worker.subscribe('news')
       await subscription.ready

@@ -62,6 +62,28 @@ describe('phoenix jobs', function () {
     assert.partialDeepStrictEqual([groups].flat()[0], { group: 'topics', role: 'leader' })
   })
 
+  it('declares, lists and deletes positions, and escapes their names', async () => {
+    const position = ['bills.>', '--queue', HOSTILE]
+    const positions = (...args: string[]) => run('positions', ...args)
+    await run('publish', 'bills.eu', '1', '--replicated')
+    assert.equal((await positions('declare', ...position)).stdout, 'declared; it skips 1 retained publications\n')
+    assert.equal((await positions('declare', ...position, '--from', 'start')).stdout, 'already exists\n')
+    await positions('declare', 'bills.>', '--agent', 'ledger', '--name', 'all', '--from', 'start')
+    const { stdout } = await positions()
+    assert.match(stdout, /^agent +ledger +all +bills\.> +1 +\d+ s +\d{4}-\S+ +-$/m)
+    assert.match(stdout, /^queue +a\\u001b\[2J\\\w+state\\u202e +- +bills\.> +0 /m)
+    const listed = lines((await positions('list', '--json')).stdout).find(({ queue }) => queue === HOSTILE)
+    assert.partialDeepStrictEqual(listed, { pattern: 'bills.>', lag: 0, holders: [] })
+
+    const member = (await node.agent('member')).subscribe('bills.>', { queue: HOSTILE, durable: 'replicated' })
+    await member.ready
+    assert.match((await positions('delete', ...position)).stderr, /^ERR_ALREADY_REGISTERED: The position is held/)
+    await member.close()
+    assert.equal((await positions('delete', ...position, '--json')).stdout, '{"deleted":true}\n')
+    assert.partialDeepStrictEqual(await positions('delete', ...position), { code: 1 })
+    assert.partialDeepStrictEqual(await positions('delete', 'bills.>', '--agent', 'ledger'), { code: 2 })
+  })
+
   it('prints a result and its progress, and keeps the digits of large integers', async () => {
     const big = '{"n":12345678901234567890}'
     assert.equal((await submit('worker', 'big', big)).stdout, 'stored big\n')

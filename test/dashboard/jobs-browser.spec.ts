@@ -138,6 +138,23 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     await page.getByText('There is no such job').waitFor()
   })
 
+  it('lists replicated positions in the Topics view, and deletes one that nobody holds', async () => {
+    const position = (text: string) => row(text, 'Replicated positions')
+    await node.positions.declare({ agent: MARKUP, name: MARKUP, pattern: 'bills' }, WAIT)
+    await using member = front.subscribe('bills', { queue: 'payers', durable: 'replicated' })
+    await member.ready
+    await front.publish('bills', 1, { durable: 'replicated', ...WAIT })
+    await open('topics')
+    await position('payers').getByRole('link', { name: 'desk' }).waitFor()
+    assert.ok(await button('Delete', position('payers')).isDisabled())
+    await button('Delete', position(MARKUP)).click()
+    await page.getByRole('dialog').getByText(`Agent ${MARKUP} loses`).getByText('1 unread publication').waitFor()
+    await button('Delete position').click()
+    await position(MARKUP).waitFor({ state: 'detached' })
+    await open('topics?filter=nothing')
+    await page.getByText('No position matches the filter').waitFor()
+  })
+
   it('cancels after confirmation, and retries one job or a page of them', async () => {
     await open('jobs?agent=worker')
     await button('Cancel slow').click()

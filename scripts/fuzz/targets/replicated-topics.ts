@@ -74,6 +74,10 @@ export const replicatedTopics: readonly Target[] = [
       encodeCall({ op: 'publish', session: 7, serial: 1 }, bytes),
       encodeCall({ op: 'fetch', pattern: '>', ...cursor, messages: 9, bytes: 999 }),
       encodeCall({ op: 'hold', ...member, generation: 2 }),
+      encodeCall({ op: 'positions', after: 'a' }),
+      encodeCall({ op: 'declare', agent: '', name: '', pattern: '>', queue: 'q', after: 1 }),
+      encodeCall({ op: 'delete', agent: 'a', name: 'n', pattern: '>' }),
+      encodeCall({ op: 'skipped', agent: 'a', name: 'n', pattern: '>', after: 1 }),
       encodeCall({
         op: 'pull',
         ...member,

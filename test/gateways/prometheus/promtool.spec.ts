@@ -24,6 +24,11 @@ const INCIDENTS: Record<string, Record<string, string>> = {
   PhoenixMessagesDropped: { phoenix_dropped_total: '0+1x45' },
   PhoenixCircuitOpen: { 'phoenix_circuits{state="open"}': '1x45' },
   PhoenixSubscriberLagging: { phoenix_subscription_lag_messages: '5000x45' },
+  PhoenixPositionLagging: {
+    'phoenix_position_lag_messages{instance="former"}': '30000x38 stale',
+    'phoenix_position_lag_messages{instance="leader"}': '_x40 30000x5'
+  },
+  PhoenixPositionStalled: { phoenix_position_oldest_unread_seconds: '0+60x45' },
   PhoenixGroupWithoutLeader: { phoenix_consensus_has_leader: '0x45' },
   PhoenixFollowerLagging: { phoenix_consensus_lag_entries: '5000x45' },
   PhoenixSnapshotsFailing: { 'phoenix_events_total{kind="snapshot-failed"}': '0+1x45' },
@@ -42,6 +47,7 @@ const HEALTHY = {
   phoenix_dead_letters: '0x45',
   'phoenix_replicated_jobs{state="failed"}': '2x45',
   phoenix_dropped_total: '4x45',
+  phoenix_position_oldest_unread_seconds: '2x45',
   phoenix_consensus_has_leader: '1x45',
   phoenix_certificate_expiry_timestamp_seconds: '2592000x45'
 }

@@ -189,9 +189,9 @@ describe('the index of replicated publications', () => {
   })
 })
 
-describe('the consumers of replicated publications', () => {
-  const attach = { kind: 'attach', consumer: 'c', name: '', pattern: '>', durable: true, after: undefined } as const
+const attach = { kind: 'attach', consumer: 'c', name: '', pattern: '>', durable: true, after: undefined } as const
 
+describe('the consumers of replicated publications', () => {
   it("keep only the entries of a subscription's current holder", () => {
     forEachStep((model) => {
       const { chance } = model
@@ -257,6 +257,42 @@ describe('the consumers of replicated publications', () => {
       }
       return { sections, check }
     })
+  })
+})
+
+describe('the count of unread publications', () => {
+  it('is exact after any batch, through evictions and as patterns come and go', () => {
+    forEachStep((model) => {
+      const { chance, all, table } = model
+      const counter = new UnreadCounter(table)
+      const sections = (): Section[] => {
+        const pattern = chance.pick(PATTERNS)
+        if (chance.happens(0.9)) return [{ ...attach, consumer: pattern, pattern, queue: '', member: 'p 1' }]
+        return [{ kind: 'detach', consumer: pattern, member: 'p 1', forget: true }]
+      }
+      const check = (): void => {
+        for (const consumer of chance.happens(0.5) ? table.consumers.values() : []) {
+          const after = chance.pick([0, ...model.batches.map(({ end }) => end)])
+          const unread = all
+            .slice(Math.max(after, model.evicted))
+            .filter(({ topic }) => matches(consumer.pattern, topic))
+          const since = unread[0]?.time ?? Number.POSITIVE_INFINITY
+          assert.deepEqual(counter.count(consumer, after), { messages: unread.length, since })
+        }
+      }
+      return { sections, check }
+    })
+  })
+
+  it('includes a replayed dead letter only for its queue group, and follows a position inside a batch', () => {
+    const table = new TopicTable()
+    const queues = ['', 'q', 'other']
+    const attached = queues.map((queue) => ({ ...attach, consumer: queue, pattern: 'a.*', queue, member: 'p 1' }))
+    const batches = [Array(200).fill('a.b'), ['a.b q'], ['a.c']].map((topics, i) => batchOf(topics, 1, i + 1))
+    table.apply({ time: 5, run: 1, retention: FOREVER, sections: [...attached, ...batches] }, 1)
+    const counter = new UnreadCounter(table)
+    const counts = (after: number) => queues.map((key) => counter.count(table.consumers.get(key)!, after).messages)
+    assert.deepEqual([0, 150, 200, 201].map(counts).join(' '), '201,202,201 51,52,51 1,2,1 1,1,1')
   })
 })
 

@@ -84,7 +84,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
       const isOwed = since < subscription.created || clock.now() - since >= READY_TIMEOUT_MS
       const age = (): number | undefined => (this.#isLate || isOwed ? clock.now() - since : undefined)
       const { after, run } = await (located ?? locateEnd(locate, age))
-      this.#begin({ after: located ? after : Math.min(after, own.after), run })
+      this.#begin({ after: located === undefined ? Math.min(after, own.after) : after, run })
       if (consumer !== undefined) client.countSkipped(consumer, this.#cursor.after, subscription.signal)
     } finally {
       own.stop()

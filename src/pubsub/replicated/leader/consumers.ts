@@ -145,7 +145,10 @@ export class Consumers {
     if (namesake) throw otherPattern(namesake.pattern)
     // The other members of a group that had none may still be starting.
     const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
-    return this.#term.commit({ kind: 'attach', consumer: key, member, name, pattern, queue, durable, after }, ...absence)
+    return this.#term.commit(
+      { kind: 'attach', consumer: key, member, name, pattern, queue, durable, after },
+      ...absence
+    )
   }
 
   #absence(key: string, member: string): Section[] {
