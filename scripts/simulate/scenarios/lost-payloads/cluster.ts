@@ -162,5 +162,7 @@ export class Cluster extends SimulatedHosts<{ agent: Agent }> {
       return groups.every((status) => `${status.voters.toSorted()}` === expected)
     })
     await this.healthy(voters)
+    // A joint configuration shows the new voters already, and still needs the old ones.
+    await this.wait(1_000)
   }
 }
