@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { decodeChecksums, encodeChecksums } from '../../../protocols/paged-groups/checksums.ts'
 import {
   decodeCall,
   decodePiece,
@@ -78,6 +79,7 @@ export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch)] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
   target({ name: 'job command', read: snapshotAfter, inputs: [command] }),
+  target({ name: 'page checksums', read: decodeChecksums, inputs: [encodeChecksums(new Map([[7, -1]]))] }),
   target({ name: 'job snapshot', read: decodeTable, inputs: [snapshotAfter(command)], codes: ['ERR_CORRUPT'] }),
   target({
     name: 'job report',
