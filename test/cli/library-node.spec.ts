@@ -55,6 +55,20 @@ describe('commands and the node of a program', () => {
     })
   }
 
+  it("list the node's own dead letters, and then fail, while the voters are away [slow]", async () => {
+    await using folder = await temporaryFolder()
+    const dataDir = join(folder.path, 'node')
+    await using voter = await createNode({ dataDir: join(folder.path, 'voter'), controlPlane: { expect: 1 } })
+    await using node = await createNode({ dataDir, bootstrap: voter.multiaddrs })
+    const worker = await node.agent('worker', { receive: (_, ctx) => ctx.term('no') })
+    await worker.publish('orders', 1, { durable: 'replicated', timeout: 60_000 })
+    await assert.rejects((await worker.send('worker', 1, { id: 'job-7', durable: true })).settled)
+    await voter.stop()
+    const { stdout, stderr } = await within(['dead-letters', '--data', dataDir])
+    assert.match(stdout, /job-7 +worker/)
+    assert.match(stderr, /ERR_NO_QUORUM: The list lacks dead letters/)
+  })
+
   it('use a socket that does not keep the program alive', async () => {
     await using folder = await temporaryFolder()
     const program = `

@@ -44,7 +44,7 @@ const message: Message = createMessage({
 
 const lineage = 'a0123456789'
 const attributes = { source: '/agents/a', type: 'order.placed', lineage, routing: { priority: 'high' } } as const
-const outgoing: Outgoing = {
+export const outgoing: Outgoing = {
   attributes,
   id: undefined,
   ms: 1_700_000_000_000,

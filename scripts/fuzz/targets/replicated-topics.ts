@@ -1,5 +1,6 @@
 /** The fuzz targets of replicated topics. Accepted commands are also applied to a table. */
 
+import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 import {
   decodeEntries,
@@ -14,8 +15,11 @@ import {
 } from '../../../protocols/replicated-topics/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-topics/command-codec.ts'
 import type { Command } from '../../../protocols/replicated-topics/messages.ts'
+import { decodeDeadLetter, encodeDeadLetter } from '../../../src/delivery/sender/dead-letter-record.ts'
+import { Draft } from '../../../src/messaging/message-builder.ts'
 import { TopicTable } from '../../../src/pubsub/replicated/core/topic-table.ts'
 import { decodeTable, encodeTable } from '../../../src/pubsub/replicated/leader/table-snapshot.ts'
+import { outgoing } from './envelope.ts'
 import { type Target, target } from './target.ts'
 
 const bytes = Uint8Array.of(1, 2, 3)
@@ -53,6 +57,8 @@ function tableAfter(applied: Command): TopicTable {
 const member = { agent: 'reader', name: 'audit', pattern: 'orders.>', member: 1 }
 const cursor = { after: 3, run: 5 }
 const publication = { time: 9, publisher: 'p', topic: 'orders.eu', bytes }
+const letter = { id: 'one', agent: 'workers', code: 'ERR_POISON', reason: 'why', peer: 'p' }
+const draft = Draft.of(outgoing)
 
 export const replicatedTopics: readonly Target[] = [
   target({ name: 'topic command', read: decodeCommand, write: encodeCommand, values: [command] }),
@@ -73,6 +79,8 @@ export const replicatedTopics: readonly Target[] = [
     inputs: [
       encodeCall({ op: 'publish', session: 7, serial: 1 }, bytes),
       encodeCall({ op: 'fetch', pattern: '>', ...cursor, messages: 9, bytes: 999 }),
+      encodeCall({ op: 'letters', after: 3, queue: 'q', id: 'one' }),
+      encodeCall({ op: 'settle', letter: 3, replay: true }),
       encodeCall({ op: 'hold', ...member, generation: 2 }),
       encodeCall({ op: 'positions', after: 'a' }),
       encodeCall({ op: 'declare', agent: '', name: '', pattern: '>', queue: 'q', after: 1 }),
@@ -100,6 +108,12 @@ export const replicatedTopics: readonly Target[] = [
     read: decodeWatched,
     write: encodeWatched,
     values: [[{ pattern: '*.eu', ...cursor }]]
+  }),
+  target({
+    name: 'topic dead letter',
+    read: (input) => decodeDeadLetter(input, new StandaloneDecoder()).head,
+    inputs: [encodeDeadLetter({ ...letter, number: 9, at: 9, attempts: 1, topic: 'orders.eu', pattern: '>' }, draft)],
+    codes: ['ERR_MALFORMED', 'ERR_CORRUPT', 'ERR_MESSAGE_TOO_LARGE']
   }),
   target({ name: 'topic entries', read: decodeEntries, write: encodeEntries, values: [changes] }),
   target({

@@ -112,4 +112,35 @@ const queueGroups: readonly Mutant[] = [
   }
 ]
 
-export const replicatedTopics: readonly Mutant[] = [...log, ...readers, ...queueGroups]
+const deadLetters: readonly Mutant[] = [
+  {
+    ...TOPICS,
+    name: 'a replicated queue group gives up a publication without a dead letter',
+    file: 'src/pubsub/replicated/leader/shared-queue.ts',
+    find: 'this.#window.commit(letter)',
+    replace: 'this.#window.commit()'
+  },
+  {
+    ...TOPICS,
+    name: 'the replay of a replicated dead letter only deletes it',
+    file: 'src/pubsub/replicated/leader/group-letters.ts',
+    find: 'await (replay ?',
+    replace: 'await (false ?'
+  },
+  {
+    ...TOPICS,
+    name: 'a replicated dead letter stays after its replay',
+    file: 'src/pubsub/replicated/leader/group-letters.ts',
+    find: 'batch.finish(), remove)',
+    replace: 'batch.finish())'
+  },
+  {
+    ...TOPICS,
+    name: 'a snapshot forgets the replicated dead letters',
+    file: 'src/pubsub/replicated/leader/table-snapshot.ts',
+    find: 'table.letters ? [table.letters] : []',
+    replace: '[]'
+  }
+]
+
+export const replicatedTopics: readonly Mutant[] = [...log, ...readers, ...queueGroups, ...deadLetters]

@@ -57,6 +57,7 @@ export function decodeDeadLetter(
   if (bytes[0] !== VERSION) throw new MeshError('ERR_CORRUPT', `Unknown dead letter record version ${bytes[0]}.`)
   const cursor = new Cursor().open(bytes)
   cursor.position = 1
-  const head = unpack(cursor.take(cursor.varint())) as DeadLetterHeader
+  const head = unpack(cursor.take(cursor.varint())) as DeadLetterHeader | null
+  if (typeof head?.id !== 'string') throw new MeshError('ERR_CORRUPT', 'The dead letter record has no id.')
   return { head, message: head.body === undefined ? decoder.decode(bytes.subarray(cursor.position)) : undefined }
 }

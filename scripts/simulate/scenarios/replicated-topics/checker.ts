@@ -15,7 +15,7 @@ function must(holds: boolean, invariant: string, details: Record<string, unknown
 export function checkHistory(history: History): void {
   const [problem] = history.problems
   if (problem !== undefined) throw new Violation(...problem)
-  const byId = new Map(history.log.map((stored) => [stored.id, stored]))
+  const byId = new Map(history.log.flatMap((stored) => (stored.isReplay ? [] : [[stored.id, stored] as const])))
   checkLog(history, byId)
   for (const reading of history.readings) {
     const got = reading.deliveries.map(({ id }) => byId.get(id)!)
@@ -30,6 +30,10 @@ export function checkHistory(history: History): void {
   for (const readings of positionsOf(history)) checkRepeats(readings)
 }
 
+function isFor(pattern: string, { topic, isReplay }: Stored): boolean {
+  return !isReplay && matches(pattern, topic)
+}
+
 function isAcknowledged({ options }: Reading): boolean {
   return Object.keys(options).length > 0
 }
@@ -39,7 +43,8 @@ function positionsOf({ readings }: History): Reading[][] {
 }
 
 function checkLog({ log, publications }: History, byId: ReadonlyMap<number, Stored>): void {
-  for (const stored of log) must(byId.get(stored.id) === stored, 'a publication is stored once', { stored })
+  for (const stored of log)
+    must(stored.isReplay || byId.get(stored.id) === stored, 'a publication is stored once', { stored })
   const latest = new Map<string, number>()
   for (const publication of publications) {
     const { id, topic, publisher, attempts, accepted, isRefused } = publication
@@ -63,7 +68,7 @@ function checkOrder({ log }: History, { position, pattern, deliveries, gaps }: R
     must(sequence === stored.sequence, 'all readers agree on sequence numbers', { ...details, sequence })
     if (previous === undefined) continue
     must(previous.sequence < sequence, 'a subscription follows the order of the log', details)
-    const skipped = log.slice(previous.sequence, sequence - 1).filter(({ topic }) => matches(pattern, topic))
+    const skipped = log.slice(previous.sequence, sequence - 1).filter((one) => isFor(pattern, one))
     const isReported = gaps.some((gap) => gap.index === index) && skipped.every(({ evictedAt }) => evictedAt <= at)
     must(skipped.length === 0 || isReported, 'a subscription skips nothing silently', { ...details, skipped })
   }
@@ -72,7 +77,7 @@ function checkOrder({ log }: History, { position, pattern, deliveries, gaps }: R
 function checkGaps({ log }: History, { position, pattern, options, gaps }: Reading, got: readonly Stored[]): void {
   for (const { at, index } of gaps) {
     const after = options.queue === undefined ? (got[index - 1]?.sequence ?? 0) : 0
-    const isReal = log.slice(after).some(({ topic, evictedAt }) => evictedAt <= at && matches(pattern, topic))
+    const isReal = log.slice(after).some((one) => one.evictedAt <= at && isFor(pattern, one))
     must(isReal, 'a gap follows an eviction of one of its topics', { position, pattern, at, after })
   }
 }
@@ -102,9 +107,9 @@ export function findOwed(history: History): Record<string, unknown> | undefined 
     const deliveries = readings.flatMap((reading) => reading.deliveries)
     const finished = new Set(deliveries.filter(({ finishedAt }) => Number.isFinite(finishedAt)).map(({ id }) => id))
     const toldAt = Math.max(...readings.flatMap(({ gaps }) => gaps.map(({ at }) => at)))
-    const isOwed = ({ id, topic, evictedAt }: Stored): boolean =>
-      matches(pattern, topic) &&
-      (options.from === 'start' ? evictedAt > readyAt : history.publications[id]!.at > readyAt)
+    const isOwed = (one: Stored): boolean =>
+      isFor(pattern, one) &&
+      (options.from === 'start' ? one.evictedAt > readyAt : history.publications[one.id]!.at > readyAt)
     const stored = history.log.find((one) => isOwed(one) && !finished.has(one.id) && one.evictedAt > toldAt)
     if (stored !== undefined) return { position, pattern, options, readyAt, stored }
   }

@@ -6,6 +6,7 @@ import type { Platform } from '../../../../src/node/platform.ts'
 import { SeededRandom } from '../../seeded-random.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { type RunningHost, SimulatedHosts } from '../paged-groups/simulated-hosts.ts'
+import { DeadLetterWorkload } from './dead-letters.ts'
 import { History, type Process } from './history.ts'
 import { Publisher } from './publisher.ts'
 import { ReplicaObserver } from './replica-observer.ts'
@@ -29,6 +30,7 @@ interface Applications {
 export class TopicCluster extends SimulatedHosts<Applications> {
   readonly history = new History()
   readonly observer = new ReplicaObserver(this.history, () => this.world.time.now)
+  readonly #letters = new DeadLetterWorkload(this.history)
   readonly #seed: number
   /** The subscriptions that outlast a process keep their pattern. */
   readonly #patterns: readonly string[]
@@ -38,7 +40,11 @@ export class TopicCluster extends SimulatedHosts<Applications> {
 
   constructor(sim: SimulationRun) {
     const { chance } = sim
-    super(sim, { group: TOPICS_GROUP, limits: chance.pick(RETENTIONS), hasDisk: (host) => host <= DISK_CLIENT })
+    super(sim, {
+      group: TOPICS_GROUP,
+      limits: { ...chance.pick(RETENTIONS), maxRetries: 0 },
+      hasDisk: (host) => host <= DISK_CLIENT
+    })
     this.#seed = sim.seed
     this.#patterns = Array.from({ length: 3 }, () => chance.pick([...PATTERNS, '>', 'orders.>']))
     this.#duration = chance.pick([20, 300, 1_000])
@@ -64,6 +70,7 @@ export class TopicCluster extends SimulatedHosts<Applications> {
     }
     if (host === PUBLISHER) return
     const agent = await node.agent('reader')
+    if (host !== DISK_CLIENT) void this.#letters.work(agent, process)
     for (const [pattern, options] of this.#subscriptionsOf(host, process)) {
       const isShared = options.durable !== undefined || options.queue !== undefined
       void new Subscriber(agent, process, this.history, {
@@ -88,7 +95,10 @@ export class TopicCluster extends SimulatedHosts<Applications> {
   }
 
   #load(host: number, running: RunningHost<Applications>): void {
-    void running.publisher?.run(() => this.#isLoaded && this.running.get(host) === running)
+    if (running.publisher === undefined) return
+    const isOn = (): boolean => this.#isLoaded && this.running.get(host) === running
+    void running.publisher.run(isOn)
+    if (isOn()) void this.#letters.operate(running.node, running.process!, isOn)
   }
 
   startLoad(): void {
@@ -137,6 +147,10 @@ export class TopicCluster extends SimulatedHosts<Applications> {
   #close(host: number): void {
     const process = this.running.get(host)?.process
     for (const reading of this.history.readings) if (reading.process === process) reading.isOpen = false
+  }
+
+  checkLetters(): Promise<boolean> {
+    return this.run(this.#letters.check(this.running.get(PUBLISHER)!.node))
   }
 
   /** Opens a subscription that reads the whole log, and does not wait for it. */

@@ -33,6 +33,8 @@ export interface Stored {
   readonly id: number
   readonly topic: string
   readonly sequence: number
+  /** A replayed dead letter, which no `Reading` may get. */
+  readonly isReplay: boolean
   evictedAt: number
 }
 

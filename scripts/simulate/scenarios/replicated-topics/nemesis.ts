@@ -43,7 +43,10 @@ export class Nemesis extends VoterNemesis {
       await this.progress(2)
       await cluster.stopLoad()
       await this.readAll()
-      await this.#drained()
+      await cluster.until('the dead letters are listed', async () => {
+        await this.#drained()
+        return cluster.checkLetters()
+      })
     } finally {
       // The history may show why a condition never held.
       checkHistory(history)

@@ -52,11 +52,12 @@ export class ReplicaObserver {
 
   #record({ log }: TopicTable, { sections }: Command, before: number): void {
     const { log: stored, problems } = this.#history
-    for (const { item, first } of log.batchesAfter(before)) {
+    for (const { item, first, spans } of log.batchesAfter(before)) {
+      const isReplay = spans[0]!.key.includes(' ')
       let sequence = first
       readBatch((sections[item] as BatchSection).batch, (topic, bytes) => {
         const id = idOf(Buffer.from(bytes).toString('latin1'))
-        const known = (stored[sequence - 1] ??= { id, topic, sequence, evictedAt: Number.POSITIVE_INFINITY })
+        const known = (stored[sequence - 1] ??= { id, topic, sequence, isReplay, evictedAt: Number.POSITIVE_INFINITY })
         if (known.id !== id) problems.push(['replicas agree', { known, id }])
         sequence++
       })
