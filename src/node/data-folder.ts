@@ -108,7 +108,7 @@ export function backupData(dataDir: string, path: string, options: MaintenanceOp
       throw new MeshError('ERR_NO_DATA_DIR', message, { details: { key: 'dataDir' } })
     }
     track(snapshot, 'backup', options)
-    return { path: file, files, ...(await writeBackup(snapshot, file)) }
+    return { path: file, files, ...(await writeBackup(snapshot, file, ENTRIES)) }
   })
 }
 

@@ -14,20 +14,31 @@ import { ArchiveReader, type Piece, packArchive } from './archive.ts'
 import { FileDisk } from './file-disk.ts'
 import { RESTORE_STAGING } from './folder-lock.ts'
 import type { FolderSnapshot } from './folder-snapshot.ts'
+import { MANIFEST_PATH } from './manifest.ts'
+import type { BackupResult } from './types.ts'
 
 const CHUNK_BYTES = 262_144
 /** Deflate cannot shrink anything further. A pipe has no size, so this bounds only a regular file. */
 const MAX_GZIP_RATIO = 1_032
 
-/** Writes a snapshot as a gzipped archive of mode 600. `file` is replaced only once the archive is on disk. */
-export async function writeBackup(snapshot: FolderSnapshot, file: string): Promise<{ bytes: number; sha256: string }> {
+/**
+ * Writes a snapshot as a gzipped archive of mode 600. `file` is replaced only once the archive is on disk. An archive of
+ * another lineage is renamed instead, because it may have data that the folder has lost.
+ */
+export async function writeBackup(
+  snapshot: FolderSnapshot,
+  file: string,
+  roots: readonly string[]
+): Promise<Omit<BackupResult, 'path' | 'files'>> {
   if ((await stat(file).catch(() => undefined))?.isFile() === false) {
     throw new MeshError('ERR_CONFIG', `The backup path ${file} is not a regular file. Give a file name.`, {
       details: { key: 'path' }
     })
   }
   await makeFolder(dirname(file))
-  const temporary = `${file}.${randomBytes(6).toString('hex')}.part`
+  const unique = `${file}.${randomBytes(6).toString('hex')}`
+  const temporary = `${unique}.part`
+  let kept: string | undefined
   const hash = createHash('sha256')
   const gzip = createGzip({ level: constants.Z_BEST_SPEED, chunkSize: CHUNK_BYTES })
   const output = createWriteStream(temporary, { flags: 'wx', mode: 0o600, flush: true })
@@ -35,6 +46,9 @@ export async function writeBackup(snapshot: FolderSnapshot, file: string): Promi
   try {
     gzip.on('data', (chunk: Buffer) => hash.update(chunk))
     await pipeline(packArchive(snapshot.disk(), snapshot.paths), gzip, output)
+    const previous = await lineageOf(file, roots)
+    if (previous !== undefined && previous !== (await lineageOf(temporary, roots)))
+      await rename(file, (kept = `${unique}.old`))
     await rename(temporary, file)
   } catch (error) {
     await closed
@@ -42,7 +56,25 @@ export async function writeBackup(snapshot: FolderSnapshot, file: string): Promi
     throw error
   }
   await new FileDisk(dirname(file)).sync()
-  return { bytes: output.bytesWritten, sha256: hash.digest('hex') }
+  return { bytes: output.bytesWritten, sha256: hash.digest('hex'), ...(kept && { kept }) }
+}
+
+/**
+ * An archive's store id and the mark of its latest repair or restore, which both precede the store's files. Undefined if
+ * the file is missing or is no backup.
+ */
+async function lineageOf(file: string, roots: readonly string[]): Promise<string | undefined> {
+  const heads: Record<string, string> = { [MANIFEST_PATH]: '', 'groups/restored': '' }
+  try {
+    for await (const { path, bytes } of readBackup(file, 0, { roots, onProgress: () => {} })) {
+      if (path.startsWith('store/')) break
+      if (path in heads) heads[path] = (heads[path] + Buffer.from(bytes).toString()).slice(0, 128)
+    }
+  } catch (error) {
+    if (['ENOENT', 'ERR_CORRUPT'].includes((error as MeshError).code)) return undefined
+    return 'unreadable'
+  }
+  return `${/"id":"\w+"/.exec(heads[MANIFEST_PATH]!)} ${heads['groups/restored']}`
 }
 
 export async function isFile(path: string): Promise<boolean> {
@@ -101,7 +133,11 @@ async function assertEmpty(target: string, except?: string): Promise<void> {
   })
 }
 
-async function* readBackup(file: string, size: number, { roots, onProgress }: RestoreOptions): AsyncGenerator<Piece> {
+async function* readBackup(
+  file: string,
+  size: number,
+  { roots, onProgress }: Omit<RestoreOptions, 'prepare'>
+): AsyncGenerator<Piece> {
   const reader = new ArchiveReader(roots, size === 0 ? undefined : size * MAX_GZIP_RATIO)
   const input = createReadStream(file, { highWaterMark: CHUNK_BYTES })
   const gunzip = createGunzip({ chunkSize: CHUNK_BYTES })

@@ -105,4 +105,6 @@ export interface BackupResult {
   readonly bytes: number
   /** The archive's SHA-256, in hexadecimal. */
   readonly sha256: string
+  /** The new name of the previous archive, if the store has been repaired, restored or replaced since it was written. */
+  readonly kept?: string
 }

@@ -175,8 +175,27 @@ describe('phoenix data [slow]', () => {
     for (const { stdout } of [verified, repaired])
       assert.match(stdout, /is missing\n.*every change that this file held/)
     assert.match(repaired.stdout, /by giving up the data listed above.*\nKeep the backups from before the repair/)
-    assert.equal((await follow('Back up')).code, 0)
+    const { code, stderr } = await follow('Back up')
+    assert.equal(code, 0)
     assert.notDeepEqual(await readFile('node.tar.gz'), backup)
+    assert.deepEqual(await readFile(/kept as (\S+)\.\n/.exec(stderr)![1]!), backup)
+  })
+
+  it('keeps the previous archive once, after a repair and after a start on an empty disk', async () => {
+    const backUpTwice = async (): Promise<boolean[]> => {
+      await using node = await nodeWithBacklog()
+      return [await node.backup('node.tar.gz'), await node.backup('node.tar.gz')].map(({ kept }) => kept !== undefined)
+    }
+    assert.deepEqual(await backUpTwice(), [false, false])
+    assert.deepEqual(await backUpTwice(), [false, false])
+    for (let repairs = 0; repairs < 2; repairs++) {
+      await rm(join('data/store', (await readdir('data/store')).find((name) => name.endsWith('.log'))!))
+      assert.match((await phoenix('data repair')).stdout, /Repaired/)
+      assert.deepEqual(await backUpTwice(), [true, false])
+    }
+    for (const name of ['store', 'groups']) await rm(join(dataDir, name), { recursive: true })
+    assert.deepEqual(await backUpTwice(), [true, false])
+    assert.equal((await readdir('.')).filter((name) => name.endsWith('.old')).length, 3)
   })
 
   it('verifies every kind of file', async () => {

@@ -28,8 +28,10 @@ export const data: Register = (program, cli) => {
       const { backupData } = await load()
       const output = new Output(cli, flags)
       const result = await backupData(await dataOf(cli, flags), file, optionsOf(cli, output))
-      const { files, path, bytes, sha256 } = result
+      const { files, path, bytes, sha256, kept } = result
       output.value(result, `Backed up ${plural(files, 'file')} to ${path} (${sizeOf(bytes)}).\nSHA-256 ${sha256}`)
+      if (kept !== undefined)
+        output.note(`The store was repaired, restored or replaced since the previous backup, which is kept as ${kept}.`)
     })
 
   withData(group.command('restore').description('Unpack a backup into an empty data folder'))
@@ -101,7 +103,7 @@ function summaryOf(repaired: readonly DamageReport[]): string {
   const lossy = repaired.some(({ file }) => !file.startsWith('groups/'))
   return [
     `Repaired${lossy ? ' by giving up the data listed above' : ''}. The node can start again.`,
-    'Keep the backups from before the repair, and write the next one to a new file: they may hold data that this folder lacks.'
+    'Keep the backups from before the repair: they may hold data that this folder lacks.'
   ].join('\n')
 }
 
