@@ -3,10 +3,13 @@
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { RecoverySummary } from '../../consensus/replica/recovery-plan.ts'
+import { JOBS_GROUP } from '../../../protocols/replicated-jobs/constants.ts'
+import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
+import { plural } from '../../base/plural.ts'
+import type { RecoveredLog, RecoverySummary } from '../../consensus/replica/recovery-plan.ts'
 import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
-import { Output } from '../output.ts'
+import { Output, table } from '../output.ts'
 import { dataOf } from '../settings/data-folder.ts'
 import { withStoppedNode } from '../stopped-node.ts'
 
@@ -28,7 +31,7 @@ Examples:
 export function consensusRecover(parent: Command, cli: Cli): void {
   withData(parent.command('recover').description('Rebuild a group that lost its majority from this stopped node'))
     .argument('<group>')
-    .option('--dry-run', "show this node's log position and change nothing")
+    .option('--dry-run', "show this node's log positions and missing payloads, and change nothing")
     .option('-y, --yes', 'confirm that writes which this node lacks are lost')
     .addHelpText('after', HELP)
     .action((group: string, flags: Flags) => recover(cli, group, flags))
@@ -37,15 +40,19 @@ export function consensusRecover(parent: Command, cli: Cli): void {
 async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
   const { showIdentity } = await import('../identity.ts')
   const { withRecoveryPlan } = await import('../../consensus/replica/offline.ts')
+  const { JobState } = await import('../../jobs/replica/job-state.ts')
+  const { TopicState } = await import('../../pubsub/replicated/leader/topic-state.ts')
+  const states = { [JOBS_GROUP]: JobState, [TOPICS_GROUP]: TopicState }
   const output = new Output(cli, flags)
   const data = await dataOf(cli, flags)
   const { peerId } = await showIdentity(data, cli.env.PHOENIX_PASSPHRASE || undefined)
   output.note(`Reading the store in ${data}`)
-  const recovery = withRecoveryPlan(data, group, peerId, async ({ summary, confirm }) => {
+  const recovery = withRecoveryPlan(data, group, peerId, states, async ({ summary, confirm }) => {
     if (flags.dryRun) return output.value({ ...summary, recovered: false }, describe(summary))
     output.note(describe(summary))
     if (!flags.yes && (flags.json || (await askForName(cli)) !== group)) {
-      const text = 'Nothing was changed. Recovery discards all writes that this node lacks. Pass --yes to confirm.'
+      const losses = ['Recovery discards all writes that this node lacks.', ...summary.groups.flatMap(lossesOf)]
+      const text = `Nothing was changed. ${losses.join(' ')} Pass --yes to confirm.`
       throw new MeshError('ERR_USAGE', text, { details: { ...summary } })
     }
     await confirm()
@@ -55,14 +62,36 @@ async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
   await withStoppedNode('phoenix consensus recover', data, recovery)
 }
 
-function describe({ survivor, removed, lastTerm, lastIndex, unconfirmed, superseded }: RecoverySummary): string {
+function describe({
+  survivor,
+  removed,
+  lastTerm,
+  lastIndex,
+  unconfirmed,
+  superseded,
+  groups
+}: RecoverySummary): string {
+  const rows = groups.map((log) => [log.group, log.lastTerm, log.lastIndex, log.missingPayloads ?? '?'].map(String))
   return [
     `survivor    ${survivor}`,
     `last term   ${lastTerm}`,
     `last index  ${lastIndex} (includes ${unconfirmed} not known to be committed)`,
     ...removed.map((peer) => `to fence    ${peer.replace(/\p{Cc}/gu, '·')}`),
+    ...(rows.length > 1 ? ['', table(['GROUP', 'LAST-TERM', 'LAST-INDEX', 'MISSING-PAYLOADS'], rows)] : []),
+    ...groups.flatMap(lossesOf).map((loss) => `Warning: ${loss}`),
     ...(superseded ? ['Warning: this group was already recovered on another node, which may have newer data.'] : [])
   ].join('\n')
+}
+
+function lossesOf({ group, lastIndex, missingPayloads = 0, restored }: RecoveredLog): string[] {
+  const name = JSON.stringify(group)
+  if (lastIndex === 0) return [`This node has no log of ${name}, so that group starts again empty.`]
+  const effect =
+    group === JOBS_GROUP ? 'Their jobs will fail or lose their results.' : 'Subscriptions will get ERR_GAP.'
+  return [
+    ...(restored ? [`This node was restored and has not caught up in ${name}, so its log may be old.`] : []),
+    ...(missingPayloads > 0 ? [`This node lacks ${plural(missingPayloads, 'payload')} of ${name}. ${effect}`] : [])
+  ]
 }
 
 /** Resolves with undefined if there is no terminal, or if the prompt is cancelled. */

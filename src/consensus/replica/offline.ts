@@ -3,7 +3,7 @@ import { FolderFiles } from '../../storage/folder-files.ts'
 import { lockFolder } from '../../storage/folder-lock.ts'
 import { openFolder } from '../../storage/open-folder.ts'
 import { systemRng } from '../../system/random.ts'
-import { planRecovery, type RecoveryPlan } from './recovery-plan.ts'
+import { type PagedStates, planRecovery, type RecoveryPlan } from './recovery-plan.ts'
 import { markRestored } from './restore-marker.ts'
 
 /** Locks a data folder while `use` decides on a recovery. Rejects with `ERR_CONFIG` if a node runs on the folder. */
@@ -11,13 +11,14 @@ export async function withRecoveryPlan(
   dataDir: string,
   group: string,
   self: string,
+  states: PagedStates,
   use: (plan: RecoveryPlan) => Promise<void>
 ): Promise<void> {
   await using _lock = await lockFolder(dataDir)
   const folder = FolderFiles.in(new FileDisk(dataDir))
   const { store, marks, close } = await openFolder({ folder, peer: self, rng: systemRng, markRestored })
   try {
-    await use(await planRecovery(store, marks, group, self))
+    await use(await planRecovery(store, marks, group, self, states))
   } finally {
     await close()
   }

@@ -8,6 +8,7 @@ import { companionRecord, companionRecords } from '../control-plane/companion-re
 import { COMPANIONS, CONTROL_PLANE, companionGroup } from '../control-plane/names.ts'
 import { members } from '../core/raft/configuration.ts'
 import { withFormerMembers } from '../core/raft/recovery-guard.ts'
+import type { PagedState, PagedStateComponents } from '../paged/paged-state.ts'
 import { inspect } from './load.ts'
 import { checkGroup } from './members.ts'
 import { Keys } from './raft-store.ts'
@@ -26,7 +27,22 @@ export interface RecoverySummary {
   readonly unconfirmed: number
   /** The group has already been recovered on another node, which probably has newer data. */
   readonly superseded: boolean
+  /** The group itself, and those that are recovered with it. */
+  readonly groups: readonly RecoveredLog[]
 }
+
+export interface RecoveredLog {
+  readonly group: string
+  readonly lastTerm: number
+  readonly lastIndex: number
+  /** The pages that the log refers to and this node lacks. Undefined if this release cannot read the log. */
+  readonly missingPayloads: number | undefined
+  /** The node was restored or had lost its disk, and has not caught up since. */
+  readonly restored: boolean
+}
+
+/** The state machines of the companion groups, by name. */
+export type PagedStates = Readonly<Record<string, new (components: PagedStateComponents) => PagedState<unknown>>>
 
 export interface RecoveryPlan {
   readonly summary: RecoverySummary
@@ -38,7 +54,13 @@ export interface RecoveryPlan {
  * Plans to rebuild a group from the store of a stopped node, without changing the store. Rejects with
  * `ERR_NO_CONSENSUS` if the store has no log of the group, and with `ERR_CORRUPT` if the log is damaged.
  */
-export async function planRecovery(store: Store, marks: Disk, group: string, self: string): Promise<RecoveryPlan> {
+export async function planRecovery(
+  store: Store,
+  marks: Disk,
+  group: string,
+  self: string,
+  states: PagedStates = {}
+): Promise<RecoveryPlan> {
   checkGroup(group)
   const found = await inspect(store, group, marks)
   const { base, log, recovery, configuration } = found
@@ -49,6 +71,11 @@ export async function planRecovery(store: Store, marks: Disk, group: string, sel
   }
   const changes = [requestOf(group, found)]
   if (group === CONTROL_PLANE) changes.push(...(await companionRequests(store, marks, self, formerMembersOf(found))))
+  const groups = [logOf(group, found, 0)]
+  for (const [name, State] of group === CONTROL_PLANE ? Object.entries(states) : []) {
+    const held = await inspect(store, companionGroup(name), marks)
+    groups.push(logOf(name, held, missingPages(store, held, State)))
+  }
   return {
     summary: {
       group,
@@ -57,13 +84,33 @@ export async function planRecovery(store: Store, marks: Disk, group: string, sel
       lastTerm: last.term,
       lastIndex: last.index,
       unconfirmed: Math.max(0, last.index - Math.max(log.hardState.commit, base.snapshot.index)),
-      superseded: last.index < recovery.epoch
+      superseded: last.index < recovery.epoch,
+      groups
     },
     confirm: () => store.write(changes)
   }
 }
 
 type Inspection = Awaited<ReturnType<typeof inspect>>
+
+function logOf(group: string, { base, log, recovery }: Inspection, missingPayloads: number | undefined): RecoveredLog {
+  const { term, index } = log.entries.at(-1) ?? base.snapshot
+  return { group, lastTerm: term, lastIndex: index, missingPayloads, restored: recovery.restored }
+}
+
+/** Applies the whole log in memory, as the recovery will. The state's deletions do not reach the store. */
+function missingPages(store: Store, { base, data, log }: Inspection, State: PagedStates[string]): number | undefined {
+  const readOnly = { keys: store.keys.bind(store), version: store.version.bind(store), writeLater: () => {} }
+  const state = new State({ store: readOnly as unknown as Store, fetch: async () => new Map(), onMissing: () => {} })
+  try {
+    if (base.snapshot.index > 0) state.restore(data)
+    for (const entry of log.entries) if (entry.kind === 'command') state.apply(entry.data, entry)
+  } catch {
+    return undefined
+  }
+  state.start()
+  return state.pages.missing.size
+}
 
 /** The latest configuration may be uncommitted, so the members of earlier ones may still consider themselves voters. */
 function formerMembersOf({ base, log }: Inspection): string[] {
