@@ -17,7 +17,10 @@ kind: PodDisruptionBudget
 metadata:
   name: mesh
 spec:
+  # A voter is not ready until it has caught up, so an eviction never takes the majority.
   maxUnavailable: 1
+  # Evicting a pod that is catching up is allowed only while the other two are ready.
+  unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels: { app: mesh }
 ---
@@ -28,6 +31,7 @@ metadata:
 spec:
   serviceName: mesh
   replicas: 3
+  # A voter that has lost its disk waits for the others, so they must not wait for it.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: mesh }

@@ -32,20 +32,22 @@ export interface Announcement {
   readonly term: number
   /** Whether the sender is a voter or learner. */
   readonly member: boolean
+  /** Set if the sender answers calls for voter reports. */
+  readonly reports?: true | undefined
   /** The companion groups that the sender can hold, by name. Undefined if it has no data folder. */
   readonly companions?: Readonly<Record<string, CompanionAnnouncement>> | undefined
 }
 
 /** Returns undefined for a malformed value. Unknown fields are dropped, so that later versions can add some. */
 export function parseAnnouncement(value: unknown): Announcement | undefined {
-  const { id, expect, proposal: proposed, voters, term, member, companions: held } = Object(value)
+  const { id, expect, proposal: proposed, voters, term, member, reports, companions: held } = Object(value)
   if (!isPeerList(voters) || !isIndex(term) || typeof member !== 'boolean') return undefined
   if (id !== undefined && id !== CONFIGURED_ID && !isGroupId(id)) return undefined
   if (expect !== undefined && !(isIndex(expect) && expect >= 1 && expect <= MAX_MEMBERS)) return undefined
   const proposal = proposed === undefined ? undefined : parseProposal(proposed)
   const companions = held === undefined ? undefined : parseCompanions(held)
   if ((proposed !== undefined && !proposal) || (held !== undefined && !companions)) return undefined
-  return { id, expect, proposal, voters, term, member, companions }
+  return { id, expect, proposal, voters, term, member, companions, ...(reports === true && { reports }) }
 }
 
 function parseProposal(value: unknown): Proposal | undefined {

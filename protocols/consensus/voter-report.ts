@@ -17,11 +17,21 @@ export const VOTER_CALLS: CallProtocol<ReportCall> = {
   outside: ['report']
 }
 
-const STATES = ['unopened', 'stopping', 'failed', 'empty', 'restored', 'copying', 'leaderless', 'following'] as const
+const STATES = [
+  'unopened',
+  'stopping',
+  'failed',
+  'empty',
+  'restored',
+  'copying',
+  'learner',
+  'leaderless',
+  'following'
+] as const
 
 export interface VoterReport {
-  /** The asking node sets `'absent'` and `'silent'` for a voter that sends no report. */
-  readonly state: (typeof STATES)[number] | 'absent' | 'silent'
+  /** The asking node sets one of the last three for a voter that sends no report. */
+  readonly state: (typeof STATES)[number] | 'absent' | 'silent' | 'outdated'
   /** The highest index that the voter knows to be committed, whether or not it has the entry. */
   readonly commit: number
   readonly applied: number

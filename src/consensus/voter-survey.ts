@@ -10,7 +10,14 @@ import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { LocalReplica } from './client/types.ts'
-import { CatchUpGate, type Lag, type Reports, shortfallWithout, targetOf } from './core/control-plane/voter-rule.ts'
+import {
+  CatchUpGate,
+  type Lag,
+  type Reports,
+  shortfallWithout,
+  targetOf,
+  VacancyGate
+} from './core/control-plane/voter-rule.ts'
 import { CallChannel } from './paged/call-channel.ts'
 import type { GroupNames } from './replica/replica-manager.ts'
 import type { StopSafety } from './types.ts'
@@ -24,6 +31,10 @@ export interface HeldGroup extends GroupNames {
   readonly isComplete?: boolean
   /** The voters that are known to be unable to hold the group. */
   readonly unfit?: readonly string[]
+  /** The voters whose release sends no reports. */
+  readonly outdated?: readonly string[]
+  /** Set if the node replaces a dead voter by itself. */
+  readonly standby?: { readonly isNew: boolean } | undefined
 }
 
 export interface VoterSurveyComponents {
@@ -45,15 +56,18 @@ const NO_REPLICA: VoterReport = { state: 'unopened', commit: 0, applied: 0, vote
 
 const LAGS: Readonly<Record<Lag, string>> = {
   absent: 'is not in the mesh',
-  silent: 'does not answer, or runs an earlier release',
+  silent: 'does not answer',
+  outdated: 'runs an earlier release, which cannot say whether it has caught up',
   unopened: 'has not found or opened the group',
   stopping: 'is stopping',
   failed: 'is out of service',
   empty: 'has lost its data and waits for a leader',
   restored: 'was restored and does not vote yet',
   copying: 'is copying payloads',
+  learner: 'is not a voter yet',
   leaderless: 'knows no leader',
-  behind: 'is behind the leader'
+  behind: 'is behind the leader',
+  vacancy: 'stands by until a missing voter returns or is replaced'
 }
 
 /** Reports are requested for each decision, because an announcement can outlive the process that made it. */
@@ -63,6 +77,7 @@ export class VoterSurvey {
   readonly #components: VoterSurveyComponents
   readonly #channel: CallChannel<ReportCall>
   readonly #gates = new Map<string, CatchUpGate>()
+  readonly #vacancies = new Map<string, VacancyGate>()
   #startedAt: number | undefined
   #wasReady = false
 
@@ -71,7 +86,7 @@ export class VoterSurvey {
     const serve = async (peer: string, call: ReportCall): Promise<VoterReport> => {
       const group = this.#groups.find(({ wire }) => wire === call.group)
       if (group === undefined || !components.admits(peer, group.rules)) return NO_REPLICA
-      return { ...reportOf(group), ...(this.isStopping && { state: 'stopping' }) }
+      return { ...reportOf(components.self, group), ...(this.isStopping && { state: 'stopping' }) }
     }
     const limits = { messageBytes: 0, readTimeout: 10_000 }
     this.#channel = new CallChannel({ ...components, protocol: VOTER_CALLS, limits, serve })
@@ -86,16 +101,11 @@ export class VoterSurvey {
     this.#startedAt = this.#components.clock.monotonic()
   }
 
-  /** What this node waits for as a voter, if anything. A group that a ready program opens need not catch up first. */
+  /** What this node waits for, if anything. A group that a ready program opens need not catch up first. */
   async lag(): Promise<string | undefined> {
-    const { self, clock, controlPlane, ownGroups } = this.#components
+    const { self, controlPlane, ownGroups } = this.#components
     const lagIn = async (group: HeldGroup, isOpen: boolean): Promise<string | undefined> => {
-      if (!group.voters.includes(self)) return undefined
-      const gate = this.#gates.get(group.wire) ?? new CatchUpGate(isOpen)
-      this.#gates.set(group.wire, gate)
-      if (gate.staysOpen(reportOf(group), group.replica?.hasFollowed)) return undefined
-      const reports = await this.#ask(group)
-      const lag = gate.lag(reports.get(self)!, reports, clock.monotonic() - (this.#startedAt ?? Infinity))
+      const lag = await (group.voters.includes(self) ? this.#lagOfVoter(group, isOpen) : this.#lagOfStandby(group))
       return lag && `in ${JSON.stringify(group.shown)}, this node ${LAGS[lag]}`
     }
     const lags = [
@@ -105,6 +115,23 @@ export class VoterSurvey {
     const first = (await Promise.all(lags)).find((lag) => lag !== undefined)
     this.#wasReady ||= first === undefined
     return first
+  }
+
+  async #lagOfVoter(group: HeldGroup, isOpen: boolean): Promise<Lag | undefined> {
+    const { self, clock } = this.#components
+    const gate = this.#gates.get(group.wire) ?? new CatchUpGate(isOpen)
+    this.#gates.set(group.wire, gate)
+    if (gate.staysOpen(reportOf(self, group), group.replica?.hasFollowed)) return undefined
+    const reports = await this.#ask(group)
+    return gate.lag(reports.get(self)!, reports, clock.monotonic() - (this.#startedAt ?? Infinity))
+  }
+
+  async #lagOfStandby(group: HeldGroup): Promise<Lag | undefined> {
+    const gate = this.#vacancies.get(group.wire) ?? new VacancyGate()
+    if (group.standby === undefined || gate.isOpen) return undefined
+    this.#vacancies.set(group.wire, gate)
+    const reports = await this.#ask(group)
+    return gate.lag(reports.get(this.#components.self)!, reports, group.standby.isNew)
   }
 
   async safeToStop(): Promise<StopSafety> {
@@ -128,9 +155,10 @@ export class VoterSurvey {
 
   async #ask(group: HeldGroup): Promise<Reports> {
     const { self, membership } = this.#components
-    const { voters, outgoing } = reportOf(group)
+    const { voters, outgoing } = reportOf(self, group)
     const ask = async (peer: string): Promise<VoterReport> => {
       if (group.unfit?.includes(peer)) return NO_REPLICA
+      if (group.outdated?.includes(peer)) return { ...NO_REPLICA, state: 'outdated' }
       const isPresent = membership.member(peer) !== undefined || peer === group.replica?.status().leader
       const none: VoterReport = { ...NO_REPLICA, state: isPresent ? 'silent' : 'absent' }
       if (!isPresent && !membership.crowded) return none
@@ -139,18 +167,20 @@ export class VoterSurvey {
     }
     const others = [...new Set([...voters, ...outgoing])].filter((peer) => peer !== self)
     const reports = await Promise.all(others.map(async (peer) => [peer, await ask(peer)] as const))
-    return new Map([...reports, [self, reportOf(this.#groups.find(({ wire }) => wire === group.wire) ?? group)]])
+    return new Map([...reports, [self, reportOf(self, this.#groups.find(({ wire }) => wire === group.wire) ?? group)]])
   }
 }
 
-function reportOf({ replica, voters, isComplete = true }: HeldGroup): VoterReport {
+function reportOf(self: string, { replica, voters, isComplete = true }: HeldGroup): VoterReport {
   if (replica === undefined) return { ...NO_REPLICA, voters }
   const { configuration, applied, last } = replica.status()
   let state: VoterReport['state'] = replica.followsLeader ? 'following' : 'leaderless'
+  const { outgoing } = configuration
+  if (!configuration.voters.includes(self) || (outgoing.length > 0 && !outgoing.includes(self))) state = 'learner'
   if (!isComplete) state = 'copying'
   if (configuration.voters.length === 0) state = 'unopened'
   if (replica.recovery !== undefined) state = last === 0 ? 'empty' : 'restored'
   if (replica.ended !== undefined) state = 'failed'
   const known = configuration.voters.length > 0 && replica.recovery !== 'fenced' ? configuration.voters : voters
-  return { state, commit: replica.knownCommit, applied, voters: known, outgoing: configuration.outgoing }
+  return { state, commit: replica.knownCommit, applied, voters: known, outgoing }
 }

@@ -60,4 +60,12 @@ describe('the deployment examples', () => {
     assert.equal(env.PHOENIX_OBSERVABILITY_LISTEN, `0.0.0.0:${observability.containerPort}`)
     assert.ok(pod.terminationGracePeriodSeconds > drainSeconds(container.args))
   })
+
+  it('StatefulSet: disruptions keep a majority of ready pods, and unready pods stay reachable', () => {
+    const [service, budget, set] = parseAllDocuments(read('statefulset.yaml')).map((document) => document.toJS().spec)
+    assert.deepEqual(budget.selector, set.selector)
+    assert.ok(set.replicas - budget.maxUnavailable > set.replicas / 2)
+    assert.equal(set.template.spec.containers[0].readinessProbe.httpGet.path, '/readyz')
+    assert.deepEqual([service.publishNotReadyAddresses, set.podManagementPolicy], [true, 'Parallel'])
+  })
 })

@@ -22,8 +22,8 @@ export const rollingUpdate: readonly Mutant[] = [
     guarantee,
     scenario,
     file: RULE,
-    find: 'following(reports).length > 0 || electors.length > own.voters.length / 2',
-    replace: "own.state === 'following' || own.state === 'copying'"
+    find: 'return hasMajority(own, reports) ||',
+    replace: "return own.state === 'following' || own.state === 'copying' ||"
   },
   {
     name: 'a voter with an empty disk is ready without a majority',
@@ -46,7 +46,7 @@ export const rollingUpdate: readonly Mutant[] = [
     guarantee,
     scenario,
     file: RULE,
-    find: 'return hasMajority || ',
+    find: 'return hasMajority(own, reports) ||',
     replace: 'return true || '
   },
   {
@@ -80,5 +80,22 @@ export const rollingUpdate: readonly Mutant[] = [
     file: RULE,
     find: 'peer !== self && lag === undefined',
     replace: "peer !== self && (lag === undefined || lag === 'silent')"
-  }
+  },
+  {
+    name: 'a standby is ready while a voter is gone',
+    guarantee,
+    scenario,
+    file: RULE,
+    find: '!this.isOpen && (isNew',
+    replace: 'false && (isNew'
+  },
+  {
+    name: 'a new standby is ready without a majority',
+    guarantee,
+    scenario,
+    file: RULE,
+    find: '(isNew || hasMajority',
+    replace: '(hasMajority'
+  },
+  { name: 'a learner has caught up', guarantee, scenario, file: SURVEY, find: "state = 'learner'", replace: 'void 0' }
 ]

@@ -78,6 +78,8 @@ export class ControlPlane {
   #wanted = false
   #opening = false
   #isClientOnly = false
+  /** The node has started without a control plane, and has not seen all its voters running since. */
+  #isNew = false
   #started = false
   #stopped = false
   #scheduled = false
@@ -134,6 +136,7 @@ export class ControlPlane {
       this.#id = known.id
       await open({ id: known.id, voters: known.voters, clientOnly: false })
     }
+    this.#isNew = known === undefined
     this.#started = true
     this.#update()
   }
@@ -169,14 +172,17 @@ export class ControlPlane {
 
   /** The groups in which this node may have to vote. Until it has seen a member, it must assume that it does. */
   heldGroups(): HeldGroup[] {
-    const { self, marks } = this.#components
+    const { self, marks, mayStandBy } = this.#components
     if (this.#isClientOnly || (this.#group ?? this.#formation) === undefined) return []
     const { client, replica } = this.#group?.parts ?? {}
     const id = this.#id ?? this.#announcements.ids()[0] ?? CONFIGURED_ID
     const nodes = this.#announcements.of(id)
     const announced = this.#announcements.votersOf(id)
     const assumed = nodes.some(({ member }) => member) ? announced : [...new Set([self, ...announced])]
-    const shared = { rules: CONTROL_PLANE, voters: client?.isMember ? client.members.voters : assumed }
+    const voters = client?.isMember ? client.members.voters : assumed
+    const standby = this.#formation !== undefined && mayStandBy() ? { isNew: this.#isNew } : undefined
+    const outdated = nodes.filter(({ reports }) => !reports).map(({ peer }) => peer)
+    const shared = { rules: CONTROL_PLANE, voters, standby, outdated }
     const companions = (marks === undefined ? [] : this.#companions).map(({ name }): HeldGroup => {
       const { replica, isComplete = false } = this.#companionGroups.find((group) => group.name === name) ?? {}
       const unfit = nodes.filter(({ companions }) => companions?.[name] === undefined).map(({ peer }) => peer)
@@ -247,6 +253,7 @@ export class ControlPlane {
     const isSeeking = this.#group === undefined && (this.#wanted || this.#formation !== undefined)
     const isForbidden = this.#formation !== undefined && !mayStandBy()
     if (isSeeking && !this.#opening) this.#seek(isForbidden)
+    this.#isNew &&= !this.#group?.parts.client.members.voters.every((peer) => this.#announcements.get(peer))
     for (const group of this.#companionGroups) group.update()
     const own = this.#announcement(isForbidden)
     if (own !== undefined) {
@@ -304,6 +311,7 @@ export class ControlPlane {
       voters: client?.members.voters ?? joined?.voters ?? [],
       term: client?.term ?? 0,
       member: client?.isMember ?? false,
+      reports: true,
       companions: marks === undefined ? undefined : Object.fromEntries([...offered, ...held])
     }
   }

@@ -70,8 +70,8 @@ describe('the rule for voters', () => {
   })
 
   it("uses the leader's commit index as the voter has heard it, if the others run an earlier release", () => {
-    assert.equal(lagOfFirst([{ commit: 20 }, 'silent', 'silent']), 'behind')
-    assert.equal(lagOfFirst(['following', 'silent', 'silent']), undefined)
+    assert.equal(lagOfFirst([{ commit: 20 }, 'outdated', 'outdated']), 'behind')
+    assert.equal(lagOfFirst(['following', 'outdated', 'outdated']), undefined)
   })
 
   it('lets a voter stop only if the others that have caught up are a majority of each list', () => {
@@ -112,6 +112,23 @@ describe('a voter', () => {
     for (const label of 'ab') cluster.world.cut(label, 'c')
     await cluster.advance(2_500)
     assert.equal(await cluster.readiness('c'), 'ready')
+  })
+
+  it('that returns with a new identity is ready once it has replaced its predecessor in every group [slow]', async () => {
+    await using cluster = await formed()
+    const old = cluster.nodes.get('a')!.peer
+    cluster.world.crash('a', { silent: true })
+    cluster.nodes.delete('a')
+    const { peer } = await cluster.start('a2', THREE)
+    for (let polls = 0; polls < 30; polls++) {
+      assert.notEqual(await cluster.readiness('a2'), 'ready')
+      await cluster.advance(300)
+    }
+    assert.match(await cluster.readiness('a2'), /stands by until a missing voter returns or is replaced/)
+    const group = cluster.nodes.get('b')!.node.consensusGroups()[0]!
+    await cluster.run(group.changeVoters(group.status().voters.map((voter) => (voter === old ? peer : voter))))
+    await allReady(cluster)
+    assert.equal((await safeToStop(cluster, 'b')).safe, true)
   })
 
   it('does not hold back a standby or a client [slow]', async () => {

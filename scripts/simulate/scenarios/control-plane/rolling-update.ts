@@ -6,7 +6,6 @@ import { SMALL_LOGS } from '../paged-groups/simulated-hosts.ts'
 import type { Scenario } from '../types.ts'
 import { Cluster, type ClusterNode } from './cluster.ts'
 
-const VOTERS = ['a', 'b', 'c']
 const LIMIT_MS = 120_000
 
 export const rollingUpdate: Scenario = {
@@ -16,7 +15,7 @@ export const rollingUpdate: Scenario = {
     const { world } = operator.cluster
     try {
       await operator.coldStart()
-      for (const label of sim.chance.shuffled(VOTERS)) await operator.replace(label)
+      for (const label of sim.chance.shuffled(operator.voters)) await operator.replace(label)
       await operator.loseMajority()
       await operator.audit()
     } finally {
@@ -28,9 +27,10 @@ export const rollingUpdate: Scenario = {
 
 class Operator {
   readonly cluster: Cluster
+  readonly voters = ['a', 'b', 'c']
   readonly #sim: SimulationRun
   readonly #accepted: string[] = []
-  #controlPlane: NonNullable<NodeOptions['controlPlane']> = { expect: 3 }
+  #controlPlane: NonNullable<NodeOptions['controlPlane']> = { expect: 3, replaceAfter: 12_000 }
   #front: Agent | undefined
 
   constructor(sim: SimulationRun) {
@@ -45,26 +45,29 @@ class Operator {
     const { cluster } = this
     const { chance } = this.#sim
     if (chance.happens(0.5))
-      this.#controlPlane = { voters: await Promise.all(VOTERS.map((one) => cluster.peerOf(one))) }
+      this.#controlPlane = { voters: await Promise.all(this.voters.map((one) => cluster.peerOf(one))) }
     const isOrdered = chance.happens(0.5)
-    for (const label of VOTERS) {
+    for (const label of this.voters) {
       await this.#start(label)
       if (isOrdered) await this.#until('a cold start becomes ready', () => this.#isReady(label))
     }
     this.#front = await cluster.run((await cluster.start('client', { disk: false })).node.agent('front'))
     await this.#submit(10)
-    for (const label of VOTERS) await this.#until('a cold start becomes ready', () => this.#isReady(label))
+    for (const label of this.voters) await this.#until('a cold start becomes ready', () => this.#isReady(label))
   }
 
-  async replace(label: string): Promise<void> {
+  /** A voter that loses its identity with its disk returns as a standby, under a new label. */
+  async replace(old: string): Promise<void> {
     const { cluster } = this
     const sim = this.#sim
     const { chance } = sim
-    const [witness, third] = chance.shuffled(VOTERS.filter((other) => other !== label)) as [string, string]
+    const [witness, third] = chance.shuffled(this.voters.filter((other) => other !== old)) as [string, string]
     const wipes = chance.happens(0.7)
+    const label = wipes && this.#controlPlane.expect !== undefined && chance.happens(0.5) ? `${old}2` : old
+    this.voters[this.voters.indexOf(old)] = label
     sim.faults++
-    if (wipes) cluster.wipe(label)
-    else cluster.crash(label)
+    if (wipes) cluster.wipe(old)
+    else cluster.crash(old)
     sim.must(!(await this.#isSafe(witness)), 'no voter may stop while another is down')
     if (!wipes || chance.happens(0.5)) await this.#submit(chance.pick([1, 12]))
     const committed = [witness, third].map((other) => appliedOf(cluster.nodes.get(other)!))
@@ -86,14 +89,14 @@ class Operator {
     const isBehind = committed.some((other) => [...other].some(([group, index]) => (applied.get(group) ?? -1) < index))
     sim.must(!isBehind, 'a voter counts only when it has applied what was committed before its start', { applied })
     sim.must(voter.complete, 'a voter counts only when it has all payloads')
-    const restored = statusesOf(voter).filter(([, { recovery }]) => recovery !== undefined)
-    sim.must(restored.length === 0, 'a voter counts only when it votes', { restored })
-    for (const other of VOTERS) await this.#until('every voter becomes ready', () => this.#isReady(other))
+    const idle = statusesOf(voter).filter(([, { recovery, voters }]) => recovery || !voters.includes(voter.peer))
+    sim.must(idle.length === 0, 'a voter counts only when it votes', { idle })
+    for (const other of this.voters) await this.#until('every voter becomes ready', () => this.#isReady(other))
   }
 
   async loseMajority(): Promise<void> {
     const { cluster } = this
-    const [survivor, ...lost] = this.#sim.chance.shuffled(VOTERS) as [string, ...string[]]
+    const [survivor, ...lost] = this.#sim.chance.shuffled(this.voters) as [string, ...string[]]
     this.#sim.faults++
     for (const label of lost) cluster.crash(label)
     await this.#stays(survivor, true, 'a survivor stays ready without a majority')

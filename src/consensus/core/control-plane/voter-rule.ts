@@ -5,15 +5,23 @@ import type { VoterReport } from '../../../../protocols/consensus/voter-report.t
 /** The reports about one group, by peer. It includes this node's. */
 export type Reports = ReadonlyMap<string, VoterReport>
 
-/** Why a voter has not caught up. */
-export type Lag = Exclude<VoterReport['state'], 'following'> | 'behind'
+/** Why a voter has not caught up, or why a standby waits. */
+export type Lag = Exclude<VoterReport['state'], 'following'> | 'behind' | 'vacancy'
 
 /** How long a starting voter looks for the others before it concludes that they have no majority. */
 export const SEARCH_MS = 5_000
 /** A voter that has caught up must do so again once it is this many entries behind. */
 const MAX_BEHIND = 1_000
-/** The states of voters that can help to elect a leader. A silent voter may run an earlier release. */
-const ELECTORS: readonly VoterReport['state'][] = ['following', 'leaderless', 'copying', 'stopping', 'silent']
+/** The states of voters that can help to elect a leader. */
+const ELECTORS: readonly VoterReport['state'][] = [
+  'following',
+  'leaderless',
+  'copying',
+  'stopping',
+  'silent',
+  'outdated'
+]
+const GONE: readonly VoterReport['state'][] = ['absent', 'silent', 'stopping']
 
 /** The rule: a voter has caught up if it follows a leader, has all its payloads, and has applied `target`. */
 function lagOf(report: VoterReport | undefined, target: number): Lag | undefined {
@@ -57,10 +65,32 @@ export class CatchUpGate {
     const lag = lagOf(own, this.#target ?? 0)
     this.#isOpen = lag === undefined
     if (lag !== 'behind') this.#target = undefined
-    const electors = own.voters.filter((peer) => ELECTORS.includes(reports.get(peer)?.state ?? 'absent'))
-    const hasMajority = following(reports).length > 0 || electors.length > own.voters.length / 2
-    return hasMajority || lag === 'empty' || uptime < SEARCH_MS ? lag : undefined
+    return hasMajority(own, reports) || lag === 'empty' || uptime < SEARCH_MS ? lag : undefined
   }
+}
+
+/**
+ * The readiness of a standby in one group. A voter that loses its identity with its disk returns as a standby, so a
+ * standby waits until it has once seen all voters running. Only a new one also waits without a majority.
+ */
+export class VacancyGate {
+  isOpen = false
+
+  lag(own: VoterReport, reports: Reports, isNew: boolean): Lag | undefined {
+    const voters = informed(own, reports).flatMap(({ voters, outgoing }) => [...voters, ...outgoing])
+    this.isOpen = !voters.some((peer) => GONE.includes(reports.get(peer)?.state ?? 'absent'))
+    return !this.isOpen && (isNew || hasMajority(own, reports)) ? 'vacancy' : undefined
+  }
+}
+
+function hasMajority({ voters }: VoterReport, reports: Reports): boolean {
+  const electors = voters.filter((peer) => ELECTORS.includes(reports.get(peer)?.state ?? 'absent'))
+  return following(reports).length > 0 || electors.length > voters.length / 2
+}
+
+/** The reports whose lists of voters count. This node's may be outdated. */
+function informed(own: VoterReport, reports: Reports): VoterReport[] {
+  return following(reports).length > 0 ? following(reports) : [own]
 }
 
 export interface Shortfall {
@@ -75,8 +105,7 @@ export interface Shortfall {
  * them has all payloads, so none is on this voter alone.
  */
 export function shortfallWithout(self: string, reports: Reports, target: number): Shortfall | undefined {
-  const informed = following(reports)
-  for (const report of informed.length > 0 ? informed : [reports.get(self)!]) {
+  for (const report of informed(reports.get(self)!, reports)) {
     for (const voters of [report.voters, report.outgoing].filter((list) => list.includes(self))) {
       const all = voters.map((peer) => [peer, lagOf(reports.get(peer), target)] as const)
       const remaining = all.filter(([peer, lag]) => peer !== self && lag === undefined).length
