@@ -32,7 +32,8 @@ export class Replica {
   readonly #peerFilter: PeerFilter
   readonly #recovery: Recovery
   #reconfiguring = false
-  #leaderCommit = 0
+  #leaderCommit: number | undefined
+  #heartbeats = 0
 
   /** Throws `ERR_CORRUPT` if the snapshot cannot be restored. */
   constructor(components: ReplicaComponents) {
@@ -187,13 +188,15 @@ export class Replica {
 
   /** Whether the replica knows a leader, or is one, and has applied an entry of that leader's term. */
   get followsLeader(): boolean {
-    const { log, term, applied } = this.#engine.view
-    return this.#engine.leader !== undefined && log.term(applied) === term
+    const { log, term, applied, role } = this.#engine.view
+    // A heartbeat hides how far a follower is behind. Its entries follow soon, unless it lacks none.
+    const isInformed = role === 'leader' || this.#leaderCommit !== undefined || this.#heartbeats >= ELECTION_TICKS
+    return this.#engine.leader !== undefined && isInformed && log.term(applied) === term
   }
 
   /** The highest index that is known to be committed. It may be beyond the end of the local log. */
   get knownCommit(): number {
-    return Math.max(this.#leaderCommit, this.#engine.view.commit)
+    return Math.max(this.#leaderCommit ?? 0, this.#engine.view.commit)
   }
 
   /** Index of the last entry that `query` sees. */
@@ -229,6 +232,7 @@ export class Replica {
     if (!this.#recovery.admit(message, known, store)) return
     if (message.kind === 'append') this.#leaderCommit = message.commit
     else if (message.kind === 'snapshot') this.#leaderCommit = message.meta.index
+    else if (message.kind === 'heartbeat') this.#heartbeats++
     this.#engine.input({ kind: 'receive', message })
   }
 
