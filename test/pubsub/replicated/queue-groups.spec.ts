@@ -117,6 +117,15 @@ describe('queue groups on replicated publications', () => {
     })
   }
 
+  it('give up a few publications after 20 s if no member has ever finished one', async () => {
+    await using kit = await topicsMesh()
+    await kit.publish(range(0, 5))
+    await kit.subscribe(4, { ...SHARED, from: 'start' }, () => assert.fail('bad'))
+    await kit.mesh.advance(19_000)
+    assert.deepEqual(kit.kinds('queue-poisoned'), [])
+    await kit.until(() => kit.kinds('queue-poisoned').length === 5, 8_000)
+  })
+
   it('lose nothing in an outage of ten minutes with a change of leader [slow]', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const done = new Set<number>()

@@ -77,6 +77,8 @@ const FAILING_POLL_MS = 50
 /** A pool that fails for a shorter time has met a few bad jobs in a row, and is not reported. */
 const REPORT_FAILING_MS = 1_000
 const NEVER = Number.POSITIVE_INFINITY
+/** A few publications that fail may well be bad, so their last retries wait less long for a healthy member. */
+const SMALL_BACKLOG = { jobs: 5, patienceMs: 20_000 }
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
@@ -445,10 +447,11 @@ export class QueueGroup {
 
   /** A probe comes from its member's own lanes, so it follows the rules for retries. */
   #probePools(members: MemberState[], now: number): void {
+    const patience = this.#backlog.length <= SMALL_BACKLOG.jobs ? SMALL_BACKLOG.patienceMs : NEVER
     const describe = ({ charges }: Job): ProbeCandidate => ({
       retriesLeft: Math.max(0, this.#limits.maxRetries - (charges?.retries ?? 0)),
       isOrdered: false,
-      maxRetryDelay: charges?.retries ? NEVER : 0
+      maxRetryDelay: charges?.retries ? patience : 0
     })
     const idle = members.filter((one) => one.judge.isFailing(now) && one.credit > 0 && this.#mayTake(one))
     const hadTurn = ({ judge, worker }: MemberState): number => Number(judge.isEjected(worker, now))
