@@ -91,7 +91,8 @@ Example:
 const MEMBERS_HELP = `
 IN-MESH says whether this node sees the member now. Only the leader knows LOG, the last index that a member has
 stored, and its STATE: replicate (receives new entries), probe (has not answered yet, or its log position is being
-searched) or snapshot (receives a snapshot).`
+searched) or snapshot (receives a snapshot). With --json, ROLE is "part", STATE is "leads" and "state", LOG is "match" and
+IN-MESH is "inMesh".`
 
 function statusRow({ group, role, term, leader, commit, applied, voters, ended, recovery }: GroupStatus): string[] {
   const part = [role, recovery, ended && `since ${ended.code}`].filter(Boolean).join(', ')
