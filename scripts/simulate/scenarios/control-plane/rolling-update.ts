@@ -71,7 +71,7 @@ class Operator {
     sim.must(!(await this.#isSafe(witness)), 'no voter may stop while another is down')
     if (!wipes || chance.happens(0.5)) await this.#submit(chance.pick([1, 12]))
     const committed = [witness, third].map((other) => appliedOf(cluster.nodes.get(other)!))
-    const losesThird = wipes && chance.happens(0.3)
+    const losesThird = wipes && chance.happens(0.4)
     if (losesThird) cluster.crash(third)
     const voter = await this.#start(label, chance.happens(0.5))
     if (losesThird) {
@@ -127,9 +127,9 @@ class Operator {
   }
 
   async #stays(label: string, isReady: boolean, invariant: string): Promise<void> {
-    for (const end = this.cluster.world.time.now + 7_000; this.cluster.world.time.now < end; ) {
+    for (const end = this.cluster.world.time.now + 20_000; this.cluster.world.time.now < end; ) {
       this.#sim.must((await this.#isReady(label)) === isReady, invariant)
-      await this.cluster.advance(200)
+      await this.cluster.advance(400)
     }
   }
 

@@ -77,7 +77,7 @@ export class VacancyGate {
   isOpen = false
 
   lag(own: VoterReport, reports: Reports, isNew: boolean): Lag | undefined {
-    const voters = informed(own, reports).flatMap(({ voters, outgoing }) => [...voters, ...outgoing])
+    const voters = informed(reports).flatMap(({ voters, outgoing }) => [...voters, ...outgoing])
     this.isOpen = !voters.some((peer) => GONE.includes(reports.get(peer)?.state ?? 'absent'))
     return !this.isOpen && (isNew || hasMajority(own, reports)) ? 'vacancy' : undefined
   }
@@ -88,9 +88,9 @@ function hasMajority({ voters }: VoterReport, reports: Reports): boolean {
   return following(reports).length > 0 || electors.length > voters.length / 2
 }
 
-/** The reports whose lists of voters count. This node's may be outdated. */
-function informed(own: VoterReport, reports: Reports): VoterReport[] {
-  return following(reports).length > 0 ? following(reports) : [own]
+/** The reports whose lists of voters count. Without a leader, any list may be the latest. */
+function informed(reports: Reports): VoterReport[] {
+  return following(reports).length > 0 ? following(reports) : [...reports.values()]
 }
 
 export interface Shortfall {
@@ -105,7 +105,7 @@ export interface Shortfall {
  * them has all payloads, so none is on this voter alone.
  */
 export function shortfallWithout(self: string, reports: Reports, target: number): Shortfall | undefined {
-  for (const report of informed(reports.get(self)!, reports)) {
+  for (const report of informed(reports)) {
     for (const voters of [report.voters, report.outgoing].filter((list) => list.includes(self))) {
       const all = voters.map((peer) => [peer, lagOf(reports.get(peer), target)] as const)
       const remaining = all.filter(([peer, lag]) => peer !== self && lag === undefined).length
