@@ -8,6 +8,7 @@ import {
 } from '../../protocols/consensus/voter-report.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
+import { isLive } from '../membership/core/claim.ts'
 import type { Membership } from '../membership/types.ts'
 import type { LocalReplica } from './client/types.ts'
 import {
@@ -159,7 +160,7 @@ export class VoterSurvey {
     const ask = async (peer: string): Promise<VoterReport> => {
       if (group.unfit?.includes(peer)) return NO_REPLICA
       if (group.outdated?.includes(peer)) return { ...NO_REPLICA, state: 'outdated' }
-      const isPresent = membership.member(peer) !== undefined || peer === group.replica?.status().leader
+      const isPresent = isLive(membership.member(peer)?.state ?? 'dead') || peer === group.replica?.status().leader
       const none: VoterReport = { ...NO_REPLICA, state: isPresent ? 'silent' : 'absent' }
       if (!isPresent && !membership.crowded) return none
       const answer = this.#channel.call(peer, { op: 'report', group: group.wire }, undefined, ANSWER_MS)

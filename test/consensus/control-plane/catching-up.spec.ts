@@ -131,6 +131,16 @@ describe('a voter', () => {
     assert.equal((await safeToStop(cluster, 'b')).safe, true)
   })
 
+  it('becomes ready after a restart once the other voters are found dead [slow]', async () => {
+    await using cluster = await formed()
+    await cluster.start('client', { disk: false })
+    await cluster.advance(1_000)
+    for (const label of 'abc') cluster.crash(label)
+    await cluster.start('c', THREE)
+    await cluster.advance(15_000)
+    assert.equal(await cluster.readiness('c'), 'ready')
+  })
+
   it('does not hold back a standby or a client [slow]', async () => {
     await using cluster = await formed()
     await cluster.start('standby', THREE)

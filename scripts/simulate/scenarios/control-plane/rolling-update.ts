@@ -75,6 +75,7 @@ class Operator {
     if (losesThird) cluster.crash(third)
     const voter = await this.#start(label, chance.happens(0.5))
     if (losesThird) {
+      await this.#until('crashed voters leave the mesh', async () => voter.node.peers().length === 2)
       await this.#stays(label, false, 'a voter without its data is not ready while the majority is lost')
       await this.#start(third)
     }
@@ -127,7 +128,7 @@ class Operator {
   }
 
   async #stays(label: string, isReady: boolean, invariant: string): Promise<void> {
-    for (const end = this.cluster.world.time.now + 20_000; this.cluster.world.time.now < end; ) {
+    for (const end = this.cluster.world.time.now + 7_000; this.cluster.world.time.now < end; ) {
       this.#sim.must((await this.#isReady(label)) === isReady, invariant)
       await this.cluster.advance(400)
     }
