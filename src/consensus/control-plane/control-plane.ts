@@ -78,7 +78,7 @@ export class ControlPlane {
   #wanted = false
   #opening = false
   #isClientOnly = false
-  /** The node has started without a control plane, and has not seen all its voters running since. */
+  /** The node has started without a stored control plane. */
   #isNew = false
   #started = false
   #stopped = false
@@ -253,7 +253,6 @@ export class ControlPlane {
     const isSeeking = this.#group === undefined && (this.#wanted || this.#formation !== undefined)
     const isForbidden = this.#formation !== undefined && !mayStandBy()
     if (isSeeking && !this.#opening) this.#seek(isForbidden)
-    this.#isNew &&= !this.#group?.parts.client.members.voters.every((peer) => this.#announcements.get(peer))
     for (const group of this.#companionGroups) group.update()
     const own = this.#announcement(isForbidden)
     if (own !== undefined) {
