@@ -107,11 +107,12 @@ class Operator {
   async audit(): Promise<void> {
     const { jobs } = this.cluster.nodes.get('client')!.node
     await this.#submit(1)
+    const ids = [...this.#accepted]
     const read = Promise.all(
-      this.#accepted.map((id) => jobs.get('worker', id, { data: true, timeout: 60_000 }).catch(() => undefined))
+      ids.map((id) => jobs.get('worker', id, { data: true, timeout: 60_000 }).catch(() => undefined))
     )
     const found = await this.cluster.run(read)
-    const lost = this.#accepted.filter((id, i) => found[i]?.data !== dataOf(id))
+    const lost = ids.filter((id, i) => found[i]?.data !== dataOf(id))
     this.#sim.must(lost.length === 0, 'every accepted job keeps its payload', { lost })
   }
 
