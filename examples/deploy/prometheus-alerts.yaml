@@ -132,6 +132,14 @@ groups:
           summary: A follower of Raft group {{ $labels.group }} lacks {{ $value }} entries.
           description: Restart or replace that voter before another one fails.
 
+      - alert: PhoenixVoterDisksFilling
+        expr: max by (job) (phoenix_consensus_disk_usage_ratio) > 0.75
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The replicated backlog takes {{ $value | humanizePercentage }} of what the voters' disks allow.
+          description: New jobs and publications are refused at 100%. Add workers, delete unused positions, or enlarge the disks.
+
       - alert: PhoenixSnapshotsFailing
         expr: increase(phoenix_events_total{kind="snapshot-failed"}[10m]) > 0
         labels: { severity: critical }

@@ -21,6 +21,15 @@ export interface CompanionAnnouncement {
   readonly applied: number
 }
 
+/** The sender's disk, in bytes. */
+export interface DiskReport {
+  readonly free: number
+  /** The space that its store has or could take. */
+  readonly capacity: number
+  /** The data that it can hold for all companion groups together. */
+  readonly limit: number
+}
+
 export interface Announcement {
   /** The group that the sender belongs to. Undefined while it looks for one. */
   readonly id?: string | undefined
@@ -36,18 +45,21 @@ export interface Announcement {
   readonly reports?: true | undefined
   /** The companion groups that the sender can hold, by name. Undefined if it has no data folder. */
   readonly companions?: Readonly<Record<string, CompanionAnnouncement>> | undefined
+  readonly disk?: DiskReport | undefined
 }
 
 /** Returns undefined for a malformed value. Unknown fields are dropped, so that later versions can add some. */
 export function parseAnnouncement(value: unknown): Announcement | undefined {
-  const { id, expect, proposal: proposed, voters, term, member, reports, companions: held } = Object(value)
+  const { id, expect, proposal: proposed, voters, term, member, reports, companions: held, disk } = Object(value)
   if (!isPeerList(voters) || !isIndex(term) || typeof member !== 'boolean') return undefined
   if (id !== undefined && id !== CONFIGURED_ID && !isGroupId(id)) return undefined
   if (expect !== undefined && !(isIndex(expect) && expect >= 1 && expect <= MAX_MEMBERS)) return undefined
   const proposal = proposed === undefined ? undefined : parseProposal(proposed)
   const companions = held === undefined ? undefined : parseCompanions(held)
   if ((proposed !== undefined && !proposal) || (held !== undefined && !companions)) return undefined
-  return { id, expect, proposal, voters, term, member, companions, ...(reports === true && { reports }) }
+  const { free, capacity, limit } = Object(disk)
+  const measured = [free, capacity, limit].every(isIndex) && { disk: { free, capacity, limit } }
+  return { id, expect, proposal, voters, term, member, companions, ...(reports === true && { reports }), ...measured }
 }
 
 function parseProposal(value: unknown): Proposal | undefined {

@@ -344,6 +344,8 @@ export interface Disk {
   list(): Promise<string[]>
   /** When a file was created, in whole ms. A copy has a new value. Undefined if the file system does not record it. */
   createdAt?(name: string): Promise<number | undefined>
+  /** The bytes that this user can still write to its file system. Undefined if that is unknown. */
+  free?(): Promise<number | undefined>
   /** In a folder with a manifest: the number that marks new log files as this folder's own. */
   readonly stamp?: number
   /**

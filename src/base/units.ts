@@ -36,6 +36,10 @@ export function parseSize(text: string): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
+export function formatSize(bytes: number): string {
+  return bytes < 2 ** 20 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`
+}
+
 /** Parses `1500`, `10_000`, `0.5` or `1e6`. A comma is rejected because it could be a decimal mark. */
 export function parseNumber(text: string): number | undefined {
   const valid = /^[-+]?(\d+(_\d+)*(\.\d+)?|\.\d+)(e[-+]?\d+)?$/i.test(text.trim())

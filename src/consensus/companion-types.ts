@@ -1,6 +1,7 @@
 /** The interface between the control plane and features that keep a Raft group of their own on its members. */
 
 import type { MeshError } from '../../protocols/errors.ts'
+import type { VoterDisks } from './control-plane/voter-disks.ts'
 import type { Replica } from './replica/replica.ts'
 import type { ReplicaOptions, Replicated } from './replica/types.ts'
 
@@ -22,6 +23,7 @@ export interface CompanionState {
 
 /** How a client finds a companion group. */
 export interface CompanionLocator {
+  readonly disks: VoterDisks
   /** The peers that may lead the group, possibly including this node. Empty while none is known. */
   members(): readonly string[]
   /** The voters of the control plane, whether they run or not. */

@@ -12,6 +12,9 @@ export type ControlPlanePhase =
   | 'mismatch'
   | 'conflict'
   | 'forbidden'
+  | 'disk-low'
+  | 'disk-ok'
+  | 'disk-evicting'
 
 export type GroupEvent =
   | ConsensusEvent

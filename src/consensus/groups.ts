@@ -136,6 +136,10 @@ export class ConsensusGroups implements OrderingGroups {
     return this.#controlPlane.status()
   }
 
+  get diskUsage(): number | undefined {
+    return this.#controlPlane.disks.usage
+  }
+
   #ownGroups(): HeldGroup[] {
     return [...this.#open.values()].flatMap(({ parts: { name, client, replica } }) =>
       name === CONTROL_PLANE ? [] : { shown: name, wire: name, rules: name, voters: client.members.voters, replica }

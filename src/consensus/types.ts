@@ -269,6 +269,7 @@ export interface ControlPlaneStatus {
           | 'outdated'
           | 'diskless'
           | 'lagging'
+          | 'disk-low'
           | 'no-quorum'
         readonly message: string
       }

@@ -56,7 +56,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'member-recorded': 'debug'
 }
 
-const ROUTINE_PHASES: readonly unknown[] = ['forming', 'voter', 'standby']
+const ROUTINE_PHASES: readonly unknown[] = ['forming', 'voter', 'standby', 'disk-ok']
 
 export function levelOf(event: { kind: NodeEvent['kind']; phase?: unknown }): keyof Logger {
   if (event.kind === 'consensus-recovery' && event.phase === 'rejoined') return 'info'

@@ -9,6 +9,7 @@ import type { Reserve } from './reserve.ts'
 import { scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
+import type { StoreSpace } from './types.ts'
 
 /** Target size of a copied record. Reading one value reads its whole record. */
 const COPY_BYTES = 4_096
@@ -28,11 +29,15 @@ const MIN_GARBAGE_SHARE = 1 / 8
 /** The share of the reserve that one segment's copy may take. The rest is for deliveries meanwhile. */
 const RESERVE_SHARE = 0.6
 
+/** On a small disk a segment has this share of the capacity, so that there is room to copy it. */
+const SEGMENT_SHARE = 1 / 32
+
 /** What compaction needs from the store. */
 export interface Compacted {
   readonly log: SegmentLog
   readonly directory: KeyDir
   readonly reserve: Reserve | undefined
+  space(): StoreSpace | undefined
   /** Begins a new segment. */
   rollOver(): Promise<void>
   /** Called after a segment was deleted. */
@@ -62,6 +67,11 @@ export class Compaction {
 
   get running(): boolean {
     return this.#running !== undefined
+  }
+
+  /** The size at which a segment should end on this disk. */
+  get segmentBytes(): number {
+    return Math.max(MIN_GARBAGE_BYTES, SEGMENT_SHARE * (this.#store.space()?.capacity ?? Infinity))
   }
 
   /** Starts a background run if one is due. A failed run is retried after the next successful write. */
@@ -105,6 +115,8 @@ export class Compaction {
     if (oldest === this.#damaged) return false
     if (oldest.number <= this.#urgentUpTo) return this.#isUrgent(oldest)
     if (segments.length < 2 || this.#store.reserve?.low) return false
+    const isTight = 2 * (log.bytes - directory.bytes) > (this.#store.space()?.free ?? Infinity)
+    if (isTight && this.#isUrgent(oldest)) return true
     // A few long-lived keys must not hold back the segments of a backlog that has drained.
     const drained =
       oldest.end >= BACKLOG_SEGMENT_BYTES &&
@@ -113,14 +125,15 @@ export class Compaction {
     if (drained && segments.length > 2) return true
     if (log.bytes > 2 * (directory.bytes + segmentBytes)) return true
     const allowed = SPARE_SEGMENTS + (2 * log.bytes) / segmentBytes
-    return segments.length > allowed && segments.filter(({ end }) => end < BACKLOG_SEGMENT_BYTES).length > allowed
+    const small = Math.min(BACKLOG_SEGMENT_BYTES, this.segmentBytes / 2)
+    return segments.length > allowed && segments.filter(({ end }) => end < small).length > allowed
   }
 
   /** On a full disk less garbage is worth a copy, but only a copy that fits: half of one would free nothing. */
   #isUrgent(oldest: Segment): boolean {
     const { log, directory, reserve } = this.#store
     const live = directory.bytesIn(oldest)
-    if (live > RESERVE_SHARE * reserve!.size) return false
+    if (live > RESERVE_SHARE * (reserve?.size ?? 0) + (this.#store.space()?.free ?? 0)) return false
     if (oldest.end - live > Math.max(MIN_GARBAGE_BYTES, live)) return true
     return log.bytes - directory.bytes > Math.max(MIN_GARBAGE_BYTES, MIN_GARBAGE_SHARE * directory.bytes)
   }

@@ -1,7 +1,7 @@
 /** Implements the `Disk` port on the real file system. */
 
 import { close, constants, type Dirent, fdatasync, fstatSync, ftruncate, open, read, write } from 'node:fs'
-import { readdir, rename, stat, unlink } from 'node:fs/promises'
+import { readdir, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile } from '../base/ports.ts'
 import { makeFolder, syncFolder } from '../system/folder.ts'
@@ -47,6 +47,12 @@ export class FileDisk implements Disk {
     // Without `statx`, Node.js reports the change time as the creation time of everything, and `chown` alters that.
     if (found.every((one) => one?.birthtimeMs === one?.ctimeMs)) return undefined
     return Math.floor(found[0]?.birthtimeMs ?? 0) || undefined
+  }
+
+  async free(): Promise<number | undefined> {
+    const found = await statfs(this.path).catch(() => undefined)
+    // Some network and FUSE file systems report no size.
+    return found?.blocks ? found.bavail * found.bsize : undefined
   }
 
   async open(name: string): Promise<DiskFile> {

@@ -11,7 +11,7 @@ import { readValue, readValues } from './read-value.ts'
 import { type Cost, Reserve } from './reserve.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
-import type { StorageReport, Store, WriteKind } from './types.ts'
+import type { StorageReport, Store, StoreSpace, WriteKind } from './types.ts'
 import { CACHED_VALUE_BYTES, ValueCache } from './value-cache.ts'
 import { WriteBuffer } from './write-buffer.ts'
 
@@ -97,13 +97,14 @@ export async function openStore(disk: Disk, options: StoreOptions = {}): Promise
     onFailed: () => store!.failed()
   })
   await options.reserve?.refill(Reserve.sizeFor(directory.size, directory.bytes))
-  store = new LogStore(options.id ?? '0'.repeat(32), log, directory, version, options.reserve)
+  store = new LogStore(options.id ?? '0'.repeat(32), disk, log, directory, version, options.reserve)
   return store
 }
 
 class LogStore implements Store {
   readonly id: string
   readonly durable = true
+  readonly #disk: Disk
   readonly #log: SegmentLog
   /** The index of committed values. */
   readonly #directory: KeyDir
@@ -117,11 +118,21 @@ class LogStore implements Store {
   #intakeReserve: number
   /** Deferred batches whose callers want to hear of a failure, with the index of their record. */
   #watched: { readonly index: number; readonly lost: () => void }[] = []
+  /** The free space at the last measurement, plus the size of the store's files then. */
+  #available: number | undefined
   #version: number
   #closed = false
 
-  constructor(id: string, log: SegmentLog, directory: KeyDir, version: number, reserve: Reserve | undefined) {
+  constructor(
+    id: string,
+    disk: Disk,
+    log: SegmentLog,
+    directory: KeyDir,
+    version: number,
+    reserve: Reserve | undefined
+  ) {
     this.id = id
+    this.#disk = disk
     this.#log = log
     this.#directory = directory
     this.#version = version
@@ -131,6 +142,7 @@ class LogStore implements Store {
       log,
       directory,
       reserve,
+      space: () => this.space,
       isPending: (key) => this.#writeBuffer.has(key),
       copy: (changes) => this.#place(changes, 0, 'drain'),
       rollOver: () => {
@@ -148,6 +160,31 @@ class LogStore implements Store {
 
   get full(): boolean {
     return this.#reserve?.low ?? false
+  }
+
+  get space(): StoreSpace | undefined {
+    if (this.#available === undefined) return undefined
+    const { bytes, openBytes } = this.#log
+    const free = Math.max(0, this.#available - this.#fileBytes - openBytes)
+    const live = this.#directory.bytes + openBytes
+    const garbage = Math.max(0, bytes - this.#directory.bytes)
+    const isBehind = garbage > free && this.#compaction.running
+    return { free, live, capacity: live + free + Math.min(garbage, free), isBehind }
+  }
+
+  get #fileBytes(): number {
+    return this.#log.bytes + (this.#reserve?.size ?? 0)
+  }
+
+  async measure(): Promise<void> {
+    const before = this.#fileBytes
+    const free = await this.#disk.free?.()
+    // Files may have changed meanwhile. Too low an estimate would evict data for nothing.
+    this.#available = free === undefined ? undefined : free + Math.max(before, this.#fileBytes)
+    if (free === undefined) return
+    // Deferred deletions free their space only once they are written.
+    if (free < 4 * this.#log.bytes) await this.sync().catch(() => {})
+    this.#compaction.consider()
   }
 
   async reclaimSpace(bytes: number): Promise<void> {
@@ -265,6 +302,7 @@ class LogStore implements Store {
     this.#pending = pending.slice(count)
     this.#watched = this.#watched.filter(({ index }) => index > last)
     this.#writeBuffer.written(this.#pending.length === 0)
+    if (segment.end >= this.#compaction.segmentBytes) this.#log.rollOver()
     this.#compaction.consider()
   }
 

@@ -57,6 +57,7 @@ export class TrackedFolder {
       list: () => disk.list(),
       folders: async () => (await disk.folders?.()) ?? [],
       createdAt: async (name) => disk.createdAt?.(name),
+      free: async () => disk.free?.(),
       open: (name) => disk.open(name),
       sync: () => disk.sync(),
       folder: (name) => this.disk(`${path}/${name}`),

@@ -8,6 +8,16 @@ import type { Change } from '../base/core/change.ts'
  */
 export type WriteKind = 'intake' | 'normal' | 'drain'
 
+/** A store's disk space, in bytes. */
+export interface StoreSpace {
+  readonly free: number
+  readonly live: number
+  /** What the store has or could take. Garbage counts only as far as there is free space to compact it. */
+  readonly capacity: number
+  /** Whether writes have outrun the compaction that is in progress. */
+  readonly isBehind: boolean
+}
+
 /** A key-value store with atomic batches. It is durable with a data folder, and in memory without one. */
 export interface Store {
   /** 32 random hexadecimal digits. It is new when the store is created empty. Restarts, backups and copies keep it. */
@@ -19,6 +29,10 @@ export interface Store {
    * of its group with it.
    */
   readonly full?: boolean
+  /** The last measurement, adjusted for the store's own writes since then. */
+  readonly space?: StoreSpace | undefined
+  /** Measures the free disk space. From then on the store compacts before its disk is full. Never rejects. */
+  measure?(): Promise<void>
   /** Reclaims space. Rejects with `ERR_STORAGE` unless the requested bytes then fit. */
   reclaimSpace?(bytes: number): Promise<void>
   /**

@@ -153,6 +153,10 @@ export class SimulatedDisk {
     return this.#visible.get(path)?.createdAt
   }
 
+  paths(): string[] {
+    return [...this.#visible.keys()].sort()
+  }
+
   /** The size of each file, by path. */
   files(): Map<string, number> {
     return new Map([...this.#visible].sort().map(([path, { size }]) => [path, size]))
@@ -199,12 +203,12 @@ export class SimulatedDisk {
     this.refuseReadOnly()
     const fails = this.#chance(this.conditions.writeFailure)
     const growth = at + bytes.length - contents.size
-    if (!fails && growth <= this.#freeBytes()) {
+    if (!fails && growth <= this.freeBytes()) {
       contents.write(bytes, at)
       return
     }
     // A full disk writes the part that fits.
-    const part = fails ? Math.floor(this.#random() * bytes.length) : bytes.length - growth + this.#freeBytes()
+    const part = fails ? Math.floor(this.#random() * bytes.length) : bytes.length - growth + this.freeBytes()
     contents.write(bytes.subarray(0, Math.max(0, part)), at)
     throw failure(fails ? 'EIO' : 'ENOSPC')
   }
@@ -231,7 +235,7 @@ export class SimulatedDisk {
     if (this.conditions.readOnly) throw failure('EROFS')
   }
 
-  #freeBytes(): number {
+  freeBytes(): number {
     const { capacity } = this.conditions
     if (capacity === Number.POSITIVE_INFINITY) return capacity
     return [...this.#visible.values()].reduce((remaining, { size }) => remaining - size, capacity)
@@ -272,12 +276,17 @@ class Attached implements Disk {
   }
 
   list(): Promise<string[]> {
-    const paths = () => [...this.#disk.files().keys()].filter((path) => isIn(this.#folder, path))
+    const paths = () => this.#disk.paths().filter((path) => isIn(this.#folder, path))
     return this.#after(0, () => paths().map((path) => path.slice(this.#folder.length)))
   }
 
   createdAt(name: string): Promise<number | undefined> {
     return this.#after(0, () => this.#disk.createdAt(this.#folder + name))
+  }
+
+  free(): Promise<number | undefined> {
+    const isLimited = this.#disk.conditions.capacity !== Infinity
+    return this.#after(0, () => (isLimited ? Math.max(0, this.#disk.freeBytes()) : undefined))
   }
 
   open(name: string): Promise<DiskFile> {

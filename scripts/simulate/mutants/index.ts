@@ -6,6 +6,7 @@ import { controlPlane } from './control-plane.ts'
 import { dataFaults } from './data-faults.ts'
 import { deadLetters } from './dead-letters.ts'
 import { duplicates } from './duplicates.ts'
+import { fullDisks } from './full-disks.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
 import { jobEngine } from './job-engine.ts'
@@ -47,6 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...rollingUpdate,
   ...replicatedJobs,
   ...replicatedTopics,
+  ...fullDisks,
   ...gossip,
   ...keys,
   ...protection,

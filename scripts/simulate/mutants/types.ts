@@ -24,6 +24,7 @@ export type Invariant =
   | 'replicated jobs survive faults'
   | 'replicated topics survive faults'
   | 'a lost payload affects nothing else'
+  | 'full disks do not stop the backlog'
   | 'gossip converges'
   | 'the overlay stays connected'
   | 'revocations are permanent'

@@ -15,6 +15,7 @@ import { durable } from './durable.ts'
 import { durableSubscriptions } from './durable-subscriptions.ts'
 import { exactlyOnce } from './exactly-once.ts'
 import { flow } from './flow.ts'
+import { fullDisks } from './full-disks.ts'
 import { gossip } from './gossip.ts'
 import { gossipMaps } from './gossip-maps.ts'
 import { groupKeys } from './group-keys/group-keys.ts'
@@ -85,6 +86,7 @@ const claims: readonly Scenario[] = [
   lateDisks,
   voterDisks,
   lostPayloads,
+  fullDisks,
   replicatedJobs,
   replicatedTopics
 ]

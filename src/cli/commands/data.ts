@@ -1,6 +1,7 @@
 /** `phoenix data`: backs up, restores, verifies and repairs a data folder. */
 
 import { plural } from '../../base/plural.ts'
+import { formatSize } from '../../base/units.ts'
 import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
 import { FAULTS, REPAIR_ADVICE } from '../../storage/errors.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
@@ -29,7 +30,7 @@ export const data: Register = (program, cli) => {
       const output = new Output(cli, flags)
       const result = await backupData(await dataOf(cli, flags), file, optionsOf(cli, output))
       const { files, path, bytes, sha256, kept } = result
-      output.value(result, `Backed up ${plural(files, 'file')} to ${path} (${sizeOf(bytes)}).\nSHA-256 ${sha256}`)
+      output.value(result, `Backed up ${plural(files, 'file')} to ${path} (${formatSize(bytes)}).\nSHA-256 ${sha256}`)
       if (kept !== undefined)
         output.note(`The store was repaired, restored or replaced since the previous backup, which is kept as ${kept}.`)
     })
@@ -56,7 +57,7 @@ export const data: Register = (program, cli) => {
       const { ok, files, bytes, damage, unchecked } = result
       output.value(
         result,
-        ok ? `No damage in ${plural(files, 'file')} (${sizeOf(bytes)}).` : damage.map(describe).join('\n')
+        ok ? `No damage in ${plural(files, 'file')} (${formatSize(bytes)}).` : damage.map(describe).join('\n')
       )
       for (const file of unchecked) output.note(`${file} is encrypted. Set PHOENIX_PASSPHRASE to check it too.`)
       if (!ok) throw damageError(dataDir, damage[0]!, REPAIR_ADVICE)
@@ -81,7 +82,7 @@ function optionsOf({ env, signal }: Cli, output: Output): MaintenanceOptions {
     onProgress({ phase, done, total }) {
       if (performance.now() - shown < PROGRESS_INTERVAL_MS) return
       shown = performance.now()
-      output.note(`${phase}: ${sizeOf(done)} of ${sizeOf(total)}`)
+      output.note(`${phase}: ${formatSize(done)} of ${formatSize(total)}`)
     }
   }
 }
@@ -105,8 +106,4 @@ function summaryOf(repaired: readonly DamageReport[]): string {
     `Repaired${lossy ? ' by giving up the data listed above' : ''}. The node can start again.`,
     'Keep the backups from before the repair: they may hold data that this folder lacks.'
   ].join('\n')
-}
-
-function sizeOf(bytes: number): string {
-  return bytes < 2 ** 20 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`
 }

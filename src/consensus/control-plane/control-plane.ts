@@ -20,6 +20,7 @@ import { readFormationRecord } from './formation-record.ts'
 import { CONTROL_PLANE, companionGroup, wireName } from './names.ts'
 import { ControlPlaneReporter } from './reporter.ts'
 import { statusOf } from './status.ts'
+import { VoterDisks } from './voter-disks.ts'
 import { VoterReplacer } from './voter-replacer.ts'
 
 /** The node's `controlPlane` option. */
@@ -63,6 +64,7 @@ const UPDATE_MS = 500
  * sees when it first needs one. A node that neither takes part nor asks for it only indexes the announcements.
  */
 export class ControlPlane {
+  readonly disks: VoterDisks
   readonly #components: ControlPlaneComponents
   readonly #announcements: Announcements
   readonly #distant: DistantNodes
@@ -94,6 +96,12 @@ export class ControlPlane {
     this.#announcements = new Announcements({ ...components, changed })
     this.#distant = new DistantNodes({ ...components, announcements: this.#announcements })
     this.#reporter = new ControlPlaneReporter(components)
+    this.disks = new VoterDisks({
+      ...components,
+      announcements: this.#announcements,
+      voters: () => this.#group?.parts.client.members.voters ?? [],
+      report: (phase, message) => components.emit({ kind: 'control-plane', phase, id: this.#id, message })
+    })
   }
 
   get companionReplicas(): Replica[] {
@@ -113,6 +121,7 @@ export class ControlPlane {
     const { name } = companion
     this.#companions.push(companion)
     return {
+      disks: this.disks,
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
       voters: () => this.#situation.voters,
       admits: (peer) => this.#admits(peer),
@@ -200,7 +209,9 @@ export class ControlPlane {
   /** Unlike a call, this does not make the node choose a control plane. */
   status(): ControlPlaneStatus {
     this.#distant.refresh()
-    return statusOf(this.#components.self, this.#situation, this.#companions, this.#companionGroups)
+    const status = statusOf(this.#components.self, this.#situation, this.#companions, this.#companionGroups)
+    const message = status.problem === undefined ? this.disks.warning : undefined
+    return message === undefined ? status : { ...status, problem: { reason: 'disk-low', message } }
   }
 
   stop(): void {
@@ -311,7 +322,8 @@ export class ControlPlane {
       term: client?.term ?? 0,
       member: client?.isMember ?? false,
       reports: true,
-      companions: marks === undefined ? undefined : Object.fromEntries([...offered, ...held])
+      companions: marks === undefined ? undefined : Object.fromEntries([...offered, ...held]),
+      disk: client?.isMember ? this.disks.update() : undefined
     }
   }
 }

@@ -2,6 +2,7 @@
 
 import { CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { formatSize } from '../../base/units.ts'
 import { isSameSet } from '../core/control-plane/companion-plan.ts'
 import type { ControlPlaneStatus } from '../types.ts'
 import type { AnnouncedNode } from './announcements.ts'
@@ -117,9 +118,15 @@ function noQuorum({ id, voters, nodes, companion }: Situation): Diagnosis {
   const group = companion === undefined ? 'the control plane' : `"${companion}"`
   const count = voters.length === 0 ? 'none of its voters is' : `${running} of ${voters.length} voters are`
   const missing = absent.length === 0 ? '' : ` Missing: ${list(absent)}.`
+  const full = nodes.filter(({ peer, disk }) => voters.includes(peer) && disk && disk.free <= disk.capacity / 8)
+  const free = full.map(({ peer, disk }) => `${formatSize(disk!.free)} free on ${peer}`)
+  const cause =
+    running - full.length > voters.length / 2
+      ? 'An election may be in progress, so try again. If this lasts, run "phoenix consensus" on the voters and read their logs.'
+      : `Too many of their disks are full: ${list(free)}. Free space or enlarge the disks. The voters then resume by themselves.`
   const advice =
     running > voters.length / 2
-      ? 'An election may be in progress, so try again. If this lasts, run "phoenix consensus" on the voters and read their logs.'
+      ? cause
       : 'Start a majority of the voters. If it is lost for good, run "phoenix consensus recover control-plane" on a survivor.'
   return {
     reason: 'no-quorum',

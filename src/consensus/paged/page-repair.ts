@@ -39,6 +39,7 @@ export interface PageRepairComponents {
   /** The group's voters, including those that a change under way removes. */
   voters(): readonly string[]
   pages(): PageStore<unknown>
+  hasRoom(): boolean
 }
 
 /** Runs in the background while the replica follows the log, and keeps trying until no page is missing. */
@@ -103,7 +104,7 @@ export class PageRepair {
     const copy = async (): Promise<void> => {
       while (all.length > 0 && !this.#stopped) {
         const pages = all.splice(-MAX_PAGES)
-        const lacking = (): number[] => pages.filter((page) => missing.has(page))
+        const lacking = (): number[] => (this.#components.hasRoom() ? pages.filter((page) => missing.has(page)) : [])
         // A page that nobody supplies is tried again in the next round, unless the log has released it by then.
         while (lacking().length > 0 && (await store.repair(lacking()).catch(() => 0)) > 0);
       }

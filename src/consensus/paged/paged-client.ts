@@ -7,6 +7,7 @@ import type { Clock } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Companion, CompanionLocator, CompanionState } from '../companion-types.ts'
+import type { Usage } from '../core/control-plane/disk-plan.ts'
 import type { ReplicaOptions } from '../replica/types.ts'
 import { CallChannel, type ServeCall } from './call-channel.ts'
 import { LeaderClient } from './leader-client.ts'
@@ -37,7 +38,7 @@ const REPLICA_OPTIONS: Partial<ReplicaOptions> = {
   trailingBytes: 4 * 2 ** 20
 }
 
-export class PagedClient<Call extends AnyCall, Member extends CompanionState & Leader<Call>> {
+export class PagedClient<Call extends AnyCall, Member extends CompanionState & Leader<Call> & { state: Usage }> {
   readonly locator: CompanionLocator
   readonly channel: CallChannel<Call>
   readonly leader: LeaderClient<Call>
@@ -50,6 +51,7 @@ export class PagedClient<Call extends AnyCall, Member extends CompanionState & L
     const open = async (): Promise<Member> => {
       const onLeader = (peer: string): void => this.leader.follow(peer)
       this.member = await openMember({ self, clock, limits, store: store(), channel, locator, onLeader })
+      locator.disks.groups.set(name, this.member.state)
       if (this.#stopped) this.member.stop()
       return this.member
     }

@@ -35,7 +35,7 @@ export interface PagedGroup<State, Proposing, Leading> {
   /** What the group keeps, for error messages. */
   readonly subject: string
   createState(components: PagedStateComponents): State
-  createProposer(components: ProposerComponents): Proposing
+  createProposer(components: ProposerComponents, state: State): Proposing
   /** Called once the leader's first command is applied. `epoch` is that command's log index. */
   lead(replica: Replica, state: State, proposer: Proposing, epoch: number): Leading
 }
@@ -46,6 +46,8 @@ const ENTRY_BYTES = 262_144
 const FRAME_OVERHEAD = 32_768
 /** The pause before a leader whose proposal was refused, such as during a transfer, starts again. */
 const RESTART_MS = 100
+/** How long a voter without disk space lags before it gets a snapshot. */
+const RELIEF_MS = 5_000
 /** The `pages` calls that collect their replies at a time. */
 const MAX_SUPPLYING = 2
 
@@ -66,6 +68,7 @@ export class PagedReplica<
   /** Set from the election on. `leadership` follows with the first commit. */
   #term: { readonly number: number; readonly proposer: Proposing; leadership: Leading | undefined } | undefined
   #restart: Timer | undefined
+  #relief: Timer | undefined
   #stopped = false
 
   constructor(group: PagedGroup<State, Proposing, Leading>, components: PagedReplicaComponents) {
@@ -76,6 +79,7 @@ export class PagedReplica<
       channel,
       clock,
       pages: () => this.state.pages,
+      hasRoom: () => !locator.disks.isCrowded,
       self,
       locator,
       voters: () => {
@@ -93,6 +97,7 @@ export class PagedReplica<
   started(replica: Replica): void {
     this.#replica = replica
     this.state.start()
+    replica.fallBehindWhile(() => this.#components.locator.disks.isOutgrown)
     replica.onChange(() => this.#review())
     this.#review()
   }
@@ -132,7 +137,7 @@ export class PagedReplica<
   }
 
   async #lead(number: number): Promise<void> {
-    const { clock, limits } = this.#components
+    const { clock, limits, locator } = this.#components
     const replica = this.#replica!
     const failed = (): void => {
       if (this.#term !== term) return
@@ -140,17 +145,36 @@ export class PagedReplica<
       this.#restart = clock.after(RESTART_MS, () => this.#review())
     }
     const entryBytes = Math.min(ENTRY_BYTES, maxFrameOf(limits) - FRAME_OVERHEAD)
-    const proposer = this.#group.createProposer({ clock, replica, entryBytes, failed })
+    const proposer = this.#group.createProposer(
+      { clock, replica, entryBytes, disks: locator.disks, failed },
+      this.state
+    )
     const term = (this.#term = { number, proposer, leadership: undefined as Leading | undefined })
+    this.#relieve(proposer, 0)
     const first = await proposer.tick().catch(() => undefined)
     if (first !== undefined && this.#term === term)
       term.leadership = this.#group.lead(replica, this.state, proposer, first.index)
+  }
+
+  /** A voter without room takes no entries, so only a snapshot can tell it which pages to delete. */
+  #relieve(proposer: Proposing, earlierCommit: number): void {
+    const { clock, locator } = this.#components
+    const replica = this.#replica!
+    const { commit, followers } = replica.status()
+    const compact = (): Promise<unknown> => replica.snapshot(0)
+    if (followers.some(({ peer, match }) => match < earlierCommit && locator.disks.isShort(peer)))
+      proposer
+        .tick()
+        .then(compact)
+        .catch(() => {})
+    this.#relief = clock.after(RELIEF_MS, () => this.#relieve(proposer, commit))
   }
 
   #resign(): void {
     const term = this.#term
     this.#term = undefined
     this.#restart?.cancel()
+    this.#relief?.cancel()
     term?.proposer.stop(new MeshError('ERR_NOT_LEADER', `This node no longer leads the ${this.#group.subject}.`))
     term?.leadership?.stop()
   }

@@ -14,6 +14,9 @@ const INCOMPLETE: Outcome = { ok: true, value: undefined }
 /** A subclass has the table: a small index that is snapshotted, and that refers to pages for everything large. */
 export abstract class PagedState<Command> implements Replicated {
   readonly applied = undefined
+  /** The estimated size of the table's pages, and of those among them that may not be evicted early. */
+  abstract readonly bytes: number
+  abstract readonly pinnedBytes: number
   readonly pages: PageStore<Command>
   readonly #format: PageFormat<Command>
   /** The entries of a command that is not complete yet. */

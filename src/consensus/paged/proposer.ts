@@ -1,7 +1,10 @@
 /** Gathers the leader's changes into commands and proposes them. */
 
+import type { MeshError } from '../../../protocols/errors.ts'
 import { Fragment } from '../../../protocols/paged-groups/constants.ts'
 import type { Clock } from '../../base/ports.ts'
+import type { VoterDisks } from '../control-plane/voter-disks.ts'
+import type { Usage } from '../core/control-plane/disk-plan.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /** A command is closed at about this size, since reading one item reads its whole page. */
@@ -17,7 +20,8 @@ const SECTION_BYTES = 64
 
 export interface ProposerComponents {
   readonly clock: Clock
-  readonly replica: Pick<Replica, 'propose'>
+  readonly replica: Pick<Replica, 'propose' | 'lacksSpace'>
+  readonly disks: VoterDisks
   /** The largest log entry. */
   readonly entryBytes: number
   /** A command was not committed, or may not have been. The proposer has stopped. */
@@ -38,6 +42,7 @@ interface PendingCommand<Section> extends PromiseWithResolvers<Applied> {
 
 /** Invariant: commands are applied in the order of their changes, and none is applied after one that has failed. */
 export abstract class Proposer<Section> {
+  protected readonly disks: VoterDisks
   readonly #components: ProposerComponents
   /** The commands that Raft does not have yet. Only the last takes more sections. */
   readonly #queue: PendingCommand<Section>[] = []
@@ -50,10 +55,18 @@ export abstract class Proposer<Section> {
 
   constructor(components: ProposerComponents) {
     this.#components = components
+    this.disks = components.disks
   }
 
   get full(): boolean {
-    return this.#pendingBytes > MAX_PENDING_BYTES
+    return (
+      this.#components.replica.lacksSpace || this.#pendingBytes > Math.min(MAX_PENDING_BYTES, this.disks.maxPending)
+    )
+  }
+
+  /** Says why the voters' disks cannot take `bytes` more of backlog, if so. Throws `ERR_OVERLOADED`. */
+  refusal(state: Usage, bytes: number): MeshError | undefined {
+    return this.disks.refusal(state, this.#pendingBytes + bytes)
   }
 
   /** Resolves once everything added so far is applied. */

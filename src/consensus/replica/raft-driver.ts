@@ -55,6 +55,8 @@ export class RaftDriver {
   ended: MeshError | undefined
   /** Set while the disk refuses writes. The caller must withhold messages meanwhile, which would fill memory. */
   stalled: MeshError | undefined
+  /** While this holds, the replica abstains and the caller must withhold new entries. Snapshots may still free space. */
+  lacksSpace: () => boolean = () => false
   readonly #components: RaftDriverComponents
   readonly #raft: Raft
   readonly #persistence: RaftPersistence
@@ -63,6 +65,7 @@ export class RaftDriver {
   #gathering = false
   #changed = false
   #abstains = false
+  #lackedSpace = false
   #ticks = 0
   #saveTimer: Timer | undefined
   /** The state machine is ahead of the commit index, so no ordinary snapshot may be taken. */
@@ -116,7 +119,10 @@ export class RaftDriver {
     this.changes.tick(() => this.status)
     if (this.ended !== undefined) return
     if (++this.#ticks % WITNESS_TICKS === 0) this.#components.loaded.store.markLastRecord()
-    if (this.snapshots.isOversized) this.snapshots.consider()
+    if (this.snapshots.isOversized || this.#components.loaded.store.space) this.snapshots.consider()
+    if (this.#lackedSpace === this.lacksSpace()) return
+    this.#lackedSpace = !this.#lackedSpace
+    this.abstain(this.#abstains)
   }
 
   /** Whether the peer is a member according to the local log. */
@@ -136,7 +142,7 @@ export class RaftDriver {
   abstain(abstains: boolean): void {
     this.#abstains = abstains
     this.#changed = true
-    this.input({ kind: 'abstain', abstains: abstains || this.stalled !== undefined })
+    this.input({ kind: 'abstain', abstains: abstains || this.#lackedSpace || this.stalled !== undefined })
   }
 
   /** From now on, a failed write takes the replica out of service only until the write succeeds. */

@@ -1,7 +1,7 @@
 /** Stores a replica's log and snapshot in the node's key-value store. */
 
 import type { Change } from '../../base/core/change.ts'
-import type { Store } from '../../storage/types.ts'
+import type { Store, StoreSpace } from '../../storage/types.ts'
 import type { KnownStoresState } from '../core/raft/known-stores.ts'
 import type { Write as RaftWrite } from '../core/raft/ready.ts'
 import type { HardState, Snapshot } from '../core/raft/types.ts'
@@ -111,6 +111,10 @@ export class RaftStore {
     this.#hardState = hardState
     this.#fresh = fresh
     this.#begin = fresh ? begin : undefined
+  }
+
+  get space(): StoreSpace | undefined {
+    return this.#store.space
   }
 
   get snapshotBytes(): number {

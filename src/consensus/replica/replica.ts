@@ -166,8 +166,8 @@ export class Replica {
   }
 
   /** Takes a snapshot and compacts the log. Rejects with `ERR_STORAGE`, or `ERR_LIMIT` if it is too large. */
-  snapshot(): Promise<SnapshotMeta> {
-    return this.#engine.snapshots.take()
+  snapshot(trailingBytes?: number): Promise<SnapshotMeta> {
+    return this.#engine.snapshots.take(trailingBytes)
   }
 
   status(): ReplicaStatus {
@@ -226,8 +226,20 @@ export class Replica {
     return () => this.#engine.listeners.delete(listener)
   }
 
+  /** While the condition holds, this replica neither leads nor takes new entries. */
+  fallBehindWhile(lacksSpace: () => boolean): void {
+    this.#engine.lacksSpace = lacksSpace
+  }
+
+  /** Whether new entries must wait for disk space. */
+  get lacksSpace(): boolean {
+    return this.#engine.snapshots.isBehind || this.#engine.lacksSpace()
+  }
+
   /** Drops messages from unknown peers and unknown stores. `store` is undefined if the sender is an older version. */
   receive(message: Message, store?: string): void {
+    // The leader sends the entries again, as it does after a loss.
+    if (message.kind === 'append' && message.entries.length > 0 && this.lacksSpace) return
     const known = this.#peerFilter.has(message.from)
     if (!this.#recovery.admit(message, known, store)) return
     if (message.kind === 'append') this.#leaderCommit = message.commit

@@ -14,6 +14,9 @@ const SLICE_MS = 2
 /** Time between attempts while the state is too large. Deletions are too small to trigger one. */
 const OVERSIZE_RETRY_MS = 10_000
 
+/** On a small disk, the log is compacted at this share of the store's capacity. */
+const LOG_SHARE = 1 / 32
+
 export interface SnapshotterComponents {
   readonly clock: Clock
   readonly store: RaftStore
@@ -59,9 +62,16 @@ export class Snapshotter {
     return this.#oversizedAt !== undefined
   }
 
-  take(): Promise<SnapshotMeta> {
+  /** Whether the log should stop growing until a snapshot or the store's compaction has freed disk space. */
+  get isBehind(): boolean {
+    const { store, history } = this.#components
+    const { isBehind = false, capacity = Infinity } = store.space ?? {}
+    return isBehind || (this.#taking !== undefined && history.bytes - this.#bytesBefore > LOG_SHARE * capacity)
+  }
+
+  take(trailingBytes = this.#components.options.trailingBytes): Promise<SnapshotMeta> {
     const before = this.#taking ?? Promise.resolve()
-    const taken = before.then(() => this.#take())
+    const taken = before.then(() => this.#take(trailingBytes))
     const over = (): void => {
       if (this.#taking === ended) this.#taking = undefined
     }
@@ -93,13 +103,16 @@ export class Snapshotter {
   }
 
   get #due(): boolean {
-    const { clock, history, options } = this.#components
+    const { clock, history, options, store, state } = this.#components
     if (this.#oversizedAt !== undefined)
       return history.last > this.#counted && clock.monotonic() - this.#oversizedAt >= OVERSIZE_RETRY_MS
     const { snapshotEntries, snapshotFactor, snapshotBytes, maxSnapshotBytes } = options
     const bytes = history.bytes - this.#bytesBefore
     const { byteLength } = this.#latest.data
     if (bytes >= Math.max(snapshotBytes, snapshotFactor * byteLength)) return true
+    const { capacity = Infinity, free = 0 } = store.space ?? {}
+    const fits = Math.min(bytes, state.bytes ?? 0) + byteLength < free
+    if (fits && bytes > Math.max(LOG_SHARE * capacity, byteLength)) return true
     // Rewriting a large state for a few small changes would dominate a busy group's work.
     if (bytes < byteLength / snapshotFactor) return false
     // Only a snapshot measures the state, so take one as soon as the state may have outgrown the limit.
@@ -111,7 +124,7 @@ export class Snapshotter {
     this.#bytesBefore = this.#components.history.bytes
   }
 
-  async #take(): Promise<SnapshotMeta> {
+  async #take(trailingBytes: number): Promise<SnapshotMeta> {
     const { store, history, options, describe, checkAlive } = this.#components
     checkAlive()
     const meta = describe(this.#components.state.boundary ?? history.last)
@@ -129,7 +142,7 @@ export class Snapshotter {
     checkAlive()
     if (!kept || snapshot.index <= this.#latest.index) return metaOf(this.#latest)
     this.#latest = snapshot
-    const index = Math.min(snapshot.index, history.trailing(options.trailingEntries, options.trailingBytes))
+    const index = Math.min(snapshot.index, history.trailing(options.trailingEntries, trailingBytes))
     history.compact(index)
     this.#components.compact(Math.max(0, index), snapshot)
     return metaOf(snapshot)

@@ -21,6 +21,8 @@ export interface Replicated {
   readonly applied: { readonly part: string; readonly body: unknown } | undefined
   /** The size of the last `apply`'s result. Watchers retain results, so they count towards the size of the log. */
   readonly resultBytes?: number
+  /** The most that `flush` may write. */
+  readonly bytes?: number
   /** Never throws. A malformed command has a failed outcome. */
   apply(data: Uint8Array, at: ApplyContext): Outcome
   query(part: string, question: unknown): unknown

@@ -374,6 +374,7 @@ function refusalOf(admission: number | undefined, agent: string, id: string): Me
     const summary = `The control plane already keeps jobs of ${MAX_FLOWS} combinations of agent, type and priority.`
     return new MeshError('ERR_LIMIT', `${summary} Put what varies into the data or the subject.`, options)
   }
-  const remedy = 'Add workers, or raise limits.jobBacklog and limits.jobBacklogBytes on the voters.'
+  const remedy =
+    'Add workers, or raise limits.jobBacklog and limits.jobBacklogBytes on the voters and check their disk space.'
   return new MeshError('ERR_QUEUE_FULL', `The backlog of replicated jobs is full. ${remedy}`, options)
 }

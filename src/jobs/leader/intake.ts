@@ -32,6 +32,8 @@ export interface IntakeComponents {
   readonly access: JobAccess
   readonly decoding: DecodeLimit
   readonly messageBytes: number
+  /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
+  confirm(): Promise<void>
 }
 
 /** The table knows only that an id is taken. Comparing the data needs its page, so the leader does that afterwards. */
@@ -43,7 +45,7 @@ export class Intake {
   }
 
   async submit(peer: string, body: Uint8Array): Promise<SubmitReply> {
-    const { proposer } = this.#components
+    const { state, proposer, confirm } = this.#components
     let total = 0
     const batches = splitBatches(body, MAX_ITEMS).map((bytes) => {
       const batch = decodeBatch(bytes)
@@ -51,9 +53,13 @@ export class Intake {
       if (total > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} jobs`)
       return { bytes, batch }
     })
+    const refusal = proposer.refusal(state, body.length)
+    // An earlier attempt of the call may be in flight, or stored by a later leader.
+    if (refusal !== undefined) await proposer.committed.then(confirm)
     const proposed = batches.map(({ bytes, batch }) => {
       try {
         const submitter = this.check(peer, batch.attributes, batch.jobs)
+        if (refusal !== undefined) return { batch, first: 0, applied: this.#refuse(batch, refusal) }
         return { batch, first: proposer.addBatch(submitter, bytes, batch.jobs.length), applied: proposer.committed }
       } catch (error) {
         return toRemoteShape(error)
@@ -73,6 +79,14 @@ export class Intake {
       admissions.push(results)
     }
     return [...admissions, existing]
+  }
+
+  /** Answers a batch from the table alone. Throws the refusal unless some of its ids are taken. */
+  #refuse({ attributes, jobs }: Batch, refusal: MeshError): { results: Uint8Array } {
+    const isTaken = (id: string): boolean => this.#components.state.table.find(attributes.routing!.target!, id) !== NONE
+    const results = Uint8Array.from(jobs, ({ id }) => (isTaken(id) ? Admission.duplicate : Admission.backlogFull))
+    if (results.includes(Admission.duplicate)) return { results }
+    throw refusal
   }
 
   /** Judges the jobs and their submitter. Malformed data would reset the link to every worker that is sent it. */

@@ -97,7 +97,7 @@ export class Leadership implements TableObserver {
     const dispatcher = (this.#dispatcher = new JobDispatcher({ sending, state, proposer, templates, roster, emit }))
     const shared = { clock, state, proposer, roster, dispatcher, access, emit }
     this.#feeder = new Feeder(shared)
-    this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes })
+    this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes, confirm: this.#confirm })
     this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
     this.queries = new Queries({ ...shared, confirm: this.#confirm })
     const { schedules } = state.table
@@ -215,7 +215,7 @@ export class Leadership implements TableObserver {
   #sweep(now: number): void {
     const { table } = this.#state
     const time = this.#components.sending.clock.now()
-    const mayEvict = now >= this.#evictAt && table.nextSweep(this.#components.commandLimits) <= time
+    const mayEvict = now >= this.#evictAt && table.nextSweep(this.#proposer.limits) <= time
     if (this.#sweeping || !(mayEvict || table.due.next <= time)) return
     this.#sweeping = true
     this.#evictAt = now + EVICTION_MS

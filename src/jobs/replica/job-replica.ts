@@ -13,7 +13,7 @@ export class JobReplica extends PagedReplica<Call, JobState, JobProposer, Leader
       {
         subject: JOB_CALLS.subject,
         createState: (parts) => new JobState(parts),
-        createProposer: (parts) => new JobProposer(components.commandLimits, parts),
+        createProposer: (parts, state) => new JobProposer(components.commandLimits, state, parts),
         lead: (...term) => new Leadership(components, ...term)
       },
       member

@@ -3,6 +3,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { Command, SubmittedJob, Update } from '../../../protocols/replicated-jobs/messages.ts'
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
@@ -34,6 +35,9 @@ const SHORT_BACKLOG = 8_192
 /** The estimated memory of one decoded job or update. */
 const ITEM_BYTES = 320
 
+/** The part of `RECORD_OVERHEAD` that a job does not take on disk. */
+const UNSTORED_BYTES = RECORD_OVERHEAD - 256
+
 const FORMAT: PageFormat<Command> = {
   prefix: 'jobs/page/',
   subject: 'replicated jobs',
@@ -52,6 +56,15 @@ export class JobState extends PagedState<Command> {
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
+
+  get pinnedBytes(): number {
+    return this.table.backlogBytes - UNSTORED_BYTES * this.table.backlog
+  }
+
+  get bytes(): number {
+    const { finished, finishedBytes } = this.table
+    return finished.reduce((sum, { size }, i) => sum + finishedBytes[i]! - UNSTORED_BYTES * size, this.pinnedBytes)
+  }
 
   protected execute(command: Command, index: number): Uint8Array {
     return this.table.apply(command, index)

@@ -37,7 +37,10 @@ export function meshMetrics({ membership, host, links, router }: Services): Metr
   ]
 }
 
-export function consensusMetrics(all: readonly [name: string, status: ConsensusStatus][]): Metric[] {
+export function consensusMetrics(
+  all: readonly [name: string, status: ConsensusStatus][],
+  diskUsage?: number
+): Metric[] {
   const each = (of: (status: ConsensusStatus) => number): Sample[] =>
     by(
       'group',
@@ -73,6 +76,11 @@ export function consensusMetrics(all: readonly [name: string, status: ConsensusS
       'phoenix_consensus_lag_entries',
       'Committed entries that the slowest follower lacks; 0 except on the leader',
       each(({ commit, progress }) => Math.max(0, ...progress.map(({ match }) => commit - match)))
+    ),
+    gauge(
+      'phoenix_consensus_disk_usage_ratio',
+      "The replicated backlog as a share of what the voters' disks allow; new work is refused at 1",
+      diskUsage ?? []
     )
   ]
 }

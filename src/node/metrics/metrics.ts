@@ -21,7 +21,7 @@ export function metricsOf(parts: Services): Metric[] {
     ...positionMetrics(parts.pubsub.ledPositions()),
     ...meshMetrics(parts),
     ...certificateMetrics(parts),
-    ...consensusMetrics(parts.consensus.statuses()),
+    ...consensusMetrics(parts.consensus.statuses(), parts.consensus.diskUsage),
     ...incidentMetrics(parts.counters, parts.eventCounts)
   ]
 }

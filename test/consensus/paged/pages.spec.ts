@@ -16,6 +16,8 @@ const FORMAT = {
 /** Every command is a page. */
 class Notes extends PagedState<string> {
   indexes: number[] = []
+  bytes = 0
+  pinnedBytes = 0
   execute(_, index) {
     this.indexes.push(index)
     return new Uint8Array()
@@ -50,6 +52,7 @@ function group(voters = ['a', 'b', 'c']) {
       channel: { call: (peer, { pages }) => supplyPages(members.get(peer)!.pages, pages) },
       locator: { members: () => [...view.present], voters: () => view.wanted },
       voters: () => voters,
+      hasRoom: () => true,
       pages: () => notes.pages
     })
     const notes = new Notes(FORMAT, { store, fetch: (pages) => repair.fetch(pages), onMissing: () => {} })

@@ -31,6 +31,7 @@ const INCIDENTS: Record<string, Record<string, string>> = {
   PhoenixPositionStalled: { phoenix_position_oldest_unread_seconds: '0+60x45' },
   PhoenixGroupWithoutLeader: { phoenix_consensus_has_leader: '0x45' },
   PhoenixFollowerLagging: { phoenix_consensus_lag_entries: '5000x45' },
+  PhoenixVoterDisksFilling: { phoenix_consensus_disk_usage_ratio: '0.8x45' },
   PhoenixSnapshotsFailing: { 'phoenix_events_total{kind="snapshot-failed"}': '0+1x45' },
   PhoenixCertificateExpiring: { phoenix_certificate_expiry_timestamp_seconds: '86400x45' }
 }

@@ -79,6 +79,7 @@ export class ReplicaObserver {
 
 /** Everything that is replicated, including fields that are added later. */
 export function contentsOf({ log, consumers, letters, entryBytes }: TopicTable): unknown {
-  const { onReleased: _, ...fields } = log
-  return { ...fields, batches: [...log.batchesAfter(0)], consumers, letters, entryBytes }
+  const { onReleased: _, addedBytes, ...fields } = log
+  const batches = Array.from(log.batchesAfter(0), (batch) => ({ ...batch, offset: addedBytes - batch.offset }))
+  return { ...fields, batches, consumers, letters, entryBytes }
 }

@@ -28,8 +28,13 @@ export interface StoredBatch {
   readonly time: number
   /** What it is charged against the retention. */
   readonly size: number
+  /** The log's `addedBytes` before this batch. */
+  readonly offset: number
   readonly spans: readonly TopicSpan[]
 }
+
+/** What a batch takes on disk beyond its bytes. Its charged size also counts memory. */
+const PAGE_OVERHEAD = 256
 
 /** Whether a reader wants the publications with this `TopicSpan.key`. */
 export type Selector = (key: string) => boolean
@@ -56,6 +61,8 @@ export class TopicLog {
   head = 0
   /** The charged size of the batches. */
   bytes = 0
+  /** The estimated disk space of all batches that this replica has added, evicted or not. Not replicated. */
+  addedBytes = 0
   /** The time of the last command. It never decreases, even if a leader's clock is behind. */
   time = 0
   /** The time of the newest evicted batch. */
@@ -79,6 +86,10 @@ export class TopicLog {
   /** The oldest retained sequence number, or `head + 1`. */
   get first(): number {
     return this.#batches[this.#start]?.first ?? this.head + 1
+  }
+
+  get diskBytes(): number {
+    return this.addedBytes - (this.#batches[this.#start]?.offset ?? this.addedBytes)
   }
 
   /** The time of the oldest batch, or Infinity. */
@@ -112,12 +123,13 @@ export class TopicLog {
   }
 
   /** Indexes the next batch. */
-  add({ page, item, time, size, spans }: Omit<StoredBatch, 'first' | 'count'>): StoredBatch {
+  add({ page, item, time, size, spans }: Omit<StoredBatch, 'first' | 'count' | 'offset'>): StoredBatch {
     const count = spans.reduce((sum, span) => sum + span.count, 0)
-    const stored = { page, item, first: this.head + 1, count, time, size, spans }
+    const stored = { page, item, first: this.head + 1, count, time, size, offset: this.addedBytes, spans }
     this.#batches.push(stored)
     this.head += count
     this.bytes += size
+    this.addedBytes += size - BATCH_OVERHEAD - spans.length * TOPIC_OVERHEAD + PAGE_OVERHEAD
     return stored
   }
 
@@ -170,6 +182,12 @@ export class TopicLog {
   /** The sequence number before the first retained publication that was stored at or after `time`. */
   before(time: number): number {
     return (this.#batches[this.#search((batch) => batch.time >= time)]?.first ?? this.head + 1) - 1
+  }
+
+  /** The time of the oldest batch among the last `bytes` on disk, or else of the newest. The log must not be empty. */
+  timeKeeping(bytes: number): number {
+    const batches = this.#batches
+    return (batches[this.#search(({ offset }) => this.addedBytes - offset <= bytes)] ?? batches.at(-1)!).time
   }
 
   /** Binary search for the first batch that passes. */

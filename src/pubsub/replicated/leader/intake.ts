@@ -40,6 +40,8 @@ export class Intake {
   readonly #term: Term
   /** The fingerprints that are proposed but not applied. */
   readonly #proposed = new Set<string>()
+  /** The serial of each producer's call that is proposed but not applied. */
+  readonly #serials = new Map<string, number>()
   #queues = { revision: -1, patterns: new PatternTrie<Consumer[]>() }
 
   constructor(term: Term) {
@@ -50,19 +52,35 @@ export class Intake {
   async publish(origin: Origin, body: Uint8Array, alongside = (): Section[] => []): Promise<PublishReply> {
     const offered = this.#read(origin, body)
     const { log } = this.#term.state.table
+    const producer = producerKey(origin.publisher, origin.session)
+    const isRepeated = origin.serial === (this.#serials.get(producer) ?? log.producers.get(producer)?.serial)
+    const refusal = isRepeated ? undefined : this.#term.refusal(body.length)
+    if (refusal !== undefined) await this.#refuse(offered, refusal)
     // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
-    if (offered.every(({ refusal }) => refusal !== undefined))
+    if (refusal !== undefined || offered.every((one) => one.refusal !== undefined))
       return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), queues: [] }
     const section = this.#sectionOf(origin, offered, body)
+    this.#serials.set(producer, origin.serial)
     try {
       await this.#term.commit(section, ...alongside())
     } finally {
+      if (this.#serials.get(producer) === origin.serial) this.#serials.delete(producer)
       for (const [, fingerprint] of section.fingerprints) this.#proposed.delete(fingerprint)
     }
-    const { serial, first } = log.producers.get(producerKey(origin.publisher, origin.session)) ?? {}
+    const { serial, first } = log.producers.get(producer) ?? {}
     if (serial !== origin.serial || first === undefined)
       throw new MeshError('ERR_ABORTED', 'A later call of this publisher has overtaken this one.')
     return { first, exceptions: this.#exceptions(offered, first), queues: this.#queuesOf(offered, first) }
+  }
+
+  /** Refuses all but the repeats of stored publications. Only the current leader knows that a call is not stored. */
+  async #refuse(offered: readonly Offered[], refusal: MeshError): Promise<void> {
+    const { state, logTime, confirm } = this.#term
+    await confirm()
+    for (const one of offered) {
+      if (one.fingerprint !== undefined) one.original = state.table.log.originalOf(one.fingerprint, logTime())
+      if (one.original === undefined) one.refusal ??= toRemoteShape(refusal)
+    }
   }
 
   #read({ publisher, queue }: Origin, body: Uint8Array): Offered[] {

@@ -36,7 +36,8 @@ export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, 
       {
         subject: TOPIC_CALLS.subject,
         createState: (parts) => new TopicState(parts),
-        createProposer: (parts) => new TopicProposer(randomId(components.rng) + 1, components.limits.retention, parts),
+        createProposer: (parts, state) =>
+          new TopicProposer(randomId(components.rng) + 1, components.limits.retention, state, parts),
         lead: (replica, state, proposer) => new Leadership(components, replica, state, proposer)
       },
       member
@@ -49,11 +50,25 @@ class TopicProposer extends Proposer<readonly Section[]> {
   logTime: (() => number) | undefined
   readonly #run: number
   readonly #retention: TopicRetention
+  readonly #state: TopicState
 
-  constructor(run: number, retention: TopicRetention, components: ProposerComponents) {
+  constructor(run: number, retention: TopicRetention, state: TopicState, components: ProposerComponents) {
     super(components)
     this.#run = run
     this.#retention = retention
+    this.#state = state
+  }
+
+  /**
+   * The configured retention, or less if the voters' disks need the room. A lower size would evict unread publications
+   * once the commands in flight are applied, so this lowers the age.
+   */
+  retentionAt(time: number): TopicRetention {
+    const state = this.#state
+    const kept = this.logTime && this.disks.kept(state)
+    if (kept === undefined) return this.#retention
+    const age = time - state.table.log.timeKeeping(state.pinnedBytes + kept) + 1
+    return { ...this.#retention, age: Math.min(this.#retention.age, age) }
   }
 
   commit(sections: readonly Section[]): Promise<unknown> {
@@ -64,7 +79,7 @@ class TopicProposer extends Proposer<readonly Section[]> {
 
   protected encode(now: number, sections: readonly (readonly Section[])[], size: number): Uint8Array {
     const time = this.logTime?.() ?? now
-    return encodeCommand({ time, run: this.#run, retention: this.#retention, sections: sections.flat() }, size)
+    return encodeCommand({ time, run: this.#run, retention: this.retentionAt(time), sections: sections.flat() }, size)
   }
 }
 
@@ -110,6 +125,7 @@ class Leadership implements Leader<Call> {
       },
       checkLeading,
       logTime: proposer.logTime,
+      refusal: (bytes) => proposer.refusal(state, bytes),
       commit: (...sections) => proposer.commit(sections),
       addLetter: (...letter) => this.letters.add(...letter),
       confirm: async () => {
@@ -186,9 +202,13 @@ class Leadership implements Leader<Call> {
 
   /** Replicas never read their clocks, so a command must tell them that a publication is old enough. */
   #tick(): void {
-    const { clock, state, limits, logTime } = this.#term
+    const { clock, state, logTime } = this.#term
+    const time = logTime()
     this.consumers.tick()
-    if (logTime() - state.table.log.oldestTime >= limits.retention.age && clock.monotonic() >= this.#evictAt) {
+    if (
+      time - state.table.log.oldestTime >= this.#proposer.retentionAt(time).age &&
+      clock.monotonic() >= this.#evictAt
+    ) {
       this.#evictAt = clock.monotonic() + EVICTION_MS
       this.#proposer.tick().catch(() => {})
     }

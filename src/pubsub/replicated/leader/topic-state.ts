@@ -10,6 +10,7 @@ import { PagedState, type PagedStateComponents } from '../../../consensus/paged/
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
+import { UnreadBytes } from '../core/unread-bytes.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
 
 /** The estimated memory of a decoded section. */
@@ -38,6 +39,7 @@ export interface ReadResult {
 export class TopicState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new TopicTable()
+  readonly #unread = new UnreadBytes()
 
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
@@ -45,6 +47,14 @@ export class TopicState extends PagedState<Command> {
   }
 
   readonly #release = (page: number): void => this.pages.release(page)
+
+  get bytes(): number {
+    return this.table.log.diskBytes
+  }
+
+  get pinnedBytes(): number {
+    return this.#unread.measure(this.table)
+  }
 
   protected execute(command: Command, index: number): Uint8Array {
     this.table.apply(command, index)

@@ -1,5 +1,6 @@
 /** What the parts of the topics group's leader share. */
 
+import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Section, StoredPublication, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Limiter } from '../../../base/limiter.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
@@ -46,6 +47,8 @@ export interface Term extends LeaderComponents {
   addLetter(consumer: Consumer, publication: StoredPublication, failure: LetterFailure): Section[]
   /** The time that a command would get now. Compare the table's times with it, not with the wall clock. */
   logTime(): number
+  /** Says why the voters' disks cannot take `bytes` more of publications, if so. Throws `ERR_OVERLOADED`. */
+  refusal(bytes: number): MeshError | undefined
   /** Proposes the sections in one command. Resolves once they and all earlier ones are applied. */
   commit(...sections: Section[]): Promise<unknown>
   /** Resolves once a majority has confirmed that this node still leads. */
