@@ -1,10 +1,10 @@
 /** Tells how far each consumer is behind, and who holds it. */
 
 import type { PositionRecord, PositionsReply } from '../../../../protocols/replicated-topics/messages.ts'
-import { agentOf, lastUseOf, positionOf } from '../core/positions.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import { UnreadCounter } from '../core/unread-counter.ts'
 import { type MemberLeases, peerOf } from './member-leases.ts'
+import { agentOf, lastUseOf, positionOf } from './positions.ts'
 import type { Term } from './types.ts'
 
 const PAGE_SIZE = 500

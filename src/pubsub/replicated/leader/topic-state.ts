@@ -10,8 +10,8 @@ import { PagedState, type PagedStateComponents } from '../../../consensus/paged/
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
-import { UnreadBytes } from '../core/unread-bytes.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
+import { UnreadBytes } from './unread-bytes.ts'
 
 /** The estimated memory of a decoded section. */
 const SECTION_BYTES = 512

@@ -1,8 +1,8 @@
 /** Finds the part of the log that positions still need. */
 
+import { hasWanted, selectorOf } from '../core/topic-log.ts'
+import type { Consumer, TopicTable } from '../core/topic-table.ts'
 import { positionOf } from './positions.ts'
-import { hasWanted, selectorOf } from './topic-log.ts'
-import type { Consumer, TopicTable } from './topic-table.ts'
 
 /** Invariant: no position in `#seen` needs a publication up to `#read`, so each batch is passed only once. */
 export class UnreadBytes {

@@ -2,8 +2,8 @@
 
 import { ByteReader } from '../../../../protocols/envelope/bytes.ts'
 import { REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
+import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { cursorKey } from '../cursors.ts'
-import { type Consumer, finishedOf } from './topic-table.ts'
 
 /** The entry in which the leader notes that a subscription's holder is alive. A crash leaves `changedAt` as it is. */
 export const USED_KEY = 'used'
