@@ -73,7 +73,12 @@ class Operator {
     const committed = [witness, third].map((other) => appliedOf(cluster.nodes.get(other)!))
     const losesThird = wipes && chance.happens(0.4)
     if (losesThird) cluster.crash(third)
-    const voter = await this.#start(label, chance.happens(0.5))
+    const isSeed = label === old && !losesThird && chance.happens(0.2)
+    const voter = await this.#start(label, chance.happens(0.5), isSeed ? { bootstrap: [] } : {})
+    if (isSeed) {
+      sim.must(!(await this.#isReady(label)), 'a voter without bootstrap addresses waits to be dialled')
+      await this.#until('the peers dial a voter again', async () => voter.node.peers().length >= 3)
+    }
     if (losesThird) {
       await this.#until('crashed voters leave the mesh', async () => voter.node.peers().length === 2)
       await this.#stays(label, false, 'a voter without its data is not ready while the majority is lost')
@@ -116,8 +121,13 @@ class Operator {
     this.#sim.must(lost.length === 0, 'every accepted job keeps its payload', { lost })
   }
 
-  #start(label: string, complete = true): Promise<ClusterNode> {
-    return this.cluster.start(label, { controlPlane: this.#controlPlane, complete, replicaOptions: SMALL_LOGS })
+  #start(label: string, complete = true, options: NodeOptions = {}): Promise<ClusterNode> {
+    return this.cluster.start(label, {
+      ...options,
+      controlPlane: this.#controlPlane,
+      complete,
+      replicaOptions: SMALL_LOGS
+    })
   }
 
   async #isReady(label: string): Promise<boolean> {
