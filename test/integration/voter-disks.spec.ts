@@ -16,8 +16,9 @@ const VOTERS = [0, 1, 2]
 
 /** Three voters with fixed ports. */
 async function votersIn(root: string) {
-  const ports: number[] = []
-  while (ports.length < 6) ports.push(...new Set([await freePort()]).difference(new Set(ports)))
+  const free = new Set<number>()
+  while (free.size < 6) free.add(await freePort())
+  const ports = [...free]
   const bootstrap = VOTERS.map((i) => `/ip4/127.0.0.1/tcp/${ports[i]}`)
   const probe = (i: number): string => `127.0.0.1:${ports[3 + i]}`
   const isReady = (i: number): Promise<boolean> =>
