@@ -1,7 +1,7 @@
 /** The membership entry in which a node describes its part in the control plane. */
 
 import { MAX_MEMBERS, MAX_PEER_BYTES } from '../raft/constants.ts'
-import type { Proposal } from './messages.ts'
+import type { DiskReport, Proposal } from './messages.ts'
 
 export const ANNOUNCEMENT_KEY = 'control-plane'
 /** The id of a control plane that was founded from a list of peer IDs. */
@@ -19,15 +19,6 @@ export interface CompanionAnnouncement {
   readonly complete: boolean
   /** The applied index at which `complete` was read. It is kept current only while the members change. */
   readonly applied: number
-}
-
-/** The sender's disk, in bytes. */
-export interface DiskReport {
-  readonly free: number
-  /** The space that its store has or could take. */
-  readonly capacity: number
-  /** The data that it can hold for all companion groups together. */
-  readonly limit: number
 }
 
 export interface Announcement {

@@ -62,3 +62,35 @@ export interface Proposal {
   /** The node has seen every founder accept the list. */
   readonly confirmed: boolean
 }
+
+/** The sender's disk, in bytes. */
+export interface DiskReport {
+  readonly free: number
+  /** The space that its store has or could take. */
+  readonly capacity: number
+  /** The data that it can hold for all companion groups together. */
+  readonly limit: number
+}
+
+export const VOTER_STATES = [
+  'unopened',
+  'stopping',
+  'failed',
+  'empty',
+  'restored',
+  'copying',
+  'learner',
+  'leaderless',
+  'following'
+] as const
+
+export interface VoterReport {
+  /** The asking node sets one of the last three for a voter that sends no report. */
+  readonly state: (typeof VOTER_STATES)[number] | 'absent' | 'silent' | 'outdated'
+  /** The highest index that the voter knows to be committed, whether or not it has the entry. */
+  readonly commit: number
+  readonly applied: number
+  readonly voters: readonly string[]
+  /** The previous voters, during a joint change. */
+  readonly outgoing: readonly string[]
+}

@@ -1,11 +1,7 @@
 /** Driver of `voter-rule.ts`: asks the voters of this node's groups for their reports, and answers them. */
 
-import {
-  parseVoterReport,
-  type ReportCall,
-  VOTER_CALLS,
-  type VoterReport
-} from '../../protocols/consensus/voter-report.ts'
+import type { VoterReport } from '../../protocols/consensus/messages.ts'
+import { parseVoterReport, type ReportCall, VOTER_CALLS } from '../../protocols/consensus/voter-report.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import { isLive } from '../membership/core/claim.ts'

@@ -1,6 +1,6 @@
 /** Keeps the companion groups within the disk space of a majority of the voters. */
 
-import type { DiskReport } from '../../../protocols/consensus/announcement.ts'
+import type { DiskReport } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Store } from '../../storage/types.ts'

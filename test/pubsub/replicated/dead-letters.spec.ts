@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { DeadLetterHeader } from '../../../src/delivery/sender/dead-letter-record.ts'
 import type { MeshError, Message, Node } from '../../../src/index.ts'
-import { LetterIndex } from '../../../src/pubsub/replicated/core/letter-index.ts'
+import { LetterIndex } from '../../../src/pubsub/replicated/leader/letter-index.ts'
 import { REPLICATED, range, SHARED, sorted, topicsMesh } from './kit.ts'
 
 const lettersOf = (node: Node, query = {}) => Array.fromAsync(node.deadLetters.list(query))

@@ -9,7 +9,7 @@ import { type RunningHost, SimulatedHosts } from '../paged-groups/simulated-host
 
 export const VOTERS = [0, 1, 2]
 export const CLIENT = 4
-export const REPLICATED = { durable: 'replicated', timeout: 60_000 } as const
+const REPLICATED = { durable: 'replicated', timeout: 60_000 } as const
 export const READERS = {
   subscription: { durable: 'replicated', name: 'audit', from: 'start' },
   'queue group': { durable: 'replicated', queue: 'billing', from: 'start' }

@@ -3,7 +3,7 @@
  * leader can therefore compare an old report with the current size of the data.
  */
 
-import type { DiskReport } from '../../../../protocols/consensus/announcement.ts'
+import type { DiskReport } from '../../../../protocols/consensus/messages.ts'
 
 /** The groups' data stays within this share. The rest is for second copies, garbage and the reserve. */
 const LIVE_SHARE = 1 / 2

@@ -1,6 +1,6 @@
 /** Decides from the voters' reports whether a voter is ready, and whether it may stop. */
 
-import type { VoterReport } from '../../../../protocols/consensus/voter-report.ts'
+import type { VoterReport } from '../../../../protocols/consensus/messages.ts'
 
 /** The reports about one group, by peer. It includes this node's. */
 export type Reports = ReadonlyMap<string, VoterReport>

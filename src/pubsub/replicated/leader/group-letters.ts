@@ -22,9 +22,9 @@ import {
 } from '../../../delivery/sender/dead-letter-record.ts'
 import { Draft } from '../../../messaging/message-builder.ts'
 import { replayError, withoutDeadline } from '../../queue/queue-letters.ts'
-import { LetterIndex } from '../core/letter-index.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Intake } from './intake.ts'
+import { LetterIndex } from './letter-index.ts'
 import type { LetterFailure, Term } from './types.ts'
 
 /** A reply ends with the letter that takes it past one of these. */
