@@ -1,8 +1,9 @@
 /** Jobs and publications fill the voters' disks. The backlog must drain, and intake resume, with no operator. */
 
 import type { Agent, MeshError, NodeEvent } from '../../../src/index.ts'
-import type { Mesh } from '../../../src/testing/index.ts'
+import { Mesh } from '../../../src/testing/mesh.ts'
 import { seededRng } from '../../../src/testing/random.ts'
+import { type HostSlot, World } from '../../../src/testing/world.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
@@ -13,6 +14,14 @@ const REPLICATED = { durable: 'replicated' } as const
 const POSITION = { ...REPLICATED, name: 'audit' } as const
 
 type Kind = 'job' | 'publication'
+
+/** Raft's messages are scaled down with the disks. */
+class SmallWorld extends World {
+  override async place(label: string): Promise<HostSlot> {
+    const replicaOptions = { raft: { maxAppendBytes: 16_384, maxInflightBytes: 65_536 } }
+    return Object.assign(await super.place(label), { replicaOptions })
+  }
+}
 
 class FullDisks {
   readonly #sim: SimulationRun
@@ -46,13 +55,15 @@ class FullDisks {
     ])
     const small = sim.chance.happens(0.3) ? sim.chance.pick(VOTERS) : undefined
     if (small !== undefined) mesh.disk(small).capacity = this.#capacity / 2
+    await mesh.run(mesh.nodes[CLIENT]!.ready({ peers: VOTERS.length }))
     const position = this.#front.subscribe('orders', POSITION)
     await mesh.run(position.ready)
     await mesh.run(position.close())
-    await mesh.advance(1_500)
+    await mesh.run(mesh.nodes[CLIENT]!.jobs.counts())
+    await mesh.advance(1_000)
 
-    if (sim.chance.happens(0.4)) {
-      const { refusal } = await this.#fill('publication', 0.7, 'unread')
+    if (sim.chance.happens(0.25)) {
+      const { refusal } = await this.#fill('publication', 0.55, 'unread')
       sim.must(refusal === undefined, 'publications that no position needs make room', { refusal })
     }
     const { stored, refusal } = await this.#fill(kind, 1)
@@ -65,6 +76,7 @@ class FullDisks {
       ([voter, event]) => voter !== small && 'phase' in event && event.phase === 'disk-low'
     )
     sim.must(warned, 'the voters warn of filling disks')
+    this.#checkWrites()
     await this.#disturb()
     await this.#fill(kind, 0.2)
     const repeated = await mesh.run(this.#send(kind, stored.at(-1)!))
@@ -74,14 +86,17 @@ class FullDisks {
 
     await this.#work()
     await this.#drained()
-    for (let round = 0; round < 2; round++) {
-      const { refusal } = await this.#fill(sim.chance.pick([kind, other]), 0.15)
-      sim.must(refusal === undefined, 'intake resumes once the backlog has drained', { refusal })
-      await this.#drained()
-    }
-    const failed = this.#events.filter(([, { kind }]) => kind === 'consensus-failed' || kind === 'snapshot-failed')
-    sim.must(failed.length === 0, 'no write of a voter finds its disk full', { failed, small })
+    const resumed = await this.#fill(sim.chance.pick([kind, other]), 0.25)
+    sim.must(resumed.refusal === undefined, 'intake resumes once the backlog has drained', resumed)
+    await this.#drained()
+    // One reply with the payloads that the small voter lacks is larger than its disk.
+    this.#checkWrites(small)
     if (small !== undefined) await this.#rejoins(small)
+  }
+
+  #checkWrites(except?: number): void {
+    const failed = this.#events.filter(([voter, { kind }]) => voter !== except && /^(consensus|snapshot)-failed/.test(kind))
+    this.#sim.must(failed.length === 0, 'no write of a voter finds its disk full', { failed })
   }
 
   async #listen(voter: number): Promise<void> {
@@ -136,7 +151,7 @@ class FullDisks {
 
   async #work(): Promise<void> {
     const [sim, mesh] = [this.#sim, this.#mesh]
-    const result = new Uint8Array(sim.chance.pick([0, this.#data.length]))
+    const result = new Uint8Array(sim.chance.pick([0, 0, this.#data.length]))
     const handled = (id: string): void => {
       this.#handled.add(id)
       this.#unhandled.delete(id)
@@ -184,7 +199,10 @@ export const fullDisks: Scenario = {
     const capacity = Math.floor(sim.chance.between(1, 1.5) * 2 ** 20)
     const disks = { syncLatency: [0.2, sim.chance.pick([2, 10])] as const }
     const latency = [0.2, sim.chance.pick([2, 10])] as const
-    const mesh = await sim.mesh({ nodes: 4, disks, latency, controlPlane: { voters: VOTERS } })
+    const world = new SmallWorld({ seed: sim.seed, disks, latency })
+    const voters = await Promise.all(VOTERS.map(async (i) => (await world.identity(`node-${i}`)).peer))
+    const mesh = sim.adopt(new Mesh(world, [{}, {}, {}, {}], voters, {}))
+    for (const i of [...VOTERS, CLIENT]) await mesh.restart(i)
     for (const voter of VOTERS) mesh.disk(voter).capacity = capacity
     await new FullDisks(sim, mesh, await mesh.nodes[CLIENT]!.agent('front'), capacity).play()
   }

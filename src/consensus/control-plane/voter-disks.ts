@@ -81,20 +81,23 @@ export class VoterDisks {
     return Math.min(this.#own?.capacity ?? Infinity, this.#deciding()?.capacity ?? Infinity) / 32
   }
 
-  /** The bytes that the group's backlog may still grow by. Negative if it is over its allowance. */
-  room(own: Usage): number {
+  /** The bytes that the group's backlog may still grow by, or fewer if `wanted` still fit. It may be negative. */
+  room(own: Usage, wanted = Infinity): number {
     const disk = this.#deciding()
-    return disk === undefined ? Infinity : allowance(disk, this.#sum('pinnedBytes', own)) - own.pinnedBytes
+    if (disk === undefined) return Infinity
+    // Finding the pinned bytes visits every position.
+    const least = allowance(disk, this.#sum('bytes', own)) - own.bytes
+    return least >= wanted ? least : allowance(disk, this.#sum('pinnedBytes', own)) - own.pinnedBytes
   }
 
-  /** Returns an error if `bytes` more do not fit. Throws `ERR_OVERLOADED` if they fit only after evictions. */
+  /** Returns an error if `bytes` more do not fit. Throws `ERR_OVERLOADED` while evictions are far behind. */
   refusal(own: Usage, bytes: number): MeshError | undefined {
-    const disk = this.#deciding()
-    if (disk === undefined || own.bytes + bytes <= allowance(disk, this.#sum('bytes', own))) return undefined
-    const problem = `The voters' disks are too full to store ${formatSize(bytes)} more.`
-    if (bytes > this.room(own)) return new MeshError('ERR_QUEUE_FULL', `${problem} ${this.#describe()}`)
-    if (this.#sum('bytes') <= disk.limit + disk.capacity / 8) return undefined
-    throw new MeshError('ERR_OVERLOADED', `${problem} ${this.#describe()}`)
+    const { limit = Infinity, capacity = 0 } = this.#deciding() ?? {}
+    const fits = bytes <= this.room(own, bytes)
+    if (fits && this.#sum('bytes') <= limit + capacity / 8) return undefined
+    const message = `The voters' disks are too full to store ${formatSize(bytes)} more. ${this.#describe()}`
+    if (fits) throw new MeshError('ERR_OVERLOADED', message)
+    return new MeshError('ERR_QUEUE_FULL', message)
   }
 
   /** The evictable bytes that the group may keep. Undefined if it need not evict any. */

@@ -1,6 +1,7 @@
 /** Gathers the leader's changes of jobs into commands. */
 
 import { encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 import type { JobState } from '../replica/job-state.ts'
@@ -45,7 +46,7 @@ export class JobProposer extends Proposer<Section> {
     const { limits } = this
     // Submissions were admitted before they were added. Ticks and progress are left to the table.
     const isAdmitted = sections.some((section) => section.kind === 'batch' && section.tick === undefined)
-    const room = isAdmitted ? Infinity : Math.floor(this.disks.room(this.#state))
+    const room = isAdmitted ? Infinity : Math.floor(this.disks.room(this.#state, size + RECORD_OVERHEAD * sections.length))
     const allowed = Math.max(0, this.#state.table.backlogBytes + Math.min(room, EXCESS_FACTOR * room))
     return encodeCommand(time, { ...limits, backlogBytes: Math.min(limits.backlogBytes, allowed) }, sections, size)
   }
