@@ -9,7 +9,7 @@ import type { ReplicaOptions, Replicated } from './replica/types.ts'
 export interface Companion {
   readonly name: string
   readonly options: Partial<ReplicaOptions>
-  /** Called at most once, when this node needs a replica. */
+  /** Called when this node needs a replica, and again if its disk did not let that replica start. */
   open(): Promise<CompanionState>
 }
 

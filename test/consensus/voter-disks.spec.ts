@@ -30,8 +30,14 @@ async function smallDisks(capacities: readonly number[], limits = {}) {
     }, TOO_FULL)
     return stored
   }
+  /** Another program takes all free space. */
+  const occupy = (): Promise<void> => {
+    for (const i of VOTERS)
+      mesh.disk(i).capacity = [...mesh.snapshot(i).values()].reduce((sum, { length }) => sum + length, 0)
+    return mesh.advance(1_000)
+  }
   const phases = () => events.flatMap((event) => (event.kind === 'control-plane' ? event.phase : []))
-  return { ...kit, send, fill, phases }
+  return { ...kit, send, fill, occupy, phases }
 }
 
 /** The view of voter `a`, which has `own` bytes. A peer's number is its capacity, and null means that it reports none. */
@@ -101,19 +107,28 @@ describe("the voters' disks", () => {
 
   it('refuse jobs while another program has filled them, and resume by themselves', async () => {
     await using kit = await smallDisks([4 * MIB, 4 * MIB, 4 * MIB])
-    const { mesh, jobs, send } = kit
+    const { mesh, jobs, send, occupy } = kit
     await send('first')
-    for (const i of VOTERS)
-      mesh.disk(i).capacity = mesh
-        .snapshot(i)
-        .values()
-        .reduce((sum, { length }) => sum + length, 0)
-    await mesh.advance(1_000)
+    await occupy()
     await assert.rejects(send('second'), { message: /disks are (too )?full.* 0 KiB (free )?on 12D3/ })
     for (const i of VOTERS) mesh.disk(i).capacity = 4 * MIB
     await mesh.advance(2_000)
     await send('second')
     assert.equal((await jobs.counts())[0]!.waiting, 2)
+  })
+
+  it('drain and open every group after all voters have restarted without a free byte', async () => {
+    await using kit = await smallDisks([4 * MIB, 4 * MIB, 4 * MIB])
+    const { mesh, send, occupy, until } = kit
+    for (let i = 0; i < 30; i++) await send(`job-${i}`)
+    await occupy()
+    for (const i of VOTERS) mesh.crash(i)
+    for (const i of VOTERS) await mesh.restart(i)
+    const ran = new Set<string>()
+    await mesh.nodes[3]!.agent('worker', { receive: ({ id }) => void ran.add(id) })
+    await until(() => ran.size === 30)
+    await until(() => VOTERS.every((i) => mesh.nodes[i]!.controlPlane().groups.every(({ leader }) => leader)))
+    await send('later')
   })
 
   it('let a voter with a small one fall behind, and rejoin once the backlog is gone', async () => {

@@ -80,17 +80,17 @@ export const fullDisks: readonly Mutant[] = [
   },
   {
     ...DISKS,
-    name: 'a voter with a small disk fills it',
-    file: 'src/consensus/paged/paged-replica.ts',
-    find: 'this.#components.locator.disks.isOutgrown',
-    replace: 'false'
+    name: 'entries do not wait for compaction',
+    file: 'src/consensus/replica/replica.ts',
+    find: 'this.#engine.snapshots.isBehind || ',
+    replace: ''
   },
   {
     ...DISKS,
     name: 'a voter that lacked space never takes entries again',
     file: 'src/consensus/replica/replica.ts',
-    find: 'this.#engine.snapshots.isBehind || this.#engine.lacksSpace()',
-    replace: 'this.#engine.snapshots.isBehind || (this.wasShort ||= this.#engine.lacksSpace())'
+    find: '|| this.#engine.lacksSpace()',
+    replace: '|| (this.wasShort ||= this.#engine.lacksSpace())'
   },
   {
     ...DISKS,

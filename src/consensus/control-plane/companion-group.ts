@@ -30,6 +30,7 @@ export interface CompanionGroupComponents {
 }
 
 const CALL_TIMEOUT_MS = 5_000
+const REOPEN_MS = 5_000
 /** Limits the announcements of a busy group's applied index. */
 const REPORT_INTERVAL_MS = 250
 
@@ -38,7 +39,7 @@ const REPORT_INTERVAL_MS = 250
  * later opens its replica with the voters that the others announce, and waits for the leader to add it.
  */
 export class CompanionGroup {
-  /** Why the replica could not be opened. It stays closed until the node restarts. */
+  /** Why the replica could not be opened. Only `ERR_STORAGE`, such as a full disk, is retried. */
   failure: { readonly code: string; readonly message: string } | undefined
   static readonly UNOPENED: CompanionAnnouncement = { voters: [], member: false, complete: false, applied: 0 }
   readonly #components: CompanionGroupComponents
@@ -46,6 +47,8 @@ export class CompanionGroup {
   #stored: readonly string[] | undefined
   #open: { readonly replica: Replica; readonly state: CompanionState } | undefined
   #busy = false
+  /** Monotonic ms. */
+  #openAt = 0
   #reported = { complete: false, applied: 0 }
   #reportedAt = 0
   #barrier = { target: '', index: 0 }
@@ -98,7 +101,7 @@ export class CompanionGroup {
   update(): void {
     const { voters, learners } = this.#components.control.client.members
     this.#open?.replica.allowPeers([...voters, ...learners, ...this.#announcedVoters().flat()])
-    if (this.#busy || this.failure !== undefined) return
+    if (this.#busy || this.#components.control.clock.monotonic() < this.#openAt) return
     this.#busy = true
     void (this.#open === undefined ? this.#prepare() : this.#follow(this.#open.replica))
       .catch((error: unknown) => {
@@ -173,14 +176,17 @@ export class CompanionGroup {
       const names = { wire: wireName(group, id), shown: name, rules: CONTROL_PLANE }
       const replica = await replicas.openWithStoredVoters(group, { voters, state: state.state, options, names })
       this.#open = { replica, state }
+      this.failure = undefined
       reportChanges(name, replica, emit)
       replica.onChange(changed)
       state.started(replica)
       replica.campaignIfSoleFounder()
     } catch (error) {
       const { code, message } = toRemoteShape(error)
+      if (!control.client.closed && this.failure?.code !== code)
+        emit({ kind: 'consensus-failed', group: name, code, message })
       this.failure = { code, message }
-      if (!control.client.closed) emit({ kind: 'consensus-failed', group: name, code, message })
+      this.#openAt = code === 'ERR_STORAGE' ? control.clock.monotonic() + REOPEN_MS : Infinity
     }
     changed()
   }

@@ -50,6 +50,7 @@ export class PagedClient<Call extends AnyCall, Member extends CompanionState & L
     const { name, protocol, self, clock, links, limits, consensus, store, mayVote, openMember } = components
     const open = async (): Promise<Member> => {
       const onLeader = (peer: string): void => this.leader.follow(peer)
+      this.member?.stop()
       this.member = await openMember({ self, clock, limits, store: store(), channel, locator, onLeader })
       locator.disks.groups.set(name, this.member.state)
       if (this.#stopped) this.member.stop()

@@ -46,7 +46,9 @@ export class JobProposer extends Proposer<Section> {
     const { limits } = this
     // Submissions were admitted before they were added. Ticks and progress are left to the table.
     const isAdmitted = sections.some((section) => section.kind === 'batch' && section.tick === undefined)
-    const room = isAdmitted ? Infinity : Math.floor(this.disks.room(this.#state, size + RECORD_OVERHEAD * sections.length))
+    const room = isAdmitted
+      ? Infinity
+      : Math.floor(this.disks.room(this.#state, size + RECORD_OVERHEAD * sections.length))
     const allowed = Math.max(0, this.#state.table.backlogBytes + Math.min(room, EXCESS_FACTOR * room))
     return encodeCommand(time, { ...limits, backlogBytes: Math.min(limits.backlogBytes, allowed) }, sections, size)
   }
