@@ -169,7 +169,7 @@ class LogStore implements Store {
     const live = this.#directory.bytes + openBytes
     const garbage = Math.max(0, bytes - this.#directory.bytes)
     const isBehind = garbage > free && this.#compaction.running
-    return { free, live, capacity: live + free + Math.min(garbage, free), isBehind }
+    return { free, live, capacity: live + free + (isBehind ? garbage : Math.min(garbage, free)), isBehind }
   }
 
   get #fileBytes(): number {

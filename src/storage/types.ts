@@ -12,7 +12,7 @@ export type WriteKind = 'intake' | 'normal' | 'drain'
 export interface StoreSpace {
   readonly free: number
   readonly live: number
-  /** What the store has or could take. Garbage counts only as far as there is free space to compact it. */
+  /** What the store has or could take. Garbage that compaction cannot reach counts only up to the free space. */
   readonly capacity: number
   /** Whether writes have outrun the compaction that is in progress. */
   readonly isBehind: boolean

@@ -69,9 +69,12 @@ class FullDisks {
     const { stored, refusal } = await this.#fill(kind, 1)
     const isExplained = refusal?.code === 'ERR_QUEUE_FULL' && /disks are too full/.test(refusal.message)
     sim.must(isExplained, 'the leader refuses new work before the disks are full, and says why', { refusal })
+    // The refusal may be early, because the Raft logs of a burst take space for a moment.
+    await mesh.advance(1_000)
+    stored.push(...(await this.#fill(kind, 0.3)).stored)
     const share = (stored.length * this.#data.length) / this.#capacity
-    sim.must(share > 0.25, "the backlog may use a majority's space", { share, refusal })
-    await mesh.advance(1_500)
+    sim.must(share > 0.27, "the backlog may use a majority's space", { share, refusal })
+    await mesh.advance(600)
     const warned = this.#events.some(
       ([voter, event]) => voter !== small && 'phase' in event && event.phase === 'disk-low'
     )
@@ -85,9 +88,11 @@ class FullDisks {
 
     await this.#work()
     await this.#drained()
-    const resumed = await this.#fill(sim.chance.pick([kind, other]), 0.25)
-    sim.must(resumed.refusal === undefined, 'intake resumes once the backlog has drained', resumed)
-    await this.#drained()
+    for (const next of [kind, other]) {
+      const { refusal } = await this.#fill(next, 0.14)
+      sim.must(refusal === undefined, 'intake resumes once the backlog has drained', { refusal })
+      await this.#drained()
+    }
     // At this scale a few messages fill the small voter's disk, so it may fail.
     const failed = this.#events.filter(
       ([voter, { kind }]) => voter !== small && /^(consensus|snapshot)-failed/.test(kind)
