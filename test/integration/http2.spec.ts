@@ -187,7 +187,7 @@ needs('openssl').describe('agents of any language, over HTTP/2', () => {
     assert.deepEqual(await codes(asked, { ...EVENT, 'ce-specversion': '0.3' }), [400, 'ERR_INVALID_MESSAGE'])
     assert.deepEqual(await codes('/agents/nobody/requests', EVENT), [404, 'ERR_NO_RESPONDERS'])
     assert.deepEqual(await codes(asked, { ...EVENT, 'ce-type': 'refuses' }), [500, 'E_SUNDAY'])
-    const deadline = JSON.stringify({ deadline: Date.now() + 50 })
+    const deadline = JSON.stringify({ deadline: Date.now() + 1_000 })
     assert.deepEqual(await codes(asked, { ...EVENT, 'ce-type': 'slow', 'ce-phoenixqos': deadline }), [
       504,
       'ERR_TIMEOUT'
