@@ -79,6 +79,7 @@ export const VOTER_STATES = [
   'empty',
   'restored',
   'copying',
+  'full',
   'learner',
   'leaderless',
   'following'

@@ -90,6 +90,10 @@ export interface LettersReply {
 
 export interface SettleReply {
   readonly found: boolean
+  /** For a letter that was not found: whether a replay has stored its publication. */
+  readonly replayed?: boolean
+  /** Why a replay stored nothing. As an error, a lack of space would be retried. */
+  readonly refusal?: RemoteErrorShape | undefined
 }
 
 /** `time` is the leader's clock. */

@@ -26,6 +26,8 @@ export interface HeldGroup extends GroupNames {
   readonly replica: LocalReplica | undefined
   /** False while payloads are missing. */
   readonly isComplete?: boolean
+  /** This node's disk is too small for the group. */
+  readonly isOutgrown?: boolean
   /** The voters that are known to be unable to hold the group. */
   readonly unfit?: readonly string[]
   /** The voters whose release sends no reports. */
@@ -61,6 +63,7 @@ const LAGS: Readonly<Record<Lag, string>> = {
   empty: 'has lost its data and waits for a leader',
   restored: 'was restored and does not vote yet',
   copying: 'is copying payloads',
+  full: 'has too little disk space to catch up',
   learner: 'is not a voter yet',
   leaderless: 'knows no leader',
   behind: 'is behind the leader',
@@ -168,13 +171,14 @@ export class VoterSurvey {
   }
 }
 
-function reportOf(self: string, { replica, voters, isComplete = true }: HeldGroup): VoterReport {
+function reportOf(self: string, { replica, voters, isComplete = true, isOutgrown }: HeldGroup): VoterReport {
   if (replica === undefined) return { ...NO_REPLICA, voters }
   const { configuration, applied, last } = replica.status()
   let state: VoterReport['state'] = replica.followsLeader ? 'following' : 'leaderless'
   const { outgoing } = configuration
   if (!configuration.voters.includes(self) || (outgoing.length > 0 && !outgoing.includes(self))) state = 'learner'
   if (!isComplete) state = 'copying'
+  if (isOutgrown) state = 'full'
   if (configuration.voters.length === 0) state = 'unopened'
   if (replica.recovery !== undefined) state = last === 0 ? 'empty' : 'restored'
   if (replica.ended !== undefined) state = 'failed'

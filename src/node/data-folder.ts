@@ -98,7 +98,7 @@ export function backupData(dataDir: string, path: string, options: MaintenanceOp
     }
     const file = resolve(path)
     using snapshot = await snapshotOf(dataDir)
-    const { result, used } = await verify(snapshot, options)
+    const { result, used, isCopy } = await verify(snapshot, options)
     const { damage, files } = result
     if (damage.length > 0) throw damageError(dataDir, damage[0]!)
     if (!used && (await isFile(file))) {
@@ -108,7 +108,7 @@ export function backupData(dataDir: string, path: string, options: MaintenanceOp
       throw new MeshError('ERR_NO_DATA_DIR', message, { details: { key: 'dataDir' } })
     }
     track(snapshot, 'backup', options)
-    return { path: file, files, ...(await writeBackup(snapshot, file, ENTRIES)) }
+    return { path: file, files, ...(await writeBackup(snapshot, file, ENTRIES, isCopy)) }
   })
 }
 
@@ -141,6 +141,7 @@ async function snapshotOf(dataDir: string): Promise<FolderSnapshot> {
 }
 
 interface Verified {
+  readonly isCopy: boolean
   readonly result: VerifyResult
   /** The peer of the identity file, if it is readable. */
   readonly peer: string | undefined
@@ -150,7 +151,7 @@ interface Verified {
 
 /** Also takes the files that a starting node would not use out of the snapshot. */
 async function verify(snapshot: FolderSnapshot, options: MaintenanceOptions): Promise<Verified> {
-  const { damage, obsolete, later, owner, used } = await checkFolder(FolderFiles.in(snapshot.disk()))
+  const { damage, obsolete, later, owner, used, copied } = await checkFolder(FolderFiles.in(snapshot.disk()))
   const unusable = damage.filter(({ reason }) => reason !== 'missing').map(({ file }) => file)
   for (const path of [...obsolete.filter(isLogPath), ...later, ...unusable]) snapshot.omit(path)
   track(snapshot, 'verify', options)
@@ -168,7 +169,7 @@ async function verify(snapshot: FolderSnapshot, options: MaintenanceOptions): Pr
     damage: found.map(describe),
     unchecked: locked ? [IDENTITY_FILE] : []
   }
-  return { result, peer, used }
+  return { result, peer, used, isCopy: copied !== undefined }
 }
 
 /** `peer` is undefined if the file is missing or damaged. */

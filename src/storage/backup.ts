@@ -23,12 +23,14 @@ const MAX_GZIP_RATIO = 1_032
 
 /**
  * Writes a snapshot as a gzipped archive of mode 600. `file` is replaced only once the archive is on disk. An archive of
- * another lineage is renamed instead, because it may have data that the folder has lost.
+ * another lineage is renamed instead, because it may have data that the folder has lost. So is one that is newer than
+ * a copied folder, whose lineage changes only when a node starts on it.
  */
 export async function writeBackup(
   snapshot: FolderSnapshot,
   file: string,
-  roots: readonly string[]
+  roots: readonly string[],
+  isCopy = false
 ): Promise<Omit<BackupResult, 'path' | 'files'>> {
   if ((await stat(file).catch(() => undefined))?.isFile() === false) {
     throw new MeshError('ERR_CONFIG', `The backup path ${file} is not a regular file. Give a file name.`, {
@@ -47,7 +49,11 @@ export async function writeBackup(
     gzip.on('data', (chunk: Buffer) => hash.update(chunk))
     await pipeline(packArchive(snapshot.disk(), snapshot.paths), gzip, output)
     const previous = await lineageOf(file, roots)
-    if (previous !== undefined && previous !== (await lineageOf(temporary, roots)))
+    const isAhead = async (): Promise<boolean> => (await endOf(file, roots)) > (await endOf(temporary, roots))
+    if (
+      previous !== undefined &&
+      (previous !== (await lineageOf(temporary, roots)) || (isCopy && (await isAhead().catch(() => true))))
+    )
       await rename(file, (kept = `${unique}.old`))
     await rename(temporary, file)
   } catch (error) {
@@ -75,6 +81,17 @@ async function lineageOf(file: string, roots: readonly string[]): Promise<string
     return 'unreadable'
   }
   return `${/"id":"\w+"/.exec(heads[MANIFEST_PATH]!)} ${heads['groups/restored']}`
+}
+
+/** The name and size of the store's newest log file in an archive, as text that sorts. */
+async function endOf(file: string, roots: readonly string[]): Promise<string> {
+  let [end, size] = ['', 0]
+  for await (const { path, first, bytes } of readBackup(file, 0, { roots, onProgress: () => {} })) {
+    size = (first ? 0 : size) + bytes.length
+    const position = `${path} ${String(size).padStart(16)}`
+    if (/^store\/\d+\.log$/.test(path) && position > end) end = position
+  }
+  return end
 }
 
 export async function isFile(path: string): Promise<boolean> {

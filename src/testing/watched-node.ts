@@ -31,6 +31,9 @@ export function watchNode(node: Node, waits: Waits): Node {
       watch: (...given) => watchIterable(node.jobs.watch(...given), 'part', follow),
       list: (...given) => watchIterable(node.jobs.list(...given), 'part', follow)
     }),
+    positions: watch(node.positions, follow, {
+      list: (...given) => watchIterable(node.positions.list(...given), 'part', follow)
+    }),
     consensus: (async (...given: Parameters<OpenConsensus>) =>
       watchGroup((await follow('call', node.consensus(...given))) as KeyValueGroup, follow)) as OpenConsensus,
     consensusGroups: () => node.consensusGroups().map((group) => watchGroup(group as KeyValueGroup, follow)),

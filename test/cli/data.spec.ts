@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { cp, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { gunzipSync, gzipSync } from 'node:zlib'
@@ -196,6 +196,17 @@ describe('phoenix data [slow]', () => {
     for (const name of ['store', 'groups']) await rm(join(dataDir, name), { recursive: true })
     assert.deepEqual(await backUpTwice(), [true, false])
     assert.equal((await readdir('.')).filter((name) => name.endsWith('.old')).length, 3)
+  })
+
+  it('keeps the previous archive if an older copy of the folder was put back', async () => {
+    await (await nodeWithBacklog()).stop()
+    await cp(dataDir, 'copy', { recursive: true })
+    await (await nodeWithBacklog()).stop()
+    await phoenix('data backup node.tar.gz')
+    await rm(dataDir, { recursive: true })
+    await cp('copy', dataDir, { recursive: true })
+    assert.match((await phoenix('data backup node.tar.gz')).stderr, /kept as/)
+    assert.doesNotMatch((await phoenix('data backup node.tar.gz')).stderr, /kept as/)
   })
 
   it('verifies every kind of file', async () => {

@@ -131,12 +131,22 @@ describe("the voters' disks", () => {
     await send('later')
   })
 
+  it('give up finished data once a small one is needed for the majority', async () => {
+    await using kit = await smallDisks([4 * MIB, 16 * MIB, 16 * MIB])
+    const { mesh, jobs, send } = kit
+    for (let i = 0; i < 68; i++) await send(`job-${i}`).then(() => jobs.cancel('worker', `job-${i}`))
+    mesh.crash(1)
+    await mesh.advance(20_000)
+    await send('later')
+  })
+
   it('let a voter with a small one fall behind, and rejoin once the backlog is gone', async () => {
     await using kit = await smallDisks([2 * MIB, 16 * MIB, 16 * MIB], { jobRetention: 1_000 })
     const { mesh, jobs, events, send, until } = kit
     for (let i = 0; i < 50; i++) await send(`job-${i}`)
     await mesh.advance(1_000)
     assert.match(mesh.nodes[0]!.controlPlane().problem!.message, /falls behind/)
+    assert.match((await mesh.nodes[1]!.safeToStop()).reasons.join(), /too little disk space/)
     for (let i = 0; i < 50; i++) await jobs.cancel('worker', `job-${i}`)
     const groupOf = (i: number) => mesh.nodes[i]!.controlPlane().groups.find(({ group }) => group === 'jobs')!
     await until(() => groupOf(0).applied === groupOf(1).applied && !mesh.nodes[0]!.controlPlane().problem, 30_000)

@@ -124,8 +124,8 @@ const deadLetters: readonly Mutant[] = [
     ...TOPICS,
     name: 'the replay of a replicated dead letter only deletes it',
     file: 'src/pubsub/replicated/leader/group-letters.ts',
-    find: 'await (replay ?',
-    replace: 'await (false ?'
+    find: 'if (replay) return',
+    replace: 'if (false) return'
   },
   {
     ...TOPICS,

@@ -142,7 +142,8 @@ class FullDisks {
   async #disturb(): Promise<void> {
     const [sim, mesh] = [this.#sim, this.#mesh]
     const crashed = sim.chance.pick([[], [sim.chance.pick(VOTERS)], VOTERS])
-    sim.faults += crashed.length
+    // The full disks count too.
+    sim.faults += VOTERS.length + crashed.length
     for (const voter of crashed) mesh.crash(voter)
     for (const voter of crashed) {
       await mesh.restart(voter)

@@ -25,8 +25,8 @@ Use this only if a majority of the voters is lost for good. Stop the node first,
 Recovering "control-plane" also recovers the replicated jobs and topics that it holds.
 
 Examples:
-  $ phoenix consensus recover config --data ./data --dry-run
-  $ phoenix consensus recover config --data ./data --yes`
+  $ phoenix consensus recover control-plane --data ./data --dry-run
+  $ phoenix consensus recover control-plane --data ./data --yes`
 
 export function consensusRecover(parent: Command, cli: Cli): void {
   withData(parent.command('recover').description('Rebuild a group that lost its majority from this stopped node'))

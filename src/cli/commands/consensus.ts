@@ -59,7 +59,10 @@ export const consensus: Register = (program, cli) => {
       const result = (await session.call('safeToStop', {})) as StopSafety
       new Output(cli, flags).value(result, result.safe ? 'It is safe to stop this node.' : result.reasons.join('\n'))
       if (!result.safe)
-        throw new MeshError('ERR_NO_QUORUM', 'It is not safe to stop this node. Wait for the other voters.')
+        throw new MeshError(
+          'ERR_NO_QUORUM',
+          'It is not safe to stop this node. Try again once a majority of the other voters has caught up.'
+        )
     })
   consensusMembers(group, cli)
   consensusRecover(group, cli)

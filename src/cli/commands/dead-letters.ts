@@ -50,7 +50,7 @@ export const deadLetters: Register = (program, cli) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
       const receipt = (await session.call('replayDeadLetter', { id })) as Receipt | null
-      output.value(receipt, receipt === null ? `processed ${id}` : `${receipt.status} ${receipt.id}`)
+      output.value(receipt, receipt === null ? `replayed ${id}` : `${receipt.status} ${receipt.id}`)
     })
   withRunningNode(group.command('drop').description('Delete a dead letter').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters drop 0190b0a2-…')

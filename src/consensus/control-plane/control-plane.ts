@@ -191,11 +191,20 @@ export class ControlPlane {
     const voters = client?.isMember ? client.members.voters : assumed
     const standby = this.#formation !== undefined && mayStandBy() ? { isNew: this.#isNew } : undefined
     const outdated = nodes.filter(({ reports }) => !reports).map(({ peer }) => peer)
+    const { isOutgrown } = this.disks
     const shared = { rules: CONTROL_PLANE, voters, standby, outdated }
     const companions = (marks === undefined ? [] : this.#companions).map(({ name }): HeldGroup => {
       const { replica, isComplete = false } = this.#companionGroups.find((group) => group.name === name) ?? {}
       const unfit = nodes.filter(({ companions }) => companions?.[name] === undefined).map(({ peer }) => peer)
-      return { ...shared, shown: name, wire: wireName(companionGroup(name), id), replica, isComplete, unfit }
+      return {
+        ...shared,
+        shown: name,
+        wire: wireName(companionGroup(name), id),
+        replica,
+        isComplete,
+        isOutgrown,
+        unfit
+      }
     })
     return [{ ...shared, shown: CONTROL_PLANE, wire: wireName(CONTROL_PLANE, id), replica }, ...companions]
   }

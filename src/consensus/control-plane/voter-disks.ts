@@ -13,6 +13,8 @@ const CLEAR_AT = 0.6
 /** A voter with more live data than this share of its capacity could soon not compact its store. */
 const CROWDED_SHARE = 3 / 4
 
+const UNLIMITED: DiskReport = { free: Infinity, capacity: Infinity, limit: Infinity }
+
 export interface VoterDisksComponents {
   readonly self: string
   readonly announcements: Pick<Announcements, 'get'>
@@ -30,6 +32,8 @@ export class VoterDisks {
   readonly #components: VoterDisksComponents
   #announced: DiskReport | undefined
   #isEvicting = false
+  /** Intake waits for evictions. */
+  #isBlocked = false
 
   constructor(components: VoterDisksComponents) {
     this.#components = components
@@ -81,6 +85,11 @@ export class VoterDisks {
     return Math.min(this.#own?.capacity ?? Infinity, this.#deciding()?.capacity ?? Infinity) / 32
   }
 
+  /** The most data that a table may hold itself. It is on disk up to three times: in two snapshots and in the log. */
+  get maxInTable(): number {
+    return (this.#deciding(UNLIMITED)?.capacity ?? Infinity) / 16
+  }
+
   /** The bytes that the group's backlog may still grow by, or fewer if `wanted` still fit. It may be negative. */
   room(own: Usage, wanted = Infinity): number {
     const disk = this.#deciding()
@@ -96,15 +105,17 @@ export class VoterDisks {
     const fits = bytes <= this.room(own, bytes)
     if (fits && this.#sum('bytes') <= limit + capacity / 8) return undefined
     const message = `The voters' disks are too full to store ${formatSize(bytes)} more. ${this.#describe()}`
+    this.#isBlocked ||= fits
     if (fits) throw new MeshError('ERR_OVERLOADED', message)
     return new MeshError('ERR_QUEUE_FULL', message)
   }
 
   /** The evictable bytes that the group may keep. Undefined if it need not evict any. */
   kept(own: Usage): number | undefined {
-    // A voter that is only restarting must not cost any data, so it counts as having room.
-    const disk = this.#deciding({ free: Infinity, capacity: Infinity, limit: Infinity })
     const bytes = this.#sum('bytes')
+    this.#isBlocked &&= bytes > (this.#deciding()?.limit ?? Infinity)
+    // A voter that is only restarting must not cost any data, so it counts as having room while intake goes on.
+    const disk = this.#deciding(this.#isBlocked ? undefined : UNLIMITED)
     if (disk === undefined || bytes < CLEAR_AT * disk.limit) this.#isEvicting = false
     if (disk === undefined || bytes <= disk.limit) return undefined
     const kept = keptBytes(disk, own, { bytes: bytes - own.bytes, pinnedBytes: this.#sum('pinnedBytes', own) })
@@ -142,7 +153,7 @@ export class VoterDisks {
   #warning(): string {
     return this.isOutgrown
       ? `This voter has ${formatSize(this.#own!.free)} of free disk space, and falls behind until it has room. Free space or enlarge its disk.`
-      : `The voters' disks are filling up, and will soon refuse new jobs and publications. ${this.#describe()}`
+      : `The voters' disks are filling up, and ${this.usage! < 0.97 ? 'will soon refuse' : 'refuse'} new jobs and publications. ${this.#describe()}`
   }
 
   #describe(): string {
@@ -154,7 +165,7 @@ export class VoterDisks {
     const backlogs = Array.from(this.groups, ([name, { pinnedBytes }]) => `${formatSize(pinnedBytes)} in "${name}"`)
     return (
       `The backlog is ${backlogs.join(' and ')}, and may take about 40% of the space. Free: ${free.join(', ')}. ` +
-      'Add workers or subscribers, cancel jobs, delete unused positions, or enlarge the disks.'
+      'Add workers or subscribers, cancel jobs, delete unused positions, free space or enlarge the disks.'
     )
   }
 }

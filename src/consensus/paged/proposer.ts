@@ -42,7 +42,7 @@ interface PendingCommand<Section> extends PromiseWithResolvers<Applied> {
 
 /** Invariant: commands are applied in the order of their changes, and none is applied after one that has failed. */
 export abstract class Proposer<Section> {
-  protected readonly disks: VoterDisks
+  readonly disks: VoterDisks
   readonly #components: ProposerComponents
   /** The commands that Raft does not have yet. Only the last takes more sections. */
   readonly #queue: PendingCommand<Section>[] = []

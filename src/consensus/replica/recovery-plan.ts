@@ -66,7 +66,11 @@ export async function planRecovery(
   const { base, log, recovery, configuration } = found
   const last = log.entries.at(-1) ?? base.snapshot
   if (last.index === 0 && recovery.epoch === 0) {
-    const text = `This data folder has no log of the group ${JSON.stringify(group)}. Use the folder of a voter or learner.`
+    const isCompanion = COMPANIONS.some((name) => name === group)
+    const advice = isCompanion
+      ? `Recover "${CONTROL_PLANE}", which includes it.`
+      : 'Use the folder of a voter or learner.'
+    const text = `This data folder has no log of the group ${JSON.stringify(group)}. ${advice}`
     throw new MeshError('ERR_NO_CONSENSUS', text, { details: { group } })
   }
   const changes = [requestOf(group, found)]

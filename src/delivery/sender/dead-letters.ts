@@ -79,7 +79,8 @@ export interface DeadLetters {
    * the receiver can still detect a duplicate. The send is durable if the node has a `dataDir`.
    *
    * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. A
-   * publication goes to its queue group only, and the call resolves with undefined once a member has processed it.
+   * publication goes to its queue group only, and the call resolves with undefined once a member has processed it,
+   * or once a replicated one is stored again.
    * For a replicated publication, it resolves once that is stored again for the group.
    * Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE`, `ERR_NO_QUORUM` or any error of `send()`.
    */

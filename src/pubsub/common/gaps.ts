@@ -68,7 +68,7 @@ export function replicatedGapError({ reason, messages }: Gap): MeshError {
     evicted: `Up to ${messages} replicated publications were evicted before they were read. Read them sooner, or raise limits.topicRetention and limits.topicBytes on the voters.`,
     lost: `Up to ${messages} replicated publications are lost on every voter, after damage to a disk or a recovery.`,
     replaced:
-      "The control plane's data was lost or restored from a backup, so replicated publications may be missing or repeated."
+      "The control plane's data was lost, recovered or restored from a backup, so replicated publications may be missing or repeated."
   }[reason]
   return new MeshError('ERR_GAP', problem, { details: { publisher: REPLICATED_LOG, reason, messages } })
 }

@@ -90,7 +90,7 @@ export function poisonedEvent(
   return { kind: 'queue-poisoned', queue, topic, id, crashes: retries + crashes, message }
 }
 
-export function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
+function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
   const options = { details: { queue, reason } }
   switch (reason) {
     case 'dead-lettered':

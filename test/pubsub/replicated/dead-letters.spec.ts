@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import type { DeadLetterHeader } from '../../../src/delivery/sender/dead-letter-record.ts'
 import type { MeshError, Message, Node } from '../../../src/index.ts'
 import { LetterIndex } from '../../../src/pubsub/replicated/leader/letter-index.ts'
@@ -101,6 +102,22 @@ describe('dead letters of replicated publications', () => {
       kit.kinds('dead-letter-dropped').map(({ id }) => id),
       [kit.kinds('dead-letter')[1]!.id]
     )
+  })
+
+  it("take a small share of the voters' disks, and are not replayed while those are full", async () => {
+    await using kit = await start()
+    const { mesh, client } = kit
+    for (const i of [0, 1, 2]) mesh.disk(i).capacity = 2 ** 21
+    await mesh.advance(1_500)
+    await kit.fail(range(0, 6).map(() => randomBytes(34_000).toString('hex')))
+    const letters = await lettersOf(client)
+    assert.deepEqual([letters.length, kit.kinds('dead-letter-dropped').length], [3, 3])
+    await client.positions.declare({ queue: 'idle', pattern: 'unread' })
+    const fill = async (): Promise<never> => {
+      for (;;) await kit.publish([new Uint8Array(30_000)], 'unread')
+    }
+    await assert.rejects(fill, { code: 'ERR_QUEUE_FULL' })
+    await assert.rejects(client.deadLetters.replay(letters[0]!.id), { code: 'ERR_QUEUE_FULL', message: /disks/ })
   })
 
   it('are evicted by size from the group that has the most bytes', () => {

@@ -113,6 +113,17 @@ describe('the positions of replicated topics', () => {
     assert.equal(kit.kinds('publications-skipped').length, 2)
   })
 
+  it('are not deleted under another name, or declared with a misplaced start', async () => {
+    await using kit = await topicsMesh()
+    const { positions } = kit.mesh.nodes[3]!
+    const group = { queue: 'q', pattern: 'orders.>' }
+    await assert.rejects(positions.declare({ ...group, from: 'start' } as never), { message: /second argument/ })
+    await positions.declare({ ...group, name: 'v2' })
+    assert.equal(await positions.delete({ ...group, name: 'v1' }), false)
+    assert.equal((await Array.fromAsync(positions.list())).length, 1)
+    assert.equal(await positions.delete(group), true)
+  })
+
   it('report once what they skip when a subscriber creates them', async () => {
     await using kit = await topicsMesh()
     await kit.publish([0, 1, 2])

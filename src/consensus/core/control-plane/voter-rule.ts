@@ -17,6 +17,7 @@ const ELECTORS: readonly VoterReport['state'][] = [
   'following',
   'leaderless',
   'copying',
+  'full',
   'stopping',
   'silent',
   'outdated'

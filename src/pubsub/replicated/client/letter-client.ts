@@ -1,7 +1,7 @@
 /** Lists, replays and drops the dead letters that the topics group keeps. */
 
 import { StandaloneDecoder } from '../../../../protocols/envelope/standalone.ts'
-import type { MeshError } from '../../../../protocols/errors.ts'
+import { type MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import type { Call, LettersReply, SettleReply } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
@@ -57,9 +57,14 @@ export class LetterClient implements ReplicatedLetters {
   async settle(letter: number, replay: boolean): Promise<boolean> {
     let isRepeated = false
     const call = { op: 'settle', letter, replay } as const
-    const { found } = await this.#call<SettleReply>(call, DEFAULT_TIMEOUT_MS, () => (isRepeated = true))
+    const { found, replayed, refusal } = await this.#call<SettleReply>(
+      call,
+      DEFAULT_TIMEOUT_MS,
+      () => (isRepeated = true)
+    )
+    if (refusal) throw meshErrorOf(refusal.code, refusal.message)
     // An attempt whose reply was lost may have removed the letter.
-    return found || isRepeated
+    return found || (isRepeated && replayed === replay)
   }
 
   /** The timeout ends only the retries, so a large reply may take longer. */

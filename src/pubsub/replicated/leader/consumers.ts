@@ -337,7 +337,7 @@ export class Consumers {
     await this.#change(key, async () => {
       await this.#term.confirm()
       const consumer = this.#consumers.get(key)
-      if (consumer?.pattern !== call.pattern) return
+      if (consumer?.pattern !== call.pattern || (call.name !== '' && call.name !== consumer.name)) return
       exists = true
       await this.#detachLapsed(key)
       const [holder] = consumer.members

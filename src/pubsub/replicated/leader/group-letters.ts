@@ -2,7 +2,7 @@
 
 import { StandaloneDecoder } from '../../../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts'
-import { meshErrorOf } from '../../../../protocols/errors.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import { LETTERS, MAX_LETTER_BYTES } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
@@ -21,7 +21,7 @@ import {
   type LetterRecord
 } from '../../../delivery/sender/dead-letter-record.ts'
 import { Draft } from '../../../messaging/message-builder.ts'
-import { replayError, withoutDeadline } from '../../queue/queue-letters.ts'
+import { withoutDeadline } from '../../queue/queue-letters.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Intake } from './intake.ts'
 import { LetterIndex } from './letter-index.ts'
@@ -80,7 +80,7 @@ export class GroupLetters {
     const head = { ...failure, ...names, agent, pattern, peer, topic, at: clock.now() }
     const value = encodeDeadLetter(head, draft)
     this.#index.add(head, value.length)
-    const evicted = this.#index.evict()
+    const evicted = this.#index.evict(this.#term.letterRoom())
     letterKept(head, draft, evicted)
     const changes = [{ key: String(head.number), value }, ...evicted.map(deletionOf)]
     return [...(this.#entries === undefined ? [ATTACH] : []), { ...HOLDER, kind: 'save', changes }]
@@ -121,27 +121,36 @@ export class GroupLetters {
       // An earlier attempt of this call may be uncommitted.
       await commit()
       await confirm()
-      return { found: false }
+      const replayed = this.#term.state.table.log.producers.keys().some((key) => key.endsWith(` ${letter}`))
+      return { found: false, replayed }
     }
     const remove = (): Section[] => {
       this.#index.delete(head)
       return [{ ...HOLDER, kind: 'save', changes: [deletionOf(head)] }]
     }
-    await (replay ? this.#replay(head, this.#decode(bytes).message, remove) : commit(...remove()))
+    if (replay) return { found: true, refusal: await this.#replay(head, this.#decode(bytes).message, remove) }
+    await commit(...remove())
     return { found: true }
   }
 
-  /** The letter stays unless its publication is stored for a group that will read it. */
-  async #replay(head: DeadLetterHeader, message: WireMessage, remove: () => Section[]): Promise<void> {
+  /** The letter stays unless its publication is stored for a group that will read it. Resolves with any refusal. */
+  async #replay(
+    head: DeadLetterHeader,
+    message: WireMessage,
+    remove: () => Section[]
+  ): Promise<SettleReply['refusal']> {
     const { agent: queue, peer: publisher, number: session, topic = '' } = head
     const { state, clock } = this.#term
     if (!state.table.consumers.values().some((one) => one.queue === queue && matches(one.pattern, topic)))
-      throw replayError(queue, 'dropped')
+      throw new MeshError(
+        'ERR_NO_RESPONDERS',
+        `Queue group "${queue}" has no position. Declare it or start a member, then replay again.`
+      )
     const batch = new BatchWriter()
     batch.add(topic, withoutDeadline(message, clock.now()))
     const { exceptions } = await this.#intake.publish({ publisher, session, serial: 1, queue }, batch.finish(), remove)
     const refusal = exceptions[0]?.[1]
-    if (typeof refusal === 'object') throw meshErrorOf(refusal.code, refusal.message)
+    return typeof refusal === 'object' ? refusal : undefined
   }
 }
 

@@ -60,11 +60,12 @@ export class LetterIndex {
     if (share.sizes.size === 0) this.#shares.delete(groupOf(head))
   }
 
-  /** Deletes letters until the limits hold, and returns them. */
-  evict(): DeadLetterHeader[] {
+  /** Deletes letters until the limits hold, and returns them. `room` is what the voters' disks allow, in bytes. */
+  evict(room = Infinity): DeadLetterHeader[] {
+    const maxBytes = Math.min(this.#limits.bytes, room)
     const evicted: DeadLetterHeader[] = []
-    while (this.#bytes > this.#limits.bytes || this.#byNumber.size > Math.max(1, this.#limits.letters)) {
-      const usage = ({ bytes, sizes }: Share): number => (this.#bytes > this.#limits.bytes ? bytes : sizes.size)
+    while (this.#bytes > maxBytes || this.#byNumber.size > Math.max(1, this.#limits.letters)) {
+      const usage = ({ bytes, sizes }: Share): number => (this.#bytes > maxBytes ? bytes : sizes.size)
       const largest = this.#shares.values().reduce((a, b) => (usage(b) > usage(a) ? b : a))
       evicted.push(largest.sizes.keys().next().value!)
       this.delete(evicted.at(-1)!)

@@ -126,6 +126,7 @@ class Leadership implements Leader<Call> {
       checkLeading,
       logTime: proposer.logTime,
       refusal: (bytes) => proposer.refusal(state, bytes),
+      letterRoom: () => proposer.disks.maxInTable,
       commit: (...sections) => proposer.commit(sections),
       addLetter: (...letter) => this.letters.add(...letter),
       confirm: async () => {

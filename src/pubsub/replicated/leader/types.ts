@@ -49,6 +49,8 @@ export interface Term extends LeaderComponents {
   logTime(): number
   /** Says why the voters' disks cannot take `bytes` more of publications, if so. Throws `ERR_OVERLOADED`. */
   refusal(bytes: number): MeshError | undefined
+  /** The bytes of dead letters that the voters' disks allow. */
+  letterRoom(): number
   /** Proposes the sections in one command. Resolves once they and all earlier ones are applied. */
   commit(...sections: Section[]): Promise<unknown>
   /** Resolves once a majority has confirmed that this node still leads. */
