@@ -96,7 +96,7 @@ describe('attack: a peer that sends garbage [slow]', () => {
     assert.deepEqual([...names].sort(), [
       ...['causality', 'consensus', 'discovery', 'gossip', 'hyparview', 'keys', 'monitoring', 'overlay', 'plumtree'],
       ...['point-to-point', 'publish-subscribe', 'raft', 'rate-limits', 'replicated-jobs', 'replicated-topics'],
-      ...['request-response', 'sealed', 'subscriber-listings']
+      ...['request-response', 'sealed', 'subscriber-listings', 'voters']
     ])
   })
 

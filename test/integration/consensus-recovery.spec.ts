@@ -44,7 +44,7 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
     }
   }
 
-  /** The recovery commands of the manual, aimed at the first node's folder. */
+  /** The recovery commands of the manual, aimed at the first node's folder and this test's group. */
   function documented(): string[][] {
     return fences(readRepositoryFile('docs/operations.md'))
       .filter(({ text }) => text.trim().startsWith('phoenix consensus recover'))
@@ -53,7 +53,7 @@ needs('git', 'tar').describe('consensus recovery with real sockets and folders [
           .trim()
           .split(' ')
           .slice(1)
-          .map((word) => (word === './data' ? folder(0) : word))
+          .map((word) => ({ './data': folder(0), 'control-plane': 'config' })[word] ?? word)
       )
   }
 

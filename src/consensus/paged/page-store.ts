@@ -1,6 +1,6 @@
 /** Keeps the committed commands that a group's state still refers to. */
 
-import { crc32 } from 'node:zlib'
+import zlib from 'node:zlib'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { Limiter } from '../../base/limiter.ts'
@@ -69,7 +69,7 @@ export class PageStore<Command> {
 
   /** Adds an applied command. The leader passes its decoded form, which it is about to read. */
   add(page: number, bytes: Uint8Array, decoded: Command | undefined): void {
-    this.checksums.set(page, crc32(bytes) | 0)
+    this.checksums.set(page, zlib.crc32(bytes) | 0)
     if (this.#components.store.version(this.#keyOf(page)) === 0) this.#unsaved.set(page, bytes)
     if (decoded !== undefined) this.#remember(page, decoded, bytes.length)
   }
@@ -77,7 +77,7 @@ export class PageStore<Command> {
   /** Whether the bytes can be this history's page. */
   matches(page: number, bytes: Uint8Array): boolean {
     const checksum = this.checksums.get(page)
-    return checksum === undefined || checksum === (crc32(bytes) | 0)
+    return checksum === undefined || checksum === (zlib.crc32(bytes) | 0)
   }
 
   /** Takes the checksums of a snapshot, and deletes the copies that belong to another history. */

@@ -47,7 +47,7 @@ function waitOf(options: WaitOptions, ...more: string[]): CallOptions {
 function consumerNameOf(position: PositionName, from?: SubscribeFrom): ConsumerName {
   const { agent, queue, name, pattern } = Object(position) as PositionName
   validatePattern(pattern)
-  if ('from' in position) throw optionError('from', 'belongs in the second argument of declare()')
+  if (Object(position).from !== undefined) throw optionError('from', 'belongs in the second argument of declare()')
   if ((agent === undefined) === (queue === undefined))
     throw optionError('position', 'must have either "queue", or "agent" and "name"')
   if (agent !== undefined && !(agent !== '' && isAgent(agent) && agent.isWellFormed()))
