@@ -352,6 +352,8 @@ export interface Disk {
    * In a folder with a manifest: lists a new, durable file, so that its loss is noticed. Call it before using the file.
    */
   register?(name: string): Promise<void>
+  /** Repeats a small write that has failed with `error` on a full disk, using reserved space. Otherwise it rejects. */
+  retryWithReserve?(error: unknown, bytes: number, write: () => Promise<void>): Promise<void>
   /** Opens a file for reading and writing, creating it if necessary. */
   open(name: string): Promise<DiskFile>
   remove(name: string): Promise<void>

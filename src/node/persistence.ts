@@ -98,6 +98,7 @@ function forwardingDisk(current: () => Disk): Disk {
     list: () => current().list(),
     createdAt: async (name) => current().createdAt?.(name),
     register: async (name) => current().register?.(name),
+    retryWithReserve: (error, ...rest) => current().retryWithReserve?.(error, ...rest) ?? Promise.reject(error),
     open: (name) => current().open(name),
     remove: (name) => current().remove(name),
     rename: (from, to) => current().rename(from, to),

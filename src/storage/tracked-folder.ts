@@ -62,6 +62,8 @@ export class TrackedFolder {
       sync: () => disk.sync(),
       folder: (name) => this.disk(`${path}/${name}`),
       register: (name) => this.#list(`${path}/${name}`),
+      retryWithReserve: (error, bytes, write) =>
+        this.#reserve?.retryNested(error, bytes, write) ?? Promise.reject(error),
       remove: async (name) => {
         await this.#unlist(`${path}/${name}`)
         await disk.remove(name)

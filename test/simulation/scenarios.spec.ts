@@ -37,6 +37,10 @@ describe('the simulation', () => {
     })
   }
 
+  it('starts a voter that has no room left for its marks [slow]', async () => {
+    await holds(scenarios.find(({ name }) => name === 'full-disks')!, 483)
+  })
+
   it('gives nothing to a queue member that closes while its first pull is being committed [slow]', async () => {
     await holds(scenarios.find(({ name }) => name === 'replicated-topics')!, 179)
   })

@@ -13,10 +13,11 @@ export async function readMark(marks: Disk, name: string): Promise<string | unde
   }
 }
 
-/** Replaces a mark atomically and durably. Rejects with `ERR_STORAGE`. */
+/** Replaces a mark atomically and durably, also on a full disk, where a voter must still start. Rejects with `ERR_STORAGE`. */
 export async function writeMark(marks: Disk, name: string, text: string): Promise<void> {
+  const write = (): Promise<void> => writeCheckedFile(marks, name, Buffer.from(text))
   try {
-    await writeCheckedFile(marks, name, Buffer.from(text))
+    await write().catch((error) => marks.retryWithReserve?.(error, text.length, write) ?? Promise.reject(error))
   } catch (cause) {
     throw storageError(`Cannot write groups/${name} in the data folder`, cause)
   }
