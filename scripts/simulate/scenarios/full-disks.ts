@@ -83,7 +83,10 @@ class FullDisks {
     await this.#fill(kind, 0.2)
     const repeated = await mesh.run(this.#send(kind, stored.at(-1)!))
     sim.must(repeated === undefined, 'a stored id gets its answer on full disks', { repeated })
-    const blocked = await mesh.run(this.#send(other, 'other', new Uint8Array(100)))
+    const sendOther = (): Promise<MeshError | undefined> => mesh.run(this.#send(other, 'other', new Uint8Array(100)))
+    let blocked = await sendOther()
+    // Until a restarted voter has announced its disk, the small one is part of the majority.
+    if (blocked !== undefined && small !== undefined) blocked = await mesh.advance(1_500).then(sendOther)
     sim.must(blocked === undefined, 'one backlog leaves room for the other group', { blocked })
 
     await this.#work()
