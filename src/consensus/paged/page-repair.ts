@@ -36,7 +36,7 @@ export interface PageRepairComponents {
   }
   readonly self: string
   readonly locator: Pick<CompanionLocator, 'members' | 'voters'>
-  /** The group's voters, including those that a change under way removes. */
+  /** The group's voters. During a joint configuration, this includes the outgoing ones. */
   voters(): readonly string[]
   pages(): PageStore<unknown>
   hasRoom(): boolean
