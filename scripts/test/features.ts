@@ -31,6 +31,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   routing: ['routing', 'throttle'],
   security: [
     'attacks',
+    'budgets/',
     'authority',
     'certificates',
     'key-rotation',
