@@ -7,6 +7,9 @@ export const ANNOUNCEMENT_KEY = 'control-plane'
 /** The id of a control plane that was founded from a list of peer IDs. */
 export const CONFIGURED_ID = ''
 
+/** The highest version of the companion groups' commands and snapshots that this release reads. */
+export const COMPANION_VERSION = 2
+
 const GROUP_ID = /^[0-9a-f]{16}$/
 const MAX_COMPANIONS = 16
 
@@ -37,11 +40,24 @@ export interface Announcement {
   /** The companion groups that the sender can hold, by name. Undefined if it has no data folder. */
   readonly companions?: Readonly<Record<string, CompanionAnnouncement>> | undefined
   readonly disk?: DiskReport | undefined
+  /** The sender's `COMPANION_VERSION`. Undefined means 1. */
+  readonly version?: number | undefined
 }
 
 /** Returns undefined for a malformed value. Unknown fields are dropped, so that later versions can add some. */
 export function parseAnnouncement(value: unknown): Announcement | undefined {
-  const { id, expect, proposal: proposed, voters, term, member, reports, companions: held, disk } = Object(value)
+  const {
+    id,
+    expect,
+    proposal: proposed,
+    voters,
+    term,
+    member,
+    reports,
+    companions: held,
+    disk,
+    version
+  } = Object(value)
   if (!isPeerList(voters) || !isIndex(term) || typeof member !== 'boolean') return undefined
   if (id !== undefined && id !== CONFIGURED_ID && !isGroupId(id)) return undefined
   if (expect !== undefined && !(isIndex(expect) && expect >= 1 && expect <= MAX_MEMBERS)) return undefined
@@ -50,7 +66,8 @@ export function parseAnnouncement(value: unknown): Announcement | undefined {
   if ((proposed !== undefined && !proposal) || (held !== undefined && !companions)) return undefined
   const { free, capacity, limit } = Object(disk)
   const measured = [free, capacity, limit].every(isIndex) && { disk: { free, capacity, limit } }
-  return { id, expect, proposal, voters, term, member, companions, ...(reports === true && { reports }), ...measured }
+  const later = { ...(reports === true && { reports }), ...measured, ...(isIndex(version) && { version }) }
+  return { id, expect, proposal, voters, term, member, companions, ...later }
 }
 
 function parseProposal(value: unknown): Proposal | undefined {

@@ -65,6 +65,10 @@ export class CompanionGroup {
     return this.#open?.replica
   }
 
+  get version(): number {
+    return this.#open?.state.state.version ?? 1
+  }
+
   /** Whether this node has all the data that its replica's state refers to. */
   get isComplete(): boolean {
     return this.#open?.state.isComplete() ?? false
@@ -207,7 +211,8 @@ export class CompanionGroup {
     if (target !== this.#barrier.target) this.#barrier = { target, index: commit }
     const report: CompanionView['report'] = (peer) => {
       const announced = this.#announcedBy(peer)
-      return announced !== undefined && announced.voters.length > 0 ? announced : undefined
+      const canRead = (this.#components.announcements.get(peer)?.version ?? 1) >= this.version
+      return canRead && announced !== undefined && announced.voters.length > 0 ? announced : undefined
     }
     return nextCompanionMembers({ current: configuration, wanted, barrier: this.#barrier.index, report })
   }

@@ -1,6 +1,6 @@
 /** This node's relation to the control plane: which group it uses, what it announces, and its companion groups. */
 
-import { type Announcement, CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
+import { type Announcement, COMPANION_VERSION, CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Disk, RandomSource, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
@@ -124,6 +124,7 @@ export class ControlPlane {
       disks: this.disks,
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
       voters: () => this.#situation.voters,
+      versionOf: (peer) => this.#announcements.get(peer)?.version ?? 1,
       admits: (peer) => this.#admits(peer),
       unavailable: () => this.unavailable(name),
       onChange: (listener) => void this.#listeners.push(listener)
@@ -278,7 +279,7 @@ export class ControlPlane {
     if (own !== undefined) {
       this.#announcements.publish(own)
       this.#distant.offer()
-      this.#replacer?.update()
+      this.#replacer?.update(Math.max(1, ...this.#companionGroups.map(({ version }) => version)))
     }
     if (this.#id !== undefined || isSeeking) this.#reporter.update(this.#situation, own, isForbidden, clock.monotonic())
     if (own === undefined && !isSeeking) return
@@ -331,6 +332,7 @@ export class ControlPlane {
       term: client?.term ?? 0,
       member: client?.isMember ?? false,
       reports: true,
+      version: COMPANION_VERSION,
       companions: marks === undefined ? undefined : Object.fromEntries([...offered, ...held]),
       disk: client?.isMember ? this.disks.update() : undefined
     }

@@ -30,6 +30,11 @@ export abstract class PagedState<Command> implements Replicated {
     this.pages = new PageStore(format, { ...components, isNeeded: (page) => this.needs(page) })
   }
 
+  /** The highest version of the commands that the table has applied. Its snapshot has the same version. */
+  get version(): number {
+    return 1
+  }
+
   /** Applies a command to the table, and returns the results for its proposer. */
   protected abstract execute(command: Command, index: number): Uint8Array
   protected abstract needs(page: number): boolean

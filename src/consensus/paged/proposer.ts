@@ -24,6 +24,8 @@ export interface ProposerComponents {
   readonly disks: VoterDisks
   /** The largest log entry. */
   readonly entryBytes: number
+  /** The highest version of commands that every member reads. */
+  version(): number
   /** A command was not committed, or may not have been. The proposer has stopped. */
   failed(): void
 }
@@ -56,6 +58,11 @@ export abstract class Proposer<Section> {
   constructor(components: ProposerComponents) {
     this.#components = components
     this.disks = components.disks
+  }
+
+  /** The highest version that a command may have. It never falls below that of the table. */
+  get version(): number {
+    return this.#components.version()
   }
 
   get full(): boolean {
