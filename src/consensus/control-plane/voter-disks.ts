@@ -4,7 +4,14 @@ import type { DiskReport } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Store } from '../../storage/types.ts'
-import { allowance, decidingDisk, keptBytes, limitOf, type Usage } from '../core/control-plane/disk-plan.ts'
+import {
+  allowance,
+  decidingDisk,
+  fitsReserve,
+  keptBytes,
+  limitOf,
+  type Usage
+} from '../core/control-plane/disk-plan.ts'
 import type { Announcements } from './announcements.ts'
 
 /** The `usage` at which the warning begins, and the one at which it ends. */
@@ -99,10 +106,15 @@ export class VoterDisks {
     return least >= wanted ? least : allowance(disk, this.#sum('pinnedBytes', own)) - own.pinnedBytes
   }
 
-  /** Returns an error if `bytes` more do not fit. Throws `ERR_OVERLOADED` while evictions are far behind. */
-  refusal(own: Usage, bytes: number): MeshError | undefined {
-    const { limit = Infinity, capacity = 0 } = this.#deciding() ?? {}
-    const fits = bytes <= this.room(own, bytes)
+  /**
+   * Returns an error if `bytes` more do not fit, after `pending` that are not applied yet. `owned` gives the pinned bytes
+   * of the agent or topic that they are for. Throws `ERR_OVERLOADED` while evictions are far behind.
+   */
+  refusal(own: Usage, bytes: number, pending = 0, owned = (): number => Infinity): MeshError | undefined {
+    const disk = this.#deciding() ?? UNLIMITED
+    const { limit, capacity } = disk
+    const room = this.room(own, pending + bytes) - pending
+    const fits = bytes <= room || fitsReserve(disk, room, owned(), bytes)
     if (fits && this.#sum('bytes') <= limit + capacity / 8) return undefined
     const message = `The voters' disks are too full to store ${formatSize(bytes)} more. ${this.#describe()}`
     this.#isBlocked ||= fits

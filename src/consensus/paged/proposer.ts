@@ -71,9 +71,12 @@ export abstract class Proposer<Section> {
     )
   }
 
-  /** Says why the voters' disks cannot take `bytes` more of backlog, if so. Throws `ERR_OVERLOADED`. */
-  refusal(state: Usage, bytes: number): MeshError | undefined {
-    return this.disks.refusal(state, this.#pendingBytes + bytes)
+  /**
+   * Says why the voters' disks cannot take `bytes` more of backlog, if so. `owned` gives the backlog of their agent or
+   * topic. Throws `ERR_OVERLOADED`.
+   */
+  refusal(state: Usage, bytes: number, owned?: () => number): MeshError | undefined {
+    return this.disks.refusal(state, bytes, this.#pendingBytes, owned)
   }
 
   /** Resolves once everything added so far is applied. */
