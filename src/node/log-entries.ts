@@ -150,6 +150,7 @@ export function messageOf(event: NodeEvent): string {
       return `${event.key} was reloaded and applies to ${event.key === 'security.certificate' ? 'all' : 'new'} connections`
     case 'certificate-refused':
       return `${event.message}; the previous certificate stays in use`
+    case 'authority-type-ignored':
     case 'certificate-invalid':
     case 'admission-refused':
       return event.message

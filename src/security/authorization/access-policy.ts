@@ -1,6 +1,7 @@
 import type { PeerId } from '@libp2p/interface'
 import type { Authorizer } from './authorizer.ts'
 import { type AuthorityExplanation, explainAccess } from './core/explain.ts'
+import { isPeerId } from './core/names.ts'
 import type { Action, Rule } from './core/types.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
 import type { RuleOptions } from './rules.ts'
@@ -20,6 +21,7 @@ export interface AccessPolicy {
   /**
    * Explains what this node would decide. `from` is a PeerId, a key id, a role, or an agent name that is assumed to
    * be bound. With `role`, the agent runs on another node that has this role, and the rules must bind its name.
+   * `zone` defaults to that of the peer, or to this node's for an agent without `role`.
    *
    * @example
    * const { allowed, reason, change } = node.authority.explain('planner', 'request', 'ledger')
@@ -41,7 +43,11 @@ export function accessPolicy(authority: Authorizer, delegate: AccessPolicy['dele
       return authority.policy.rules
     },
     use: (rules) => authority.use(checkRules(rules)),
-    explain: (from, action, to, { type, zone, role } = {}) =>
-      explainAccess(authority.policy.rules, { action, from: from.toString(), to, type, zone, role }, authority.roles)
+    explain: (given, action, to, { type, role, zone } = {}) => {
+      const from = given.toString()
+      if (role === undefined && !authority.roles?.isRole(from))
+        zone ??= authority.zoneOf(isPeerId(from) ? from : undefined)
+      return explainAccess(authority.policy.rules, { action, from, to, type, zone, role }, authority.roles)
+    }
   }
 }

@@ -6,7 +6,7 @@ import type { WatchedFile } from '../../system/watched-file.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
 import { isPeerId } from './core/names.ts'
-import { forbidden, Policy, type Refusal } from './core/policy.ts'
+import { forbidden, Policy, type Refusal, typeWarning } from './core/policy.ts'
 import type { Action, Authority, Principal, RoleSource, Rule } from './core/types.ts'
 import { DelegationVerifier } from './delegation-verifier.ts'
 import type { AuthorityEvent } from './events.ts'
@@ -60,6 +60,14 @@ export class Authorizer implements Authority {
       throw new MeshError('ERR_CONFIG', 'authority: this platform cannot read files. Pass the rules as a list.', {
         details: { key: 'authority' }
       })
+    this.#warn()
+  }
+
+  #warn(): void {
+    for (const rule of this.#policy.rules) {
+      const message = typeWarning(rule)
+      if (message !== undefined) this.#components.emit({ kind: 'authority-type-ignored', rule, message })
+    }
   }
 
   /** Replaced on every change, so its identity can validate cached decisions. */
@@ -92,6 +100,7 @@ export class Authorizer implements Authority {
   use(rules: readonly Rule[]): void {
     this.#policy = this.#policyOf(rules)
     this.#components.emit({ kind: 'authority-changed', rules: rules.length })
+    this.#warn()
     for (const listener of this.#listeners) listener('rules')
   }
 
@@ -141,7 +150,7 @@ export class Authorizer implements Authority {
   }
 
   /** Runs per message, so the lookup is skipped unless a rule has a zone. */
-  zoneOf(peer: string): string | undefined {
+  zoneOf(peer = this.#components.self): string | undefined {
     return this.#zoned ? this.#components.zoneOf(peer) : undefined
   }
 
@@ -176,7 +185,7 @@ export class Authorizer implements Authority {
   /** Like `refusalOfOwn`, without reporting. */
   checkOwn(action: Action, to: string): MeshError | undefined {
     if (this.open) return undefined
-    const from = { peer: this.#components.self, zone: this.zoneOf(this.#components.self) }
+    const from = { peer: this.#components.self, zone: this.zoneOf() }
     const { allowed, rule } = this.#policy.decideForHost(action, from, to)
     return allowed ? undefined : forbidden({ action, from, to, type: undefined, rule })
   }

@@ -23,6 +23,8 @@ export type AuthorityEvent =
       revoked?: true | undefined
       count: number
     }
+  /** A rule has a type, but its action is not judged for each message. `message` says what the rule means. */
+  | { kind: 'authority-type-ignored'; rule: Rule; message: string }
   /** New rules took effect. `rules` is their number. */
   | { kind: 'authority-changed'; rules: number }
   /** The changed rules file is unreadable or invalid. The previous rules stay in effect. */

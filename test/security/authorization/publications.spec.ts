@@ -140,6 +140,25 @@ describe('authority: publications', () => {
     await reading
   })
 
+  it('denies a whole subscription for a rule with a type, at the publisher and the subscriber', async () => {
+    await using mesh = await createMesh({ nodes: 2, seed: 5 })
+    const [publisher, reader] = mesh.nodes as [Node, Node]
+    const [hr, intern] = [await publisher.agent('hr'), await reader.agent('intern')]
+    const all = { effect: 'allow', action: '*', from: '*', to: '*' } as const
+    const rules = [all, { ...all, effect: 'deny', action: 'subscribe', to: 'staff.>', type: 'salary' }] as const
+    publisher.authority.use(rules)
+    const ways = [...kinds.map(([, options]) => options), { queue: 'interns' }]
+    const subscriptions = ways.map((options) => intern.subscribe('staff.>', options))
+    await mesh.advance(2_000)
+    await hr.publish('staff.news', 1, { type: 'salary' })
+    await mesh.advance(5_000)
+    for (const subscription of subscriptions) assert.equal(subscription.stats().queued, 0)
+    reader.authority.use(rules)
+    for (const subscription of subscriptions)
+      await assert.rejects(subscription[Symbol.asyncIterator]().next(), { code: 'ERR_FORBIDDEN' })
+    assert.throws(() => intern.subscribe('staff.news'), { code: 'ERR_FORBIDDEN' })
+  })
+
   it('rejects local agents immediately', async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 5 })
     const [node] = mesh.nodes as [Node]

@@ -2,8 +2,8 @@
 
 import { isPeerId } from './names.ts'
 import { matches } from './pattern.ts'
-import { Policy } from './policy.ts'
-import type { Action, Principal, RoleSource, Rule } from './types.ts'
+import { Policy, typeWarning } from './policy.ts'
+import { type Action, type Principal, type RoleSource, type Rule, TYPED_ACTIONS } from './types.ts'
 
 /** An access decision with its reasons. */
 export interface AuthorityExplanation {
@@ -43,7 +43,8 @@ const REMOTE_PEER = ' '
 
 /** `known` supplies the role if `from` is a PeerId or a role that a running node knows. */
 export function explainAccess(rules: readonly Rule[], query: AccessQuery, known?: RoleSource): AuthorityExplanation {
-  const { action, from, to, type, zone } = query
+  const { action, from, to, zone } = query
+  const type = TYPED_ACTIONS.has(action) ? query.type : undefined
   const role = query.role ?? (isPeerId(from) ? known?.roleOf(from) : known?.isRole(from) ? from : undefined)
   const isHost = isPeerId(from) || from === role
   const principal: Principal = isHost
@@ -61,11 +62,13 @@ export function explainAccess(rules: readonly Rule[], query: AccessQuery, known?
     isExcluded: () => false
   }
   const policy = new Policy(rules, LOCAL_PEER, roles)
-  const isHostAction = isHost && HOST_ACTIONS.has(action)
+  // An agent's own name is checked only when it subscribes, and a caller's also for `admin`.
+  const isOfNode = isHost || (role !== undefined && action !== 'subscribe' && action !== 'admin')
+  const isHostAction = isOfNode && HOST_ACTIONS.has(action)
   const { allowed, rule } = isHostAction
-    ? policy.decideForHost(action, principal, to)
+    ? policy.decideForHost(action, { peer: principal.peer, zone }, to)
     : policy.decide(action, principal, to, type)
-  const own = policy.matching(action, principal, to, type)
+  const own = policy.matching(action, isHostAction ? { peer: principal.peer, zone } : principal, to, type)
   // The deciding rule may apply through a name that is bound to the host.
   const matching = rule === undefined || own.includes(rule) ? own : [...own, rule]
   const hosts = isHost ? [] : rules.filter((one) => isHosting(one) && matches(one.to, from))
@@ -87,7 +90,7 @@ export function explainAccess(rules: readonly Rule[], query: AccessQuery, known?
           : 'no rule allows it'
         : allowed
           ? `a rule allows it, and none denies it${isElsewhere ? '' : `; only for agents of this node, since no host rule binds ${from}${orRole}`}`
-          : 'a rule denies it',
+          : `a rule denies it${!TYPED_ACTIONS.has(action) && typeWarning(rule) ? ', whatever the type' : ''}`,
     change: changeOf(allowed, denying, denying < matching.length, { action, from: subject, to, type, zone })
   }
 }

@@ -3,7 +3,7 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import { isPeerId } from './names.ts'
 import { ALL, RuleIndex } from './rule-index.ts'
-import type { Action, Authority, Principal, RoleSource, Rule } from './types.ts'
+import { type Action, type Authority, type Principal, type RoleSource, type Rule, TYPED_ACTIONS } from './types.ts'
 
 export interface Decision {
   readonly allowed: boolean
@@ -83,7 +83,9 @@ export class Policy implements Authority {
     const by = (member: keyof Rule): RuleIndex => new RuleIndex(sorted.map((rule) => rule[member]))
     this.#actions = by('action')
     this.#targets = by('to')
-    this.#types = by('type')
+    const typeOf = ({ effect, action, type }: Rule): string | undefined =>
+      effect === 'deny' && action !== '*' && !TYPED_ACTIONS.has(action) ? undefined : type
+    this.#types = new RuleIndex(sorted.map(typeOf))
     this.#zones = by('zone')
     this.#names = by('from')
     this.#hosts = by('from')
@@ -167,7 +169,8 @@ export class Policy implements Authority {
       action: this.#actions.of(action),
       // For a pattern, an allow rule must cover all of it, while a deny rule only has to overlap.
       target: this.#targets.of(to, this.#denies),
-      type: this.#types.of(type),
+      // A subscription receives every type, so it is judged as the pattern that matches them all.
+      type: this.#types.of(TYPED_ACTIONS.has(action) ? type : action === 'subscribe' ? '>' : '', this.#denies),
       zone: this.#zones.of(zone ?? '')
     }
   }
@@ -242,6 +245,16 @@ export class Policy implements Authority {
     this.#bound.set(host, names)
     return names
   }
+}
+
+/** Says what a rule means if its type cannot be enforced as it is written. */
+export function typeWarning({ effect, action, to, type = '*' }: Rule): string | undefined {
+  if (type === '*' || type === '>' || TYPED_ACTIONS.has(action) || (action === '*' && effect === 'allow'))
+    return undefined
+  const name = action === '*' ? 'subscribe' : action
+  const meaning = effect === 'deny' ? `denies ${name} whatever the type` : 'allows nothing'
+  const remedy = `Remove the type, or use it with one of the actions ${[...TYPED_ACTIONS].join(', ')}.`
+  return `${name} cannot be limited to a type, so the rule for "${to}" with type "${type}" ${meaning}. ${remedy}`
 }
 
 function compare(a: string, b: string): number {

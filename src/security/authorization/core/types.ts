@@ -9,6 +9,9 @@ export const ACTIONS = [
 
 export type Action = (typeof ACTIONS)[number]
 
+/** The actions that are judged for each message, and so can be limited to a type. */
+export const TYPED_ACTIONS: ReadonlySet<Rule['action']> = new Set(['request', 'send', 'publish', 'pipeline'])
+
 /**
  * An access rule. In `from`, `to` and `type`, a lone `*` matches everything. Otherwise `*` matches one dot-separated
  * token and a trailing `>` matches one or more.
@@ -20,7 +23,10 @@ export interface Rule {
   readonly from: string
   /** An agent's name, a topic, or the name of a group, map, pipeline or rate limit. */
   readonly to: string
-  /** The message type. A rule with a type applies only to messages. */
+  /**
+   * The message type, for `request`, `send`, `publish` and `pipeline`. For another action, an allow rule with a type
+   * allows nothing, and a deny rule denies every type.
+   */
   readonly type?: string | undefined
   /** The zone that the sender's host declares. */
   readonly zone?: string | undefined

@@ -116,7 +116,7 @@ describe('Policy', () => {
   })
 })
 
-const action = fc.constantFrom<Action>('request', 'send', 'host')
+const action = fc.constantFrom<Action>('request', 'send', 'host', 'subscribe')
 const token = fc.constantFrom('a', 'b', '*')
 const name = fc.oneof(fc.constantFrom('a', 'b', 'a.b', 'a.a', 'b.a.b'), fc.constantFrom('a\nb', '', '1 a'))
 const pattern = fc.oneof(
@@ -143,13 +143,17 @@ function reads(rules: readonly Rule[], action: Action, from: Principal, to: stri
   if (rules.length === 0) return true
   const matching = rules.filter((rule) => {
     const concerned = [rule.action === '*' || rule.action === action, isLike(rule.to, to)]
-    const narrowed = [
-      rule.type === undefined || isLike(rule.type, type),
-      rule.zone === undefined || rule.zone === from.zone
-    ]
+    const narrowed = [hasType(rule, action, type), rule.zone === undefined || rule.zone === from.zone]
     return [...concerned, ...narrowed].every(Boolean) && isFrom(rules, rule.from, from)
   })
   return matching.some(({ effect }) => effect === 'allow') && !matching.some(({ effect }) => effect === 'deny')
+}
+
+function hasType(rule: Rule, action: Action, type: string): boolean {
+  if (rule.type === undefined) return true
+  if (action === 'request' || action === 'send') return isLike(rule.type, type)
+  if (rule.effect === 'deny' && (action === 'subscribe' || rule.action === action)) return true
+  return action === 'subscribe' ? rule.type === '*' || rule.type === '>' : isLike(rule.type, '')
 }
 
 function isFrom(rules: readonly Rule[], whom: string, from: Principal): boolean {
