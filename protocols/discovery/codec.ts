@@ -56,8 +56,13 @@ export function encodeDescription(description: AgentDescription): Uint8Array {
   return Buffer.from(`${JSON.stringify(description)}\n`)
 }
 
-export function decodeAnswer(bytes: Uint8Array): AgentDescription[] {
-  return Array.from(textOf(bytes, MAX_ANSWER_BYTES).matchAll(/[^\n]+/g), ([line]) => parse(DESCRIPTION, line))
+export function decodeAnswer(bytes: Uint8Array, decode = decodeDescription): AgentDescription[] {
+  return Array.from(textOf(bytes, MAX_ANSWER_BYTES).matchAll(/[^\n]+/g), ([line]) => decode(line))
+}
+
+/** Decodes one line of an answer. */
+export function decodeDescription(line: string): AgentDescription {
+  return parse(DESCRIPTION, line)
 }
 
 function textOf(bytes: Uint8Array, limit: number): string {

@@ -15,7 +15,7 @@ export interface WaitBounds {
  */
 export function withDeadline<T>(
   promise: Promise<T>,
-  clock: Clock,
+  clock: Pick<Clock, 'after'>,
   bounds: WaitBounds | undefined,
   late?: () => MeshError | undefined
 ): Promise<T> {

@@ -1,12 +1,13 @@
 /** Queries nodes for their agents' contracts and caches the answers. */
 
-import { decodeAnswer } from '../../protocols/discovery/codec.ts'
+import { decodeAnswer, decodeDescription } from '../../protocols/discovery/codec.ts'
 import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
 import type { DeclaredOperation, OperationDescription, Query } from '../../protocols/discovery/messages.ts'
 import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
 import { GenerationalCache } from '../base/core/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
+import { Interner } from '../base/interner.ts'
 import type { Clock, Host, Timer } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options.ts'
@@ -55,6 +56,8 @@ export class Discovery {
   readonly #cache = new GenerationalCache<CachedAnswer>(CACHE_PERIOD_MS, 2 * MAX_ANSWER_BYTES)
   /** Whole operations by digest. A caller gets one only if a host has shown it the summary. */
   readonly #details = new GenerationalCache<OperationDescription>(CACHE_PERIOD_MS, 4 * MAX_ANSWER_BYTES)
+  readonly #descriptions = new Interner<AgentDescription>()
+  readonly #operations = new Interner<OperationDescription>()
   readonly #listeners = new Set<() => void>()
   #notice: { timer: Timer; at: number } | undefined
   #revision = 0
@@ -255,7 +258,7 @@ export class Discovery {
       .then((bytes) => {
         if (digest === undefined) entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
         if (this.#cache.get(key) === entry) this.#cache.set(key, entry, bytes.length, clock.monotonic())
-        return decodeAnswer(bytes).filter((agent) => satisfies(agent, query))
+        return decodeAnswer(bytes, this.#decodeShared).filter((agent) => satisfies(agent, query))
       })
       .catch((error: unknown) => {
         entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
@@ -270,6 +273,16 @@ export class Discovery {
     this.#cache.set(key, entry, key.length + 1_024, clock.monotonic())
     return agents
   }
+
+  /** Each caller has its own answer, but what is equal in two answers is kept once. */
+  readonly #decodeShared = (line: string): AgentDescription =>
+    this.#descriptions.intern(line, () => {
+      const { operations, ...agent } = decodeDescription(line)
+      // The MCP gateway caches a tool by its operation, and derives it from these two fields as well.
+      const scope = digestOf(JSON.stringify([agent.name, agent.description]))
+      const shared = operations.map((each) => this.#operations.intern(scope + JSON.stringify(each), () => each))
+      return { ...agent, operations: shared }
+    })
 }
 
 function toQuery(source: string | undefined, query: DiscoveryQuery): Query {

@@ -51,6 +51,7 @@ export class CallerEndpoint {
   readonly #inFlight = new Map<string, Server>()
   readonly #notifiers = new Map<Server, ClientSession>()
   #listens = 0
+  #stopListReports: (() => void) | undefined
   #wasUsed = true
 
   constructor(view: CallerView) {
@@ -59,7 +60,6 @@ export class CallerEndpoint {
     this.#sessions = new HttpSessions(view.hosted)
     this.#listening = new ClientSession(view.hosted)
     this.#listening.sink = ({ params }) => this.#handler.notify.resourceUpdated(String(params?.uri))
-    view.catalog.onChange((list) => this.#handler.notify[`${list}Changed`]())
   }
 
   get hasStreams(): boolean {
@@ -140,8 +140,9 @@ export class CallerEndpoint {
   async #listen(request: Request, parsedBody: unknown): Promise<Response> {
     const response = await this.#handler.fetch(request, { parsedBody })
     if (response.headers.get('content-type') !== 'text/event-stream' || request.signal.aborted) return response
-    this.#listens++
-    request.signal.addEventListener('abort', () => this.#listens--, { once: true })
+    if (this.#listens++ === 0)
+      this.#stopListReports = this.#view.catalog.onChange((list) => this.#handler.notify[`${list}Changed`]())
+    request.signal.addEventListener('abort', () => --this.#listens === 0 && this.#stopListReports!(), { once: true })
     await this.#view.listen(parsedBody, this.#listening, request.signal)
     return response
   }

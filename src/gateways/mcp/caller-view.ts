@@ -17,7 +17,7 @@ export class CallerView {
   readonly settings: ToolCallSettings
 
   constructor(agent: () => Agent, expose: readonly string[], settings: ToolCallSettings) {
-    this.catalog = new Catalog(agent, expose)
+    this.catalog = new Catalog(agent, expose, settings.clock)
     this.hosted = new HostedCalls(this.catalog, settings.clock, settings.limit)
     this.settings = settings
   }

@@ -3,20 +3,29 @@
 import type { Tool } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
 import type { Agent } from '../../agent/agent.ts'
-import type { AgentDescription } from '../../contracts/types.ts'
+import { withDeadline } from '../../base/deadline.ts'
+import { Interner } from '../../base/interner.ts'
+import type { Clock } from '../../base/ports.ts'
+import { digestOf } from '../../contracts/summaries.ts'
+import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { isExposed } from '../expose.ts'
 import { type ForwardedMethod, LISTS, type ListName, REVISION_METADATA } from './conventions.ts'
 import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
 import { type MeshTool, toolsOf, withDetails } from './tool-definitions.ts'
 
 const DETAILS_PER_QUERY = 1_000
+/** How long a call waits for a stale catalog to be refreshed. A host that does not answer must not delay it more. */
+const REFRESH_WAIT_MS = 250
 /** The name and the index of the next tool. The index serves if that tool has gone. */
 const CURSOR = v.tuple([v.string(), v.pipe(v.number(), v.safeInteger(), v.minValue(0))])
 
+/** Callers share a snapshot only if discovery has given each of them the same agents and operations. */
+const snapshots = new Interner<Snapshot>()
+const operationDigests = new WeakMap<OperationDescription, string>()
+
 interface Snapshot {
   readonly agents: readonly AgentDescription[]
-  /** A summary is replaced by its whole definition when the tool is first called. */
-  readonly tools: Map<string, MeshTool>
+  readonly tools: ReadonlyMap<string, MeshTool>
   /** Text that changes whenever the list does. */
   readonly versions: Readonly<Record<ListName, string>>
 }
@@ -29,19 +38,22 @@ export class Catalog {
   /** Returns the agent that acts for the caller. */
   readonly agent: () => Agent
   readonly #expose: readonly string[]
+  readonly #clock: Pick<Clock, 'after'>
   readonly #listeners = new Set<(list: ListName) => void>()
   readonly #unsubscribe: () => void
+  /** The whole definitions of the summarized tools that the caller has called. */
+  readonly #called = new WeakMap<MeshTool, MeshTool>()
   #snapshot: Snapshot | undefined
+  #isStale = true
+  #refreshing: Promise<unknown> | undefined
   #started = 0
   #applied = 0
 
-  constructor(agent: () => Agent, expose: readonly string[]) {
+  constructor(agent: () => Agent, expose: readonly string[], clock: Pick<Clock, 'after'>) {
+    this.#clock = clock
     this.agent = agent
     this.#expose = expose
-    // If this fails, the next list request tries again and reports the error.
-    const refresh = (): void => void this.#refresh().catch(() => {})
-    this.#unsubscribe = agent().onDiscoveryChange(refresh)
-    refresh()
+    this.#unsubscribe = agent().onDiscoveryChange(() => this.#invalidate())
   }
 
   /** One page of `tools/list`. */
@@ -65,11 +77,10 @@ export class Catalog {
   }
 
   async tool(name: string): Promise<MeshTool | undefined> {
-    const { tools } = this.#snapshot?.tools.has(name) ? this.#snapshot : await this.#refresh()
-    const tool = tools.get(name)
+    const tool = (await this.#cached())?.tools.get(name) ?? (await this.#refresh()).tools.get(name)
     if (tool?.digest === undefined) return tool
-    const [whole] = await this.#detailed([tool])
-    tools.set(name, whole!)
+    const [whole] = await this.#detailed([this.#called.get(tool) ?? tool])
+    this.#called.set(tool, whole!)
     return whole
   }
 
@@ -79,7 +90,7 @@ export class Catalog {
 
   async describe(agent: string): Promise<AgentDescription | undefined> {
     const isNamed = ({ name }: AgentDescription): boolean => name === agent
-    return this.#snapshot?.agents.find(isNamed) ?? (await this.agents()).find(isNamed)
+    return (await this.#cached())?.agents.find(isNamed) ?? (await this.agents()).find(isNamed)
   }
 
   exposes(agent: string): boolean {
@@ -94,12 +105,26 @@ export class Catalog {
   /** Returns a function that removes the listener. */
   onChange(listener: (list: ListName) => void): () => void {
     this.#listeners.add(listener)
+    if (this.#isStale) this.#invalidate()
     return () => void this.#listeners.delete(listener)
   }
 
   close(): void {
     this.#unsubscribe()
     this.#listeners.clear()
+  }
+
+  /** A change costs a query only for a caller that listens. If it fails, the next request reports the error. */
+  #invalidate(): void {
+    this.#isStale = true
+    if (this.#listeners.size > 0) this.#refresh().catch(() => {})
+  }
+
+  async #cached(): Promise<Snapshot | undefined> {
+    if (this.#isStale && this.#snapshot !== undefined)
+      this.#refreshing = withDeadline(this.#refresh(), this.#clock, { timeout: REFRESH_WAIT_MS }).catch(() => {})
+    await this.#refreshing
+    return this.#snapshot
   }
 
   async #detailed(tools: MeshTool[]): Promise<MeshTool[]> {
@@ -110,10 +135,13 @@ export class Catalog {
 
   async #refresh(): Promise<Snapshot> {
     const sequence = ++this.#started
+    this.#isStale = false
     const found = await this.agent().discover({ name: [...this.#expose] })
     const previous = this.#snapshot
     if (previous !== undefined && sequence < this.#applied) return previous
-    const next = snapshotOf(found.filter(({ name }) => isExposed(this.#expose, name)))
+    const agents = found.filter(({ name }) => isExposed(this.#expose, name))
+    const key = JSON.stringify(agents.map((agent) => ({ ...agent, operations: agent.operations.map(digestOnce) })))
+    const next = snapshots.intern(key, () => snapshotOf(agents))
     this.#snapshot = next
     this.#applied = sequence
     for (const list of LISTS) {
@@ -133,10 +161,15 @@ function withoutReusedId(tool: Tool, schemas: Map<string, string>): Tool {
   return schemas.get(outputSchema.$id) === json ? tool : rest
 }
 
+function digestOnce(operation: OperationDescription): string {
+  if (!operationDigests.has(operation)) operationDigests.set(operation, digestOf(JSON.stringify(operation)))
+  return operationDigests.get(operation)!
+}
+
 function snapshotOf(agents: readonly AgentDescription[]): Snapshot {
   const tools = toolsOf(agents)
   const versions = {
-    tools: JSON.stringify([...tools.values()]),
+    tools: digestOf(JSON.stringify([...tools.values()])),
     resources: JSON.stringify(revisionsOf(agents, 'resources/list')),
     prompts: JSON.stringify(revisionsOf(agents, 'prompts/list'))
   }
