@@ -23,6 +23,42 @@ export class BoundedMap<K, V> extends Map<K, V> {
   }
 }
 
+/** A `Map` that evicts the oldest entry of the owner with the most entries. `set` makes an entry the newest. */
+export class FairMap<K, V> extends Map<K, V> {
+  readonly #capacity: number
+  readonly #ownerOf: (value: V, key: K) => string
+  readonly #keys = new Map<string, Set<K>>()
+
+  constructor(capacity: number, ownerOf: (value: V, key: K) => string) {
+    super()
+    this.#capacity = capacity
+    this.#ownerOf = ownerOf
+  }
+
+  override set(key: K, value: V): this {
+    this.delete(key)
+    if (this.size >= this.#capacity) this.delete(this.nextEvicted())
+    const owner = this.#ownerOf(value, key)
+    this.#keys.set(owner, (this.#keys.get(owner) ?? new Set<K>()).add(key))
+    return super.set(key, value)
+  }
+
+  override delete(key: K): boolean {
+    if (!this.has(key)) return false
+    const owner = this.#ownerOf(this.get(key)!, key)
+    const keys = this.#keys.get(owner)!
+    keys.delete(key)
+    if (keys.size === 0) this.#keys.delete(owner)
+    return super.delete(key)
+  }
+
+  /** The map must not be empty. It takes time in the number of owners. */
+  nextEvicted(): K {
+    const [oldest] = this.#keys.values().reduce((a, b) => (b.size > a.size ? b : a))
+    return oldest!
+  }
+}
+
 /** A `Set` that evicts its oldest value when it is over capacity. */
 export class BoundedSet<T> extends Set<T> {
   readonly #capacity: number

@@ -10,3 +10,25 @@ export const RESERVE = 1 / 4
 export function fitsShare(limit: number, total: number, own: number, size = 1): boolean {
   return total + size <= limit || own + size <= limit * (1 + RESERVE) - total - size
 }
+
+/** The use of one budget, by owner. It holds only owners that use something. */
+export class Shares {
+  total = 0
+  readonly byOwner: Map<string, number> = new Map()
+
+  /** A negative size gives room back. */
+  add(owner: string, size: number): void {
+    const own = this.of(owner) + size
+    this.total += size
+    if (own > 0) this.byOwner.set(owner, own)
+    else this.byOwner.delete(owner)
+  }
+
+  of(owner: string): number {
+    return this.byOwner.get(owner) ?? 0
+  }
+
+  fits(limit: number, owner: string, size = 1): boolean {
+    return fitsShare(limit, this.total, this.of(owner), size)
+  }
+}
