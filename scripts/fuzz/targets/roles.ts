@@ -11,6 +11,7 @@ import {
 import { Kind } from '../../../protocols/roles/constants.ts'
 import type { Bundle, RolesMessage } from '../../../protocols/roles/messages.ts'
 import { readRevocationList } from '../../../src/system/tls/crl-reader.ts'
+import { certifiedName } from '../../../src/system/tls/names.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const id = new Uint8Array(32)
@@ -25,10 +26,28 @@ const LIST = Buffer.from(
   'base64'
 )
 
+/** A list for one distribution point, whose entry has a reason. */
+const PARTITION = Buffer.from(
+  'MIHEMHgCAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEXDTI2MTIyOTA3MDc0NFoXDTI2MTIzMDA3MDc0NFowIjAgAgEQFw0yMDAxMDEwMDAw' +
+    'MDBaMAwwCgYDVR0VBAMKAQSgHDAaMBgGA1UdHAEB/wQOMAygB6AFhgNhOmKBAf8wBQYDK2VwA0EA+YFUypxKHYEmUIYyajR1+VERzGct' +
+    'PguI0SDa3i3VegauRKXGdeQl/NeUoRqYHKAOQg1gmUxT0hJaIfrb3wqwCQ==',
+  'base64'
+)
+
+/** A certificate with a name of each kind. */
+const CERTIFICATE = Buffer.from(
+  'MIIBDTCBwKADAgECAgEBMAUGAytlcDAMMQowCAYDVQQDDAFhMB4XDTI2MTIyOTA3MDc0NFoXDTI3MDEyODA3MDc0NFowDDEKMAgGA1UE' +
+    'AwwBYTAqMAUGAytlcAMhANMDG5S2Xq4c6zSeIMJnvPQrVKGquuPNrz1KRhbbSVqNo0cwRTBDBgNVHREEPDA6oAkGAioDoAMMAWGkDjAM' +
+    'MQowCAYDVQQDDAFhhxAAAAAAAAAAAAAAAAAAAAABgQNhQGKCAWGGA2E6YjAFBgMrZXADQQDKIKmlg1TFcwaxN+AI2SeRB1QC+zX1DXC5' +
+    'KN6cxIPPFfbrkXG3PZMGHQ7MBr03KZl6bFUOhXJ5DiV8bJGsw0kD',
+  'base64'
+)
+
 export const roles: readonly Target[] = [
   target({ name: 'role proof', read: decodeBundle, write: encodeBundle, values: [bundle] }),
   target({ name: 'admission verdict', read: decodeVerdict, write: encodeVerdict, values: [undefined, 'revoked'] }),
-  target({ name: 'revocation list', read: readRevocationList, inputs: [LIST], codes: ['ERR_CONFIG'] }),
+  target({ name: 'revocation list', read: readRevocationList, inputs: [LIST, PARTITION], codes: ['ERR_CONFIG'] }),
+  target({ name: 'certificate name', read: (raw) => certifiedName({ raw }), inputs: [CERTIFICATE] }),
   target<RolesMessage>({
     name: 'roles frame',
     read: framed(decodeRolesMessage),

@@ -118,6 +118,7 @@ export class Http2Gateway implements Gateway {
       const { ProtectedResource } = await import('./oauth/protected-resource.ts')
       oauth = new ProtectedResource(nodeComponents, { config: config.oauth, publicUrl, mounts, refusals })
     }
+    const names = config.mutual || config.ca !== undefined ? await import('../../system/tls/names.ts') : undefined
     const handler = new HttpHandler(nodeComponents, refusals, {
       maxBytes: messageBytes,
       loopbackOnly,
@@ -139,6 +140,7 @@ export class Http2Gateway implements Gateway {
         handshakeTimeout,
         decoding: nodeComponents.decoding,
         heldBytes: MAX_BUFFERED_BODIES * messageBytes,
+        certifiedName: names?.certifiedName,
         anonymous: open ? 'anonymous' : undefined
       },
       {

@@ -1,12 +1,12 @@
 /** Loads the node's own certificate and its trusted authorities, and keeps them current. */
 
 import { createPrivateKey, type X509Certificate } from 'node:crypto'
-import { MeshError } from '../../../protocols/errors.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_CHAIN_BYTES, MAX_CHAIN_LENGTH } from '../../../protocols/roles/constants.ts'
 import type { AdmissionRefusal, Clock } from '../../base/ports.ts'
 import { certificatesIn } from '../../system/pem.ts'
 import { type CertificateEvent, TlsCertificates } from '../../system/tls/certificates.ts'
-import type { SecureOptions } from '../../system/tls/credentials.ts'
+import { credentialError, type SecureOptions } from '../../system/tls/credentials.ts'
 import { certifiedName } from '../../system/tls/names.ts'
 import type { RevocationLists } from '../../system/tls/revocations.ts'
 import { isSupportedKey, SUPPORTED_KEYS } from '../../system/tls/signatures.ts'
@@ -118,12 +118,11 @@ function nameOf(chain: readonly X509Certificate[]): string {
   if (chain.length > MAX_CHAIN_LENGTH || chain.reduce((sum, { raw }) => sum + raw.length, 0) > MAX_CHAIN_BYTES)
     throw unusable('cert', `has more than ${MAX_CHAIN_LENGTH} certificates or ${MAX_CHAIN_BYTES} bytes`)
   if (!isSupportedKey(chain[0]!.publicKey)) throw unusable('key', `is not ${SUPPORTED_KEYS}`)
-  const name = certifiedName(chain[0]!.subjectAltName)
+  const name = certifiedName(chain[0]!)
   if (name === undefined) throw unusable('cert', 'has no subject alternative name, such as a DNS name or URI')
   return name
 }
 
 function unusable(option: string, problem: string): MeshError {
-  const key = `${AT}.${option}`
-  return new MeshError('ERR_CONFIG', `${key} ${problem}`, { details: { key } })
+  return credentialError(`${AT}.${option}`, problem)
 }

@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { certificatesIn, looksLikePath } from '../pem.ts'
-import { type Credentials, type SecureOptions, secureOptions } from './credentials.ts'
+import { type Credentials, credentialError, type SecureOptions, secureOptions } from './credentials.ts'
 import type { RevocationLists } from './revocations.ts'
 import type { Validity } from './trust-store.ts'
 
@@ -65,9 +65,10 @@ export class TlsCertificates {
     this.#emit = emit
   }
 
-  /** The current TLS options. */
+  /** The current TLS options. OpenSSL takes a delta list for a complete one, so it gets no list with a flaw. */
   get secure(): SecureOptions {
-    return this.#secure
+    const flaws = this.#revocations?.flaws
+    return flaws?.some(Boolean) ? { ...this.#secure, crl: this.#secure.crl!.filter((_, i) => !flaws[i]) } : this.#secure
   }
 
   /** The validity periods of the certificate and the revocation lists, by configuration path. */
@@ -135,7 +136,7 @@ export class TlsCertificates {
 
   #reloaded(): void {
     this.#warned.clear()
-    this.onChange(this.#secure)
+    this.onChange(this.secure)
     this.#emit({ kind: 'certificate-reloaded', key: this.#at })
     for (const [socket, certificate] of this.#connected) if (this.#isRevoked(socket, certificate)) socket.destroy()
   }
@@ -166,6 +167,8 @@ export class TlsCertificates {
   async #use(secure: SecureOptions): Promise<void> {
     // Imported lazily, since most nodes have no revocation list.
     const revocations = secure.crl && new (await import('./revocations.ts')).RevocationLists(secure.crl)
+    if (revocations?.flaws.every(Boolean))
+      throw credentialError(`${this.#at}.crl`, `${revocations.flaws[0]}. Add the authority's complete revocation list.`)
     const authorities = revocations === undefined ? [] : authoritiesIn(secure.ca ?? '')
     this.#validity = this.adopt(secure, revocations)
     this.#authorities = authorities

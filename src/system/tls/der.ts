@@ -63,6 +63,6 @@ export function schemeOf({ algorithm, parameters }: AlgorithmIdentifier): Signat
 }
 
 /** Equal for two distinguished names that differ only in the ASN.1 types of their strings. */
-export function nameKey(name: Name): string {
+export function nameKey(name: Readonly<Name>): string {
   return JSON.stringify(Array.from(name, (part) => Array.from(part, ({ type, value }) => [type, value.toString()])))
 }

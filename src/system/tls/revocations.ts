@@ -1,6 +1,7 @@
 import { constants, type KeyObject, verify, type X509Certificate } from 'node:crypto'
 import { type Certificate, KeyUsageFlags } from '@peculiar/asn1-x509'
 import { type RevocationList, readRevocationList, serialKey } from './crl-reader.ts'
+import { gapIn } from './crl-scope.ts'
 import { nameKey, parseCertificate, permitsUsage } from './der.ts'
 
 const PEM_LABELS = /-----[^-]+-----/g
@@ -13,6 +14,11 @@ export class RevocationLists {
     this.#lists = lists.map((list) => readRevocationList(Buffer.from(list.replace(PEM_LABELS, ''), 'base64')))
   }
 
+  /** The `flaw` of each list, in the order given. */
+  get flaws(): (string | undefined)[] {
+    return this.#lists.map(({ flaw }) => flaw)
+  }
+
   /** Issue time of the oldest list, in epoch ms. */
   get from(): number {
     return Math.min(...this.#lists.map(({ from }) => from))
@@ -23,14 +29,20 @@ export class RevocationLists {
     return Math.min(...this.#lists.map(({ until }) => until))
   }
 
-  /** Considers only the lists that `issuer` has signed, whatever their dates. `'unlisted'` means that there is none. */
-  statusOf(certificate: X509Certificate, issuer: X509Certificate): 'good' | 'revoked' | 'unlisted' {
+  /**
+   * Considers only the lists that `issuer` has signed, whatever their dates. `'unlisted'` means that there is none, and
+   * `gap` says why they do not cover the certificate. Any of them can revoke it.
+   */
+  statusOf(certificate: X509Certificate, issuer: X509Certificate): 'good' | 'revoked' | 'unlisted' | { gap: string } {
     const authority = parseCertificate(issuer)
     const name = nameKey(authority.tbsCertificate.subject)
     const lists = this.#lists.filter((list) => list.issuer === name && isSignedBy(list, issuer.publicKey))
     if (lists.length === 0 || !permitsUsage(authority, KeyUsageFlags.cRLSign)) return 'unlisted'
     const parsed = parseCertificate(certificate)
-    return lists.some((list) => includes(list, parsed)) ? 'revoked' : 'good'
+    if (lists.some((list) => includes(list, parsed))) return 'revoked'
+    const scopes = lists.filter(({ flaw }) => flaw === undefined).map(({ scope }) => scope)
+    const gap = scopes.length === 0 ? lists[0]!.flaw : gapIn(scopes, parsed)
+    return gap === undefined ? 'good' : { gap }
   }
 
   /** Fails closed: a certificate that cannot be parsed counts as revoked. */
@@ -54,7 +66,7 @@ export class RevocationLists {
 }
 
 function includes({ serials }: RevocationList, { tbsCertificate }: Certificate): boolean {
-  return serials.has(serialKey(Buffer.from(tbsCertificate.serialNumber)))
+  return serials.has(serialKey(Buffer.from(tbsCertificate.serialNumber).toString('hex')))
 }
 
 function isSignedBy({ scheme, signed, signature }: RevocationList, key: KeyObject): boolean {

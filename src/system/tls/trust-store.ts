@@ -84,8 +84,13 @@ export class TrustStore {
         return { reason: 'revoked', detail: `${subject}is revoked` }
       if (status === 'unlisted' && depth === 0)
         return { reason: 'untrusted', detail: `is from ${subjectOf(path[1]!)}, which has signed no list in crl` }
+      if (typeof status === 'object')
+        return {
+          reason: 'untrusted',
+          detail: `${subject}is not covered by crl: the list of ${subjectOf(issuer!)} ${status.gap}`
+        }
     }
-    const name = certifiedName(leaf.subjectAltName)
+    const name = certifiedName(leaf)
     if (name === undefined) return { reason: 'invalid', detail: 'has no subject alternative name' }
     return { name, key: leaf.publicKey, ...validityOf(path) }
   }

@@ -195,8 +195,9 @@ describe('OAuth on the HTTP listener', () => {
     assert.equal(toOAuthName('a', 'staff'), '@oauth-staff.a')
     assert.equal(toOAuthName('\ud800'), undefined)
     assert.throws(() => resolveConfig({ transports: { http2: { tokens: { '@oauth.a': STATIC } } } }), /reserved/)
-    const socket = { authorized: true, getPeerX509Certificate: () => ({ subjectAltName: 'email:@oauth.a' }) }
-    assert.equal(new Authenticator({ tokens: {}, anonymous: undefined }).nameOf(undefined, socket as never), undefined)
+    const socket = { authorized: true, getPeerX509Certificate: () => ({}) }
+    const callers = new Authenticator({ tokens: {}, anonymous: undefined, certifiedName: () => '@oauth.a' })
+    assert.equal(callers.nameOf(undefined, socket as never), undefined)
     await using node = await createNode()
     await assert.rejects(node.agent('@oauth.a'), /reserved/)
   })
