@@ -7,7 +7,8 @@ import type { CallProtocol } from '../paged-groups/messages.ts'
 import { MAX_ITEMS, REPLICATED_JOBS } from './constants.ts'
 import { type Call, JOB_STATES, OVERLAPS } from './messages.ts'
 
-const ADDRESS = { agent: isText, id: isText }
+const ACTOR = { noAdmin: optional(isFlag) }
+const ADDRESS = { ...ACTOR, agent: isText, id: isText }
 
 const FIELDS: CallProtocol<Call>['fields'] = {
   submit: {},
@@ -26,15 +27,23 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   retry: { ...ADDRESS, finishedAt: optional(isCount) },
   poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: optional(isFlag) },
   list: {
+    ...ACTOR,
     agent: optional(isText),
     state: optional((value) => JOB_STATES.some((state) => state === value)),
     before: optional(counts(2, 2)),
     turnsOf: optional(isText)
   },
-  counts: {},
-  schedule: { name: isText, cron: isText, timezone: isText, overlap: (value) => OVERLAPS.some((one) => one === value) },
-  unschedule: { name: isText },
-  schedules: { after: optional(isText) }
+  counts: ACTOR,
+  schedule: {
+    ...ACTOR,
+    callers: optional((names) => Array.isArray(names) && names.every(isText)),
+    name: isText,
+    cron: isText,
+    timezone: isText,
+    overlap: (value) => OVERLAPS.some((one) => one === value)
+  },
+  unschedule: { ...ACTOR, name: isText },
+  schedules: { ...ACTOR, after: optional(isText) }
 }
 
 export const JOB_CALLS: CallProtocol<Call> = {

@@ -234,39 +234,50 @@ interface JobAddress {
   readonly id: string
 }
 
-/** The header of a call. `caller` is the outside client for which a gateway calls. */
-export type Call = { readonly caller?: string | undefined } & (
-  | { readonly op: 'submit' }
-  | ({ readonly op: 'report' } & ReportHeader)
-  | { readonly op: 'resync'; readonly epoch: number }
-  | { readonly op: 'pages'; readonly pages: readonly number[] }
-  | ({ readonly op: 'get'; readonly data: boolean } & JobAddress)
-  | ({ readonly op: 'cancel' } & JobAddress)
-  /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
-  | ({ readonly op: 'retry'; readonly finishedAt?: number | undefined } & JobAddress)
-  /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
-  | ({
-      readonly op: 'poll'
-      readonly after?: number | undefined
-      readonly seen?: string | undefined
-      /** Asks for the note and subject of a turn, instead of its latest progress. */
-      readonly note?: boolean | undefined
-    } & JobAddress)
-  | {
-      readonly op: 'list'
-      readonly agent?: string | undefined
-      readonly state?: WireState | undefined
-      readonly before?: readonly [row: number, sequence: number] | undefined
-      /** Lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
-      readonly turnsOf?: string | undefined
-    }
-  | { readonly op: 'counts' }
-  /** The body is the schedule's job. */
-  | ({ readonly op: 'schedule'; readonly name: string } & Pick<ScheduleDefinition, 'cron' | 'timezone' | 'overlap'>)
-  | { readonly op: 'unschedule'; readonly name: string }
-  /** Lists the schedules whose names follow `after`. */
-  | { readonly op: 'schedules'; readonly after?: string | undefined }
-)
+/** For whom a node calls. */
+export interface Actor {
+  /** The outside client for which a gateway calls. */
+  readonly caller?: string | undefined
+  /** A gateway calls for its own program, which lacks the `admin` permission that one of its callers has. */
+  readonly noAdmin?: boolean | undefined
+  /** A gateway declares its own program's schedule. These names in the rules are those of its callers. */
+  readonly callers?: readonly string[] | undefined
+}
+
+/** The header of a call. */
+export type Call = Actor &
+  (
+    | { readonly op: 'submit' }
+    | ({ readonly op: 'report' } & ReportHeader)
+    | { readonly op: 'resync'; readonly epoch: number }
+    | { readonly op: 'pages'; readonly pages: readonly number[] }
+    | ({ readonly op: 'get'; readonly data: boolean } & JobAddress)
+    | ({ readonly op: 'cancel' } & JobAddress)
+    /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
+    | ({ readonly op: 'retry'; readonly finishedAt?: number | undefined } & JobAddress)
+    /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
+    | ({
+        readonly op: 'poll'
+        readonly after?: number | undefined
+        readonly seen?: string | undefined
+        /** Asks for the note and subject of a turn, instead of its latest progress. */
+        readonly note?: boolean | undefined
+      } & JobAddress)
+    | {
+        readonly op: 'list'
+        readonly agent?: string | undefined
+        readonly state?: WireState | undefined
+        readonly before?: readonly [row: number, sequence: number] | undefined
+        /** Lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
+        readonly turnsOf?: string | undefined
+      }
+    | { readonly op: 'counts' }
+    /** The body is the schedule's job. */
+    | ({ readonly op: 'schedule'; readonly name: string } & Pick<ScheduleDefinition, 'cron' | 'timezone' | 'overlap'>)
+    | { readonly op: 'unschedule'; readonly name: string }
+    /** Lists the schedules whose names follow `after`. */
+    | { readonly op: 'schedules'; readonly after?: string | undefined }
+  )
 
 /** A job's record with its values still encoded. */
 export interface WireRecord extends JobAddress {

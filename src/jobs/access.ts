@@ -3,20 +3,30 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineOf } from '../../protocols/pipeline/constants.ts'
-import type { Submitter } from '../../protocols/replicated-jobs/messages.ts'
+import type { Actor, Call, Submitter } from '../../protocols/replicated-jobs/messages.ts'
 import { joinOrigin } from '../../protocols/replicated-jobs/origin.ts'
 import { CONTROL_PLANE } from '../base/core/control-plane.ts'
+import { isOAuthName } from '../base/core/oauth-name.ts'
 import { describeProtection } from '../base/core/protection.ts'
-import { sourceOf } from '../messaging/source.ts'
+import { agentOf, isForeign, sourceOf } from '../messaging/source.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import { isPeerId } from '../security/authorization/core/names.ts'
-import { forbidden } from '../security/authorization/core/policy.ts'
+import { forbidden, type NameTest } from '../security/authorization/core/policy.ts'
 import type { Principal } from '../security/authorization/core/types.ts'
 import { principalOf } from '../security/authorization/inbound-authorizer.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
 
-/** Whether a client may read and control the jobs and schedules of an owner. */
-export type MayRead = (owner: string) => boolean
+/**
+ * Whether a client may read and control the jobs and schedules of an owner. A node and its outside caller can have the
+ * same owner name, so the answer is final only with the `job`.
+ */
+export type MayRead = (owner: string, job?: JobOrigin) => boolean
+
+/** `tick` is set for a schedule and its jobs. The source is empty if the submission is no longer readable. */
+export interface JobOrigin {
+  readonly attributes: Pick<AttributeSet, 'source'>
+  readonly tick?: unknown
+}
 
 /** The reader of an admin, and of every node if there are no rules. */
 export const READS_ALL: MayRead = () => true
@@ -84,18 +94,38 @@ export class JobAccess {
     return refusal && authority.check('request', from, agent, type).refusal && refusal
   }
 
-  /** A node declares a schedule as the first of its bound names that may submit the job, so its replicas share it. */
-  scheduleSource(peer: string, caller: string | undefined, attributes: AttributeSet): string {
-    if (caller !== undefined) return sourceOf(peer, caller, SCHEDULE_AGENT)
-    const { authority } = this.#components
-    const names = authority.policy.namesOf({ peer, zone: authority.zoneOf(peer) }).toSorted()
-    const maySubmit = (agent: string): boolean =>
-      agent !== '*' && this.#isBound(agent, peer) && this.#refusal({ peer, agent }, attributes) === undefined
-    return sourceOf(peer, names.find(maySubmit) ?? SCHEDULE_AGENT)
+  /** What this node tells the leader with a call of its own program. */
+  ownActor(op: Call['op']): Actor | undefined {
+    const { authority, self } = this.#components
+    if (!this.hasRules) return undefined
+    const { policy, isCallers } = authority
+    const from = { peer: self, zone: authority.zoneOf(self) }
+    const isAdmin = (except: NameTest): boolean =>
+      policy.decideForHost('admin', from, CONTROL_PLANE, (name) => except(name) || !policy.binds(name, from)).allowed
+    const callers = op === 'schedule' ? policy.namesOf(from).filter(isCallers) : undefined
+    return { callers, noAdmin: (isAdmin(() => false) && !isAdmin(isCallers)) || undefined }
   }
 
-  /** `caller` is the outside client for which the peer acts. The result is valid for one call. */
-  reader(peer: string, caller: string | undefined): MayRead {
+  /**
+   * A node declares a schedule as the first of its bound names that may submit the job, so its replicas share it. It uses
+   * a caller's name only to keep the rights of the source `before`, or if its replicas have no role to share.
+   */
+  scheduleSource(peer: string, { caller, callers }: Actor, attributes: AttributeSet, before = ''): string {
+    if (caller !== undefined) return sourceOf(peer, caller, SCHEDULE_AGENT)
+    const { authority } = this.#components
+    const maySubmit = (agent: string): boolean => this.#refusal({ peer, agent }, attributes) === undefined
+    const names = authority.policy
+      .namesOf({ peer, zone: authority.zoneOf(peer) })
+      .filter((name) => name !== '*' && this.#isBound(name, peer) && maySubmit(name))
+      .sort()
+    const own = names.find((name) => !isOAuthName(name) && !callers?.includes(name))
+    const shared = authority.roles?.roleOf(peer) === undefined ? names[0] : undefined
+    const fallback = maySubmit(SCHEDULE_AGENT) ? shared : names.find((name) => name === agentOf(before))
+    return sourceOf(peer, own ?? fallback ?? SCHEDULE_AGENT)
+  }
+
+  /** The result is valid for one call. */
+  reader(peer: string, { caller, noAdmin }: Actor): MayRead {
     const { authority, self } = this.#components
     if (!authority.open && authority.isRevoked(peer)) return () => false
     if (!this.hasRules) {
@@ -106,17 +136,19 @@ export class JobAccess {
       const from = { peer, certificate: caller }
       const own = this.#ownerOf(from)
       const isAdmin = authority.check('admin', from, CONTROL_PLANE).refusal === undefined
-      return isAdmin ? READS_ALL : (owner) => owner === own
+      return isAdmin ? READS_ALL : (owner, job) => owner === own && (job === undefined || isOfCaller(job, caller))
     }
     const refusal =
-      peer === self ? authority.checkOwn('admin', CONTROL_PLANE) : authority.checkHost('admin', peer, CONTROL_PLANE)
-    if (refusal === undefined) return READS_ALL
+      peer === self
+        ? authority.checkOwn('admin', CONTROL_PLANE)
+        : authority.checkHost('admin', peer, CONTROL_PLANE, isOAuthName)
+    if (refusal === undefined && !noAdmin) return READS_ALL
     const known = new Map<string, boolean>()
     const role = authority.roles?.roleOf(peer)
     if (role !== undefined) known.set(role, true)
-    return (owner) => {
+    return (owner, job) => {
       if (!known.has(owner)) known.set(owner, hostOf(owner) === peer || this.#isBound(owner, peer))
-      return known.get(owner)!
+      return known.get(owner)! && !isForeign(job?.attributes.source ?? '')
     }
   }
 
@@ -133,7 +165,7 @@ export class JobAccess {
     )
     const remedy =
       'Only its owner or an admin may use it. Nodes share an owner if a host rule binds the same name to them, ' +
-      'or if they submit under the same role.'
+      'or if they submit under the same role. A gateway and its callers are different owners.'
     return new MeshError('ERR_FORBIDDEN', `${what} belongs to another owner. ${remedy}`)
   }
 
@@ -164,6 +196,11 @@ export class JobAccess {
     const { authority } = this.#components
     return !isPeerId(hostOf(name)) && authority.policy.binds(name, { peer, zone: authority.zoneOf(peer) })
   }
+}
+
+/** An agent that takes a caller's name acts for that caller. A node's schedule gets its name without asking for it. */
+function isOfCaller({ attributes: { source }, tick }: JobOrigin, caller: string): boolean {
+  return source === '' || isForeign(source) || (tick === undefined && agentOf(source) === caller)
 }
 
 /** The peer ID in an owner that is not a bound name. */

@@ -99,6 +99,7 @@ export class ReplicatedJobs implements JobSubmissions {
         protectBy(policy)
       )
     this.#apiComponents = {
+      access,
       clock,
       client,
       decoding,

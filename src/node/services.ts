@@ -182,7 +182,8 @@ export class Services {
       storeId: () => this.store.id,
       onHeard: (peer: string) => this.membership.heard(peer),
       zoneOf: (peer: string) => (peer === host.peer ? config.zone : this.membership.member(peer)?.record.zone),
-      hostsAgent: (agent: string) => this.registry.has(agent)
+      hostsAgent: (agent: string) => this.registry.has(agent),
+      localAgents: () => this.registry
     }
 
     const security = createSecurity(config, { ...foundation, ...later, rulesFile: platform.rules })

@@ -11,6 +11,7 @@ import type { Store } from '../storage/types.ts'
 import type { WatchedFile } from '../system/watched-file.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { Authorizer } from './authorization/authorizer.ts'
+import { callerNames, type GatewayNames } from './authorization/caller-identity.ts'
 import type { Rule } from './authorization/core/types.ts'
 import type { AuthorityEvent } from './authorization/events.ts'
 import { SecureChannelFactory } from './channel/secure-channel-factory.ts'
@@ -32,12 +33,14 @@ interface Config {
     certificate?: CertificateOptions | undefined
   }
   limits: Limits
+  transports: GatewayNames
 }
 
 interface SecurityComponents extends FeatureContext<AuthorityEvent> {
   rulesFile: WatchedFile | undefined
   keys: () => KeysDriver
   hostsAgent: (agent: string) => boolean
+  localAgents: () => Iterable<{ name: string }>
   zoneOf: (peer: string) => string | undefined
 }
 
@@ -59,6 +62,7 @@ export function createSecurity(config: Config, components: SecurityComponents): 
       coalescer,
       emit,
       zoneOf,
+      isCallers: callerNames(config.transports, components.localAgents),
       isRevoked: (peer) => keys().isRevoked(peer),
       hasRevoked: () => keys().hasRevoked
     }),

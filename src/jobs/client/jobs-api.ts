@@ -26,6 +26,7 @@ import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/lea
 import { checkWait, checkWaitKeys, isCount } from '../../messaging/options.ts'
 import type { Templates } from '../../messaging/templates.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
+import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/leadership.ts'
 import { noJob } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
@@ -43,6 +44,7 @@ import type {
 } from '../types.ts'
 
 export interface JobsApiComponents {
+  readonly access: Pick<JobAccess, 'ownActor'>
   readonly clock: Clock
   readonly client: LeaderClient<Call>
   readonly decoding: DecodeLimit
@@ -282,8 +284,9 @@ export class JobsApi implements TurnJobs {
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     let isWanted = !signal?.aborted
     const wait = call.op === 'poll' && call.seen !== undefined ? POLL_MS : 0
+    const actor = this.#caller === undefined ? this.#components.access.ownActor(call.op) : { caller: this.#caller }
     const reply = isWanted
-      ? client.call({ ...call, caller: this.#caller }, () => isWanted, wait, repeated, body)
+      ? client.call({ ...call, ...actor }, () => isWanted, wait, repeated, body)
       : new Promise(() => {})
     const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
     try {

@@ -118,10 +118,11 @@ export class Intake {
   /** Adds an entry to `existing` if the job is a duplicate. */
   async #compare(peer: string, { attributes }: Batch, job: Submission, existing: ExistingJob[]): Promise<number> {
     const { state, access } = this.#components
-    const mayRead = access.reader(peer, isForeign(attributes.source) ? agentOf(attributes.source) : undefined)
+    const mayRead = access.reader(peer, isForeign(attributes.source) ? { caller: agentOf(attributes.source) } : {})
     const row = state.table.find(attributes.routing!.target!, job.id)
     if (row !== NONE && !mayRead(state.table.ownerOf(row))) return Admission.otherOwner
     const judge = (known: StoredJob): number => {
+      if (!mayRead(known.owner, known)) return Admission.otherOwner
       if (known.job.id !== job.id || known.attributes.type !== attributes.type) return Admission.idReused
       const isEqual = isEqualValue(known.job, job) && Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) === 0
       if (!isEqual && known.unreadable?.submission === undefined) return Admission.idReused

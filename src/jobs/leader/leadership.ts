@@ -136,9 +136,9 @@ export class Leadership implements TableObserver {
       case 'poll':
         return queries.poll(peer, call, isWanted)
       case 'list':
-        return queries.scan(isWanted, () => queries.list(call, access.reader(peer, call.caller)))
+        return queries.scan(isWanted, () => queries.list(call, access.reader(peer, call)))
       case 'counts':
-        return queries.scan(isWanted, () => queries.counts(access.reader(peer, call.caller)))
+        return queries.scan(isWanted, () => queries.counts(access.reader(peer, call)))
       case 'cancel':
       case 'retry':
         return this.#control(peer, call)
@@ -156,6 +156,7 @@ export class Leadership implements TableObserver {
   async #control(peer: string, call: Extract<Call, { op: 'cancel' | 'retry' }>): Promise<ControlReply> {
     const { agent, id } = call
     await this.#confirm()
+    await this.queries.checkSide(peer, call)
     const { table } = this.#state
     const row = this.queries.ownRow(peer, call)
     const change = (stored: StoredJob): Promise<boolean> | undefined => {

@@ -16,7 +16,7 @@ import {
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
-import { type JobAccess, type MayRead, READS_ALL } from '../access.ts'
+import { type JobAccess, type JobOrigin, type MayRead, READS_ALL } from '../access.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { JobState, StoredJob, Unreadable } from '../replica/job-state.ts'
@@ -63,11 +63,19 @@ export class Queries {
   }
 
   /** Returns the job's row, or `NONE`. Throws `ERR_FORBIDDEN` if it is another owner's. */
-  ownRow(peer: string, { agent, id, caller }: CallOf<'get' | 'poll' | 'cancel' | 'retry'>): number {
+  ownRow(peer: string, call: CallOf<'get' | 'poll' | 'cancel' | 'retry'>, job?: JobOrigin): number {
+    const { agent, id, caller } = call
     const { state, access } = this.#components
     const row = state.table.find(agent, id)
-    if (row === NONE || access.reader(peer, caller)(state.table.ownerOf(row))) return row
+    if (row === NONE || access.reader(peer, call)(state.table.ownerOf(row), job)) return row
     throw access.notOwner(peer, caller, `Job "${id}"`)
+  }
+
+  /** Like `ownRow`, but also reads the job's source, which tells a gateway's job from that of its caller. */
+  async checkSide(peer: string, call: CallOf<'cancel' | 'retry'>): Promise<void> {
+    const { state, access } = this.#components
+    const row = this.ownRow(peer, call)
+    if (row !== NONE && access.hasRules) await state.readPartly(row, call.id, (job) => this.ownRow(peer, call, job))
   }
 
   /**
@@ -154,7 +162,8 @@ export class Queries {
     const positions: typeof found = []
     for (const position of found) {
       const [row, sequence] = position
-      const record = rows.sequence[row] === sequence ? await this.#read(row, false, !turn, undefined, turn) : undefined
+      const record =
+        rows.sequence[row] === sequence ? await this.#read(row, false, !turn, undefined, turn, mayRead) : undefined
       if (record === undefined || (wanted !== undefined && STATE_OF[rows.status[row]!] !== wanted)) continue
       positions.push(position)
       if (records.push(listed({ ...record, state: wanted ?? record.state })) === LIST_RECORDS)
@@ -208,7 +217,8 @@ export class Queries {
   ): Promise<WireRecord | undefined> {
     const row = this.ownRow(peer, call)
     const turn = call.op === 'poll' && call.note ? 'note' : undefined
-    return row === NONE ? undefined : this.#read(row, data, progress, call, turn)
+    const check: MayRead = (_, job) => this.ownRow(peer, call, job) === row
+    return row === NONE ? undefined : this.#read(row, data, progress, call, turn, check)
   }
 
   /**
@@ -220,11 +230,13 @@ export class Queries {
     data: boolean,
     progress: boolean,
     call: CallOf<'get' | 'poll'> | undefined,
-    turn: 'subject' | 'note' | undefined
+    turn: 'subject' | 'note' | undefined,
+    mayRead: MayRead
   ): Promise<WireRecord | undefined> {
     const { state } = this.#components
     const found = await state.readPartly(row, call?.id, (stored) => {
       const { job, attributes, unreadable } = stored
+      if (!mayRead(stored.owner, stored)) return undefined
       if (call !== undefined && unreadable !== undefined) this.#checkReadable(row, unreadable, data, turn !== undefined)
       if ((call !== undefined && job.id !== call.id) || (turn && job.note === undefined)) return undefined
       const record = this.#recordOf(row, stored, data)

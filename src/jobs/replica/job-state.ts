@@ -154,7 +154,7 @@ function storedJob(
   updated: Command | undefined,
   updateItem: number
 ): StoredJob {
-  const { kind, owner, zone, attributes, job } = submitted.items[item] as SubmittedJob
+  const { kind, owner, zone, attributes, job, tick } = submitted.items[item] as SubmittedJob
   const update = updated?.items[updateItem] as Update | undefined
-  return { kind, owner, zone, attributes, job, submittedAt: submitted.time, update, updatedAt: updated?.time }
+  return { kind, owner, zone, attributes, job, tick, submittedAt: submitted.time, update, updatedAt: updated?.time }
 }

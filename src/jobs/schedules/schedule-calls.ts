@@ -8,14 +8,14 @@ import {
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, Schedule, ScheduleDefinition } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { JobAccess } from '../access.ts'
+import type { JobAccess, MayRead } from '../access.ts'
 import type { ScheduleTable } from '../core/schedule-table.ts'
 import type { JobEvent } from '../events.ts'
 import type { Intake } from '../leader/intake.ts'
 import type { JobProposer } from '../leader/proposer.ts'
 import type { ScheduleRecord } from '../types.ts'
 import { checkScheduleName, firstTick } from './declaration.ts'
-import { checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
+import { attributesOf, checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 
@@ -49,18 +49,19 @@ export class ScheduleCalls {
 
   async declare(peer: string, call: CallOf<'schedule'>, body: Uint8Array): Promise<ScheduleRecord> {
     const { schedules, intake, access, confirm, emit } = this.#components
-    const { name, cron, timezone, overlap, caller } = call
+    const { name, cron, timezone, overlap } = call
     checkScheduleName(name)
     checkScheduleSize(name, body)
     const declared = decodeScheduledJob(body)
-    const source = access.scheduleSource(peer, caller, declared.attributes)
+    await confirm()
+    const known = schedules.get(name)
+    const before = known?.definition
+    const source = access.scheduleSource(peer, call, declared.attributes, before && attributesOf(before).source)
     const job = { ...declared, attributes: { ...declared.attributes, source } }
     const submitter = intake.check(peer, job.attributes, [job])
     const definition = { cron, timezone, overlap, ...submitter, job: encodeScheduledJob(job) }
     checkScheduleSize(name, definition.job)
-    await confirm()
-    const known = this.#own(name, peer, caller)
-    const before = known?.definition
+    this.#own(peer, call)
     const keepsTicks = before?.cron === cron && before.timezone === timezone
     if (keepsTicks && before.overlap === overlap && isSameJob(decodeScheduledJob(before.job), job))
       return recordOf(known!)
@@ -78,29 +79,29 @@ export class ScheduleCalls {
     return known.nextAt !== 0 && known.nextAt <= now ? known.nextAt - 1 : Math.max(now, known.last?.at ?? 0)
   }
 
-  async delete(peer: string, { name, caller }: CallOf<'unschedule'>): Promise<boolean> {
+  async delete(peer: string, call: CallOf<'unschedule'>): Promise<boolean> {
     await this.#components.confirm()
-    const known = this.#own(name, peer, caller)
-    if (known !== undefined) await this.#commit(name, known, undefined, 0)
+    const known = this.#own(peer, call)
+    if (known !== undefined) await this.#commit(call.name, known, undefined, 0)
     return known !== undefined
   }
 
   /** Call within `Queries.scan`. */
-  list(peer: string, { after, caller }: CallOf<'schedules'>): SchedulesReply {
+  list(peer: string, { after, ...actor }: CallOf<'schedules'>): SchedulesReply {
     const { schedules, access } = this.#components
-    const mayRead = access.reader(peer, caller)
+    const mayRead = access.reader(peer, actor)
     const found = [...schedules.values()]
-      .filter(({ name, definition }) => (after === undefined || name > after) && mayRead(definition.owner))
+      .filter(({ name, definition }) => (after === undefined || name > after) && isReadable(definition, mayRead))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
     return { records: found.slice(0, PAGE_RECORDS).map(recordOf), more: found.length > PAGE_RECORDS }
   }
 
   /** Throws `ERR_FORBIDDEN` for another owner's schedule, whatever its definition. */
-  #own(name: string, peer: string, caller: string | undefined): Schedule | undefined {
+  #own(peer: string, { name, ...actor }: CallOf<'schedule' | 'unschedule'>): Schedule | undefined {
     const { schedules, access } = this.#components
     const known = schedules.get(name)
-    if (known === undefined || access.reader(peer, caller)(known.definition.owner)) return known
-    throw access.notOwner(peer, caller, `Schedule "${name}"`)
+    if (known === undefined || isReadable(known.definition, access.reader(peer, actor))) return known
+    throw access.notOwner(peer, actor.caller, `Schedule "${name}"`)
   }
 
   async #commit(
@@ -120,9 +121,13 @@ export class ScheduleCalls {
   }
 }
 
+function isReadable(definition: ScheduleDefinition, mayRead: MayRead): boolean {
+  return mayRead(definition.owner, { attributes: attributesOf(definition), tick: true })
+}
+
 function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>): ScheduleRecord {
   const { cron, timezone, overlap, owner } = definition
-  const { routing, type } = decodeScheduledJob(definition.job).attributes
+  const { routing, type } = attributesOf(definition)
   const agent = routing!.target!
   return {
     name,

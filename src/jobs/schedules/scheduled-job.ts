@@ -6,7 +6,7 @@ import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { MAX_SCHEDULE_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Submission } from '../../../protocols/replicated-jobs/messages.ts'
+import type { ScheduleDefinition, Submission } from '../../../protocols/replicated-jobs/messages.ts'
 import { isEqualValue } from '../values.ts'
 
 export interface ScheduledJob extends Pick<Submission, 'ttl' | 'key' | 'code' | 'data'> {
@@ -24,6 +24,14 @@ export function decodeScheduledJob(bytes: Uint8Array): ScheduledJob {
   const { attributes, jobs } = decodeBatch(bytes)
   const { ttl, key, code, data } = jobs[0]!
   return { attributes, ttl, key, code, data }
+}
+
+const decoded = new WeakMap<ScheduleDefinition, AttributeSet>()
+
+/** The result is cached, because the leader goes through all schedules. */
+export function attributesOf(definition: ScheduleDefinition): AttributeSet {
+  if (!decoded.has(definition)) decoded.set(definition, decodeBatch(definition.job).attributes)
+  return decoded.get(definition)!
 }
 
 export function checkScheduleSize(name: string, { length }: Uint8Array): void {

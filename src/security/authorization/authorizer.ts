@@ -6,7 +6,7 @@ import type { WatchedFile } from '../../system/watched-file.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
 import { isPeerId } from './core/names.ts'
-import { forbidden, Policy, type Refusal, typeWarning } from './core/policy.ts'
+import { forbidden, type NameTest, Policy, type Refusal, typeWarning } from './core/policy.ts'
 import type { Action, Authority, Principal, RoleSource, Rule } from './core/types.ts'
 import { DelegationVerifier } from './delegation-verifier.ts'
 import type { AuthorityEvent } from './events.ts'
@@ -38,9 +38,12 @@ export interface AuthorityComponents {
   hasRevoked(): boolean
   /** The zone that a host declares. */
   zoneOf(peer: string): string | undefined
+  /** Whether a name stands for outside callers of this node, and for none of its agents. */
+  readonly isCallers: NameTest
 }
 
 export class Authorizer implements Authority {
+  readonly isCallers: NameTest
   readonly #components: AuthorityComponents
   readonly #listeners: ((cause: 'rules' | 'roles') => void)[] = []
   readonly #delegations: DelegationVerifier
@@ -53,6 +56,7 @@ export class Authorizer implements Authority {
   /** `file` is the opened rules file if `given` is a path. Throws `ERR_CONFIG` if its rules are invalid. */
   constructor(given: string | readonly Rule[], file: WatchedFile | undefined, components: AuthorityComponents) {
     this.#components = components
+    this.isCallers = components.isCallers
     this.#delegations = new DelegationVerifier(this, components)
     if (file !== undefined) this.#policy = this.#follow(file)
     else if (typeof given !== 'string') this.#policy = this.#policyOf(given)
@@ -182,11 +186,12 @@ export class Authorizer implements Authority {
     return refusal
   }
 
-  /** Like `refusalOfOwn`, without reporting. */
+  /** Like `refusalOfOwn`, without reporting. The rights of the node's callers count only for `subscribe`. */
   checkOwn(action: Action, to: string): MeshError | undefined {
     if (this.open) return undefined
     const from = { peer: this.#components.self, zone: this.zoneOf() }
-    const { allowed, rule } = this.#policy.decideForHost(action, from, to)
+    const except = action === 'subscribe' ? undefined : this.isCallers
+    const { allowed, rule } = this.#policy.decideForHost(action, from, to, except)
     return allowed ? undefined : forbidden({ action, from, to, type: undefined, rule })
   }
 
@@ -198,10 +203,10 @@ export class Authorizer implements Authority {
   }
 
   /** Like `refusalOfHost`, without reporting. */
-  checkHost(action: Action, peer: string, to: string): MeshError | undefined {
+  checkHost(action: Action, peer: string, to: string, except?: NameTest): MeshError | undefined {
     if (this.open || peer === this.#components.self) return undefined
     const from = { peer, zone: this.zoneOf(peer) }
-    const { allowed, rule } = this.#policy.decideForHost(action, from, to)
+    const { allowed, rule } = this.#policy.decideForHost(action, from, to, except)
     if (this.isRevoked(peer)) return revoked(action, from, to)
     return allowed ? undefined : forbidden({ action, from, to, type: undefined, rule })
   }

@@ -1,6 +1,22 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
+import { isOAuthName } from '../../base/core/oauth-name.ts'
 import { authorOf, isForeign } from '../../messaging/source.ts'
 import type { Authorizer } from './authorizer.ts'
+import { matches } from './core/pattern.ts'
+import type { NameTest } from './core/policy.ts'
+
+export interface GatewayNames {
+  readonly http2?: { readonly tokens: object } | undefined
+  readonly erlang?: object | undefined
+}
+
+/** Finds the names in the rules that stand for a node's outside callers. Those of client certificates are not known. */
+export function callerNames({ http2, erlang }: GatewayNames, agents: () => Iterable<{ name: string }>): NameTest {
+  const tokens = http2 === undefined ? [] : ['anonymous', ...Object.keys(http2.tokens)]
+  return (pattern) =>
+    (isOAuthName(pattern) || (erlang && pattern.includes('@')) || tokens.some((name) => matches(pattern, name))) &&
+    ![...agents()].some(({ name }) => matches(pattern, name))
+}
 
 /**
  * Names the sender of a message: `agent:NAME`, or `client:NAME` for an outside caller. Any node can claim a name, so

@@ -11,6 +11,9 @@ export interface Decision {
   readonly rule: Rule | undefined
 }
 
+/** Selects among the names and patterns in the rules. */
+export type NameTest = (name: string) => boolean
+
 /** Offsets of the matching rule sets in each index. */
 interface Query {
   readonly action: number
@@ -117,8 +120,11 @@ export class Policy implements Authority {
     return query.isWeak && decision.allowed ? this.#decide({ ...query, name: ALL }) : decision
   }
 
-  /** Decides a host-level action. Unless denied itself, a host also has the permissions of every name bound to it. */
-  decideForHost(action: Action, from: Pick<Principal, 'peer' | 'zone'>, to: string): Decision {
+  /**
+   * Decides a host-level action. Unless denied itself, a host also has the permissions of every name bound to it, other
+   * than those for which `except` holds.
+   */
+  decideForHost(action: Action, from: Pick<Principal, 'peer' | 'zone'>, to: string, except?: NameTest): Decision {
     const own = this.decide(action, from, to)
     if (own.allowed || own.rule !== undefined || !this.covers(action)) return own
     const names = this.namesOf(from)
@@ -128,7 +134,7 @@ export class Policy implements Authority {
     for (const name of names) {
       if (needsBinding && !this.binds(name, from)) continue
       const decision = this.#decide({ ...query, name: this.#names.of(name) })
-      if (decision.allowed) return decision
+      if (decision.allowed && !except?.(name)) return decision
     }
     return own
   }
@@ -214,6 +220,8 @@ export class Policy implements Authority {
   #bindingOf(name: string, from: Principal): Binding {
     const { peer, key, zone, role } = from
     if (peer === this.#self) return 'full'
+    // The cache does not tell a caller from an agent, which matters only for the name of the host's own role.
+    if (name === this.#roleOf(from)) return this.#judgeBinding(name, from)
     const before = this.#claims.get(name)
     if (before?.peer === peer && before.key === key && before.zone === zone && before.role === role)
       return before.binding
@@ -224,11 +232,12 @@ export class Policy implements Authority {
   }
 
   /** Roles and agents share the names in `from`, and a node cannot know every role. A catch-all would bind them all. */
-  #judgeBinding(name: string, { peer, key, zone, role }: Principal): Binding {
+  #judgeBinding(name: string, { peer, key, zone, role, certificate }: Principal): Binding {
     const host = { peer, key, zone, role }
     if (!this.decide('host', host, name).allowed) return 'none'
-    if (this.#roles?.checksPeers !== true || this.#roleOf(host) === name) return 'full'
-    if (this.#roles.isRole(name)) return 'weak'
+    const isOwnRole = this.#roleOf(host) === name
+    if (this.#roles?.checksPeers !== true || (isOwnRole && certificate === undefined)) return 'full'
+    if (!isOwnRole && this.#roles.isRole(name)) return 'weak'
     return this.matching('host', host, name).some(({ to }) => !/^[*>]/.test(to)) ? 'full' : 'weak'
   }
 
