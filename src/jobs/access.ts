@@ -10,10 +10,10 @@ import { isOAuthName } from '../base/core/oauth-name.ts'
 import { describeProtection } from '../base/core/protection.ts'
 import { agentOf, isForeign, sourceOf } from '../messaging/source.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
-import { isPeerId } from '../security/authorization/core/names.ts'
-import { forbidden, type NameTest } from '../security/authorization/core/policy.ts'
+import type { NameTest } from '../security/authorization/core/policy.ts'
 import type { Principal } from '../security/authorization/core/types.ts'
 import { principalOf } from '../security/authorization/inbound-authorizer.ts'
+import { isBound, notOwner } from '../security/authorization/owners.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
 
 /**
@@ -159,14 +159,10 @@ export class JobAccess {
 
   /** Reports that a client tried to use another owner's job or schedule, and returns the error. */
   notOwner(peer: string, caller: string | undefined, what: string): MeshError {
-    const from = { peer, certificate: caller }
-    this.#components.authority.report(
-      forbidden({ action: 'admin', from, to: CONTROL_PLANE, type: undefined, rule: undefined })
-    )
-    const remedy =
-      'Only its owner or an admin may use it. Nodes share an owner if a host rule binds the same name to them, ' +
-      'or if they submit under the same role. A gateway and its callers are different owners.'
-    return new MeshError('ERR_FORBIDDEN', `${what} belongs to another owner. ${remedy}`)
+    const sharing =
+      'Nodes share an owner if a host rule binds the same name to them, or if they submit under the same role. ' +
+      'A gateway and its callers are different owners.'
+    return notOwner(this.#components.authority, { peer, certificate: caller }, what, sharing)
   }
 
   /** Reports a denial. */
@@ -191,10 +187,8 @@ export class JobAccess {
     return this.#components.authority.roles?.roleOf(peer) ?? peer
   }
 
-  /** A name that looks like another kind of owner is never bound, even by a wildcard. */
   #isBound(name: string, peer: string): boolean {
-    const { authority } = this.#components
-    return !isPeerId(hostOf(name)) && authority.policy.binds(name, { peer, zone: authority.zoneOf(peer) })
+    return isBound(this.#components.authority, name, peer)
   }
 }
 

@@ -26,6 +26,8 @@ export interface DeadLetterHeader {
   topic?: string | undefined
   /** Set if the topics group keeps it: the pattern of the queue group. */
   pattern?: string | undefined
+  /** The names of that group's owners, if it has any. */
+  owners?: readonly string[] | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
 }

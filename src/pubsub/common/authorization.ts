@@ -5,6 +5,7 @@ import { decodeProtection } from '../../../protocols/sealed/protection.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { Principal } from '../../security/authorization/core/types.ts'
 import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
+import { isBound, notOwner } from '../../security/authorization/owners.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { MessageCodec } from './types.ts'
 
@@ -44,6 +45,13 @@ export function topicAuthorizer(
     allows: (action, peer, to) =>
       (peer === self ? authority.checkOwn(action, to) : authority.checkHost(action, peer, to)) === undefined,
     hosts: (peer, agent) => !authority.refuses(agent, peer),
+    ownersOf: (peer, agent) => {
+      if (authority.policy.open) return undefined
+      const names = [authority.roles?.roleOf(peer), agent !== '' && isBound(authority, agent, peer) ? agent : undefined]
+      return names.filter((name) => name !== undefined)
+    },
+    owns: (peer, name) => authority.roles?.roleOf(peer) === name || isBound(authority, name, peer),
+    notOwner: (peer, what, sharing) => notOwner(authority, { peer }, what, sharing),
     onChange: (listener) => authority.onChange(listener)
   }
 }

@@ -1,4 +1,5 @@
 import type { Head } from '../../../protocols/envelope/head.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 
 /** The access checks that pubsub applies to remote publishers and subscribers. */
 export interface TopicAuthorizer {
@@ -16,6 +17,12 @@ export interface TopicAuthorizer {
   allows(action: 'publish' | 'subscribe' | 'admin', peer: string, to: string): boolean
   /** Whether the peer may act for an agent of this name. */
   hosts(peer: string, agent: string): boolean
+  /** The peer's role, and the agent's name if it is bound to the peer. Undefined if there are no rules. */
+  ownersOf(peer: string, agent: string): string[] | undefined
+  /** Whether the name is the peer's role or is bound to it. */
+  owns(peer: string, name: string): boolean
+  /** Reports that the peer tried to use another owner's position, and returns the error. */
+  notOwner(peer: string, what: string, sharing: string): MeshError
   /** Calls the listener when the rules change. */
   onChange(listener: () => void): void
 }
@@ -28,5 +35,8 @@ export const ALLOW_ALL: TopicAuthorizer = {
   mayRead: () => true,
   allows: () => true,
   hosts: () => true,
+  ownersOf: () => undefined,
+  owns: () => true,
+  notOwner: (_, what) => new MeshError('ERR_FORBIDDEN', what),
   onChange: () => {}
 }

@@ -30,8 +30,9 @@ import { type Consumer, consumerKey, entrySize } from '../core/topic-table.ts'
 import { cursorKey, encodeCursor } from '../cursors.ts'
 import { HeldCalls } from './held-calls.ts'
 import { MemberLeases, peerOf } from './member-leases.ts'
+import { OWNERS, type Ownership, ownerSections } from './position-owners.ts'
 import { PositionReports } from './position-reports.ts'
-import { lastUseOf, USED_KEY } from './positions.ts'
+import { agentOf, lastUseOf, USED_KEY } from './positions.ts'
 import { absenceSection } from './queue-holds.ts'
 import { SharedQueue } from './shared-queue.ts'
 import type { Term } from './types.ts'
@@ -90,9 +91,19 @@ export class Consumers {
     if (call.queue === undefined && !admission.hosts(peer, call.agent))
       throw new MeshError('ERR_FORBIDDEN', `The voters' access rules do not allow ${peer} to host "${call.agent}".`)
     const key = consumerKey(call)
+    this.#checkOwner(peer, key)
     const pattern = this.#consumers.get(key)?.pattern ?? call.pattern
     if (pattern !== call.pattern) throw otherPattern(pattern)
     return { key, member: memberKey(peer, call.member) }
+  }
+
+  #checkOwner(peer: string, key: string, right: 'mayUse' | 'mayDelete' = 'mayUse'): void {
+    const { owners, admission } = this.#term
+    const consumer = this.#consumers.get(key)
+    if (consumer === undefined || owners[right](peer, consumer)) return
+    const { queue, name } = consumer
+    const sharing = `To share it, bind the name "${queue || agentOf(consumer)}" to this node with a host rule.`
+    throw admission.notOwner(peer, queue ? `Queue group "${queue}"` : `The subscription "${name}"`, sharing)
   }
 
   /** Allows an admin, and a node that could subscribe. A publisher of the whole pattern may also declare a queue group. */
@@ -127,8 +138,21 @@ export class Consumers {
     this.#term.checkLeading()
   }
 
+  /** Checks the owner again, because another node may have created the consumer while the call waited for its turn. */
+  #join(peer: string, caller: Caller, call: ConsumerName, durable: boolean, after?: number): Promise<unknown> {
+    this.#checkOwner(peer, caller.key)
+    const ownership = this.#term.owners.joined(peer, call.agent, this.#consumers.get(caller.key), durable)
+    return this.#attach(caller, call, durable, after, ownership)
+  }
+
   /** Throws at once if the member is refused. */
-  #attach({ key, member }: Caller, call: ConsumerName, durable: boolean, after?: number): Promise<unknown> {
+  #attach(
+    { key, member }: Caller,
+    call: ConsumerName,
+    durable: boolean,
+    after?: number,
+    ownership?: Ownership
+  ): Promise<unknown> {
     const { name, pattern, queue = '' } = call
     const consumer = this.#consumers.get(key)
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
@@ -147,7 +171,8 @@ export class Consumers {
     const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
     return this.#term.commit(
       { kind: 'attach', consumer: key, member, name, pattern, queue, durable, after },
-      ...absence
+      ...absence,
+      ...ownerSections(key, member, ownership)
     )
   }
 
@@ -178,7 +203,7 @@ export class Consumers {
       await this.#change(key, async () => {
         if (this.#isAttached(caller) || !this.#isFree(key) || !isWanted()) return
         for (const lapsed of this.#consumers.get(key)?.members ?? []) this.#leases.end(lapsed)
-        await this.#attach(caller, call, true)
+        await this.#join(peer, caller, call, true)
         this.#leases.renew(member, isWanted)
       })
     }
@@ -210,7 +235,7 @@ export class Consumers {
     if (call.queue !== undefined)
       throw new MeshError('ERR_FORBIDDEN', "Only the leader writes a queue group's entries.")
     if (!this.#isAttached(caller)) return this.#fenced(call)
-    const changes = decodeEntries(body)
+    const changes = decodeEntries(body).filter(({ key }) => key !== OWNERS)
     const { entries, entryBytes } = this.#consumers.get(caller.key)!
     // A key that is repeated in the call counts each time.
     const growth = changes.reduce(
@@ -233,7 +258,7 @@ export class Consumers {
     if (!this.#isAttached(caller) || this.#changing.has(key)) {
       await this.#change(key, async () => {
         isNew = !this.#consumers.has(key) && call.session === 0
-        if (!this.#isAttached(caller)) await this.#attach(caller, call, call.durable, after)
+        if (!this.#isAttached(caller)) await this.#join(peer, caller, call, call.durable, after)
         this.#leases.renew(member, isWanted)
       })
     }
@@ -282,14 +307,21 @@ export class Consumers {
 
   async release(peer: string, call: CallOf<'release'>): Promise<void> {
     const caller = this.#identify(peer, call)
-    const { key } = caller
-    this.#released.add(caller.member)
+    const { key, member } = caller
+    const { owners, commit } = this.#term
+    this.#released.add(member)
     await this.#change(key, async () => {
-      if (call.forget) await this.#detachLapsed(key)
-      if (this.#isAttached(caller) || (call.forget && this.#consumers.has(key)))
-        await this.#detach(caller, false, call.forget)
+      const consumer = this.#consumers.get(key)
+      if (consumer === undefined) return
+      // A member that attached before the rules or the upgrade is not recorded yet.
+      const joined = this.#isAttached(caller) ? owners.joined(peer, call.agent, consumer, false) : undefined
+      if (joined !== undefined) await commit(...ownerSections(key, member, joined))
+      const forget = call.forget && owners.mayDelete(peer, consumer)
+      if (forget) await this.#detachLapsed(key)
+      if (this.#isAttached(caller) || forget) await this.#detach(caller, false, forget)
     })
     if (!call.forget || call.queue !== undefined || !this.#consumers.has(key)) return
+    this.#checkOwner(peer, key, 'mayDelete')
     const problem = `The subscription "${call.name}" of agent "${call.agent}" is open in another process.`
     throw new MeshError('ERR_ALREADY_REGISTERED', `${problem} Close it there before you delete it.`)
   }
@@ -297,15 +329,18 @@ export class Consumers {
   /** A member attaches, saves a subscription's first cursor and detaches, so voters of 0.2.0 can apply it. */
   async declare(peer: string, call: CallOf<'declare'>): Promise<DeclareReply> {
     this.#checkManager(peer, call)
-    const { state, commit, confirm } = this.#term
+    const { state, owners, admission, commit, confirm } = this.#term
     const [key, member] = [consumerKey(call), `${peer} declaring`]
     let start: number | undefined
     await this.#change(key, async () => {
       const consumer = this.#consumers.get(key)
+      // A publisher declares its workers' group at each start.
+      if (call.queue === undefined || !admission.allows('publish', peer, call.pattern)) this.#checkOwner(peer, key)
       if (consumer?.durable && consumer.pattern === call.pattern) return confirm()
       const { head, run } = state.table.log
       if (consumer === undefined) start = Math.min(call.after ?? head, head)
-      const commits = [this.#attach({ key, member }, call, true, start)]
+      const ownership = consumer ? undefined : owners.declared(peer, call.agent, call.pattern)
+      const commits = [this.#attach({ key, member }, call, true, start, ownership)]
       if (call.queue === undefined) {
         const value = encodeCursor(start!, { sequence: '', index: run, checksum: 0 })
         const changes = [{ key: cursorKey(call.agent, call.name, REPLICATED_LOG), value }]
@@ -338,6 +373,7 @@ export class Consumers {
       await this.#term.confirm()
       const consumer = this.#consumers.get(key)
       if (consumer?.pattern !== call.pattern || (call.name !== '' && call.name !== consumer.name)) return
+      this.#checkOwner(peer, key, 'mayDelete')
       exists = true
       await this.#detachLapsed(key)
       const [holder] = consumer.members

@@ -25,6 +25,7 @@ import { withoutDeadline } from '../../queue/queue-letters.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Intake } from './intake.ts'
 import { LetterIndex } from './letter-index.ts'
+import { ownershipOf } from './position-owners.ts'
 import type { LetterFailure, Term } from './types.ts'
 
 /** A reply ends with the letter that takes it past one of these. */
@@ -68,16 +69,14 @@ export class GroupLetters {
       yield { head: this.#index.get(Number(key)) ?? this.#decode(bytes).head, bytes }
   }
 
-  add(
-    { queue: agent, pattern }: Consumer,
-    { publisher: peer, topic, bytes }: StoredPublication,
-    failure: LetterFailure
-  ): Section[] {
+  add(consumer: Consumer, { publisher: peer, topic, bytes }: StoredPublication, failure: LetterFailure): Section[] {
     const { clock, logTime, letterKept } = this.#term
     const message = this.#decoder.decode(bytes)
     const draft = Draft.of(message.outgoing())
     const names = this.#index.next(message.id, logTime())
-    const head = { ...failure, ...names, agent, pattern, peer, topic, at: clock.now() }
+    const { queue: agent, pattern } = consumer
+    const { names: owners } = ownershipOf(consumer)
+    const head = { ...failure, ...names, agent, pattern, owners, peer, topic, at: clock.now() }
     const value = encodeDeadLetter(head, draft)
     this.#index.add(head, value.length)
     const evicted = this.#index.evict(this.#term.letterRoom())
@@ -86,13 +85,17 @@ export class GroupLetters {
     return [...(this.#entries === undefined ? [ATTACH] : []), { ...HOLDER, kind: 'save', changes }]
   }
 
-  /** A peer has access to the letters of the groups that it may join. Voters have them all on their disks. */
+  /** A peer has access to the letters of the groups that it owns and may read. Voters have them all on their disks. */
   #accessOf(peer: string): (head: DeadLetterHeader) => boolean {
-    const { admission, isVoter } = this.#term
-    if (isVoter(peer)) return () => true
+    const { admission, owners, isVoter } = this.#term
+    if (isVoter(peer) || owners.isAdmin(peer)) return () => true
     const known = new Map<string, boolean>()
-    return ({ pattern = '' }) =>
-      known.get(pattern) ?? known.set(pattern, admission.mayRead(peer, pattern)).get(pattern)!
+    return ({ agent, pattern = '', owners: names = [] }) => {
+      const key = JSON.stringify([agent, pattern, names])
+      if (!known.has(key))
+        known.set(key, admission.mayRead(peer, pattern) && (!names.length || owners.holdsAny(peer, [...names, agent])))
+      return known.get(key)!
+    }
   }
 
   async list(peer: string, { after, queue, id }: Extract<Call, { op: 'letters' }>): Promise<LettersReply> {

@@ -29,11 +29,13 @@ export class PositionReports {
 
   /** Pages are in the order of the consumers' keys, which every leader has. */
   async page(peer: string, after = ''): Promise<PositionsReply> {
-    const { state, admission, confirm, logTime } = this.#term
+    const { state, admission, owners, confirm, logTime } = this.#term
     await confirm()
     const { consumers } = state.table
     const keys = [...consumers.keys().filter((key) => key > after)].sort().values()
-    const visible = keys.filter((key) => admission.allows('subscribe', peer, consumers.get(key)!.pattern))
+    const isOwn = (one: Consumer): boolean =>
+      admission.allows('subscribe', peer, one.pattern) && owners.mayUse(peer, one)
+    const visible = owners.isAdmin(peer) ? keys : keys.filter((key) => isOwn(consumers.get(key)!))
     const page = [...visible.take(PAGE_SIZE)]
     const positions = page.map((key) => this.#recordOf(consumers.get(key)!, logTime()))
     return { positions, next: page[PAGE_SIZE - 1] }

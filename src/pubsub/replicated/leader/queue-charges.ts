@@ -3,6 +3,7 @@
 import { MAX_TOTAL_ENTRY_BYTES } from '../../../../protocols/replicated-topics/constants.ts'
 import { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Consumer } from '../core/topic-table.ts'
+import { OWNERS } from './position-owners.ts'
 import { ABSENCE } from './queue-holds.ts'
 import type { Term } from './types.ts'
 
@@ -21,7 +22,7 @@ export class QueueCharges {
     this.#term = term
     this.#key = key
     for (const [entry, value] of entries) {
-      if (entry === ABSENCE) continue
+      if (entry === ABSENCE || entry === OWNERS) continue
       const sequence = Number(entry)
       // A leader of an older release finishes publications without deleting their entries.
       if (value.length === 8 && (open.has(sequence) || sequence > read)) this.#counts.set(sequence, value)

@@ -17,6 +17,7 @@ import { Intake } from './intake.ts'
 import { LogClock } from './log-clock.ts'
 import { LogReads } from './log-reads.ts'
 import { MemoryBudget } from './memory-budget.ts'
+import { PositionOwners } from './position-owners.ts'
 import { TopicState } from './topic-state.ts'
 import type { LeaderComponents, Term } from './types.ts'
 
@@ -117,6 +118,7 @@ class Leadership implements Leader<Call> {
     const term: Term = (this.#term = {
       ...components,
       state,
+      owners: new PositionOwners(components.admission),
       reading: new Limiter(MAX_READING),
       budgets: {
         backlogs: new MemoryBudget(queueBytes),

@@ -10,6 +10,7 @@ import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
 import type { QueueGroupLimits } from '../../core/queue-types.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { MemoryBudget } from './memory-budget.ts'
+import type { PositionOwners } from './position-owners.ts'
 import type { TopicState } from './topic-state.ts'
 
 export type LetterFailure = Pick<DeadLetter, 'code' | 'reason' | 'attempts'>
@@ -39,6 +40,7 @@ export interface LeaderComponents {
 /** The parts that belong to one leadership. */
 export interface Term extends LeaderComponents {
   readonly state: TopicState
+  readonly owners: PositionOwners
   /** Each read of the log takes a turn, because one publication can wake thousands of readers. */
   readonly reading: Limiter
   /** For the publications that queue groups have read and not finished, for the replies that carry them, and for held ones. */
