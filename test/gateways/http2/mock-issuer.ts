@@ -40,9 +40,11 @@ export class MockIssuer {
     this.#signer = { key: privateKey, header: { alg, ...id } }
   }
 
-  sign(claims: object = {}): Promise<string> {
+  sign(claims: object = {}, typ?: string): Promise<string> {
     const payload = { iss: this.url, aud: AUDIENCE, sub: 'alice', exp: Date.now() / 1_000 + 7_200, ...claims }
-    return new SignJWT(payload).setProtectedHeader(this.#signer.header).sign(this.#signer.key)
+    return new SignJWT(payload)
+      .setProtectedHeader({ ...this.#signer.header, ...(typ && { typ }) })
+      .sign(this.#signer.key)
   }
 
   async #answer(request: IncomingMessage): Promise<object | undefined> {

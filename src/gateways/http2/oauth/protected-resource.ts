@@ -56,7 +56,7 @@ export class ProtectedResource {
       return this.#challenge(exchange, new MeshError('ERR_UNTRUSTED', 'The request has no bearer token'))
     }
     try {
-      const { name, expiresAt } = await this.#verifier.verify(token)
+      const { name, expiresAt } = await this.#verifier.verify(token, exchange.session.socket)
       exchange.scheduleExpiry = (expire) =>
         this.#clock.after(Math.max(0, Math.min(expiresAt - this.#clock.now(), MAX_TIMER_MS)), expire)
       return name

@@ -1,7 +1,11 @@
-import { errors, type JWTPayload, type JWTVerifyGetKey, type JWTVerifyOptions, jwtVerify } from 'jose'
+import { createHash } from 'node:crypto'
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { errors, type JWTVerifyGetKey, type JWTVerifyOptions, type JWTVerifyResult, jwtVerify } from 'jose'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { toOAuthName } from '../../../base/core/oauth-name.ts'
 import type { Clock } from '../../../base/ports.ts'
+import { audiencesOf, hasScope, markOfOtherKind } from './claims.ts'
 import type { OAuthConfig } from './config.ts'
 import type { IssuerKeys } from './issuer-keys.ts'
 
@@ -37,27 +41,37 @@ export class TokenVerifier {
    * Rejects with `ERR_UNTRUSTED` for an invalid token, `ERR_FORBIDDEN` for a missing scope, and `ERR_PEER_UNREACHABLE`
    * if the keys are unavailable.
    */
-  async verify(token: string): Promise<VerifiedToken> {
+  async verify(token: string, socket: Socket): Promise<VerifiedToken> {
     if (!JWT.test(token)) throw invalidToken('it is neither a configured token nor a signed JWT')
-    const claims = await this.#claimsOf(token).catch((error: Error) => {
+    const verified = await this.#verifySigned(token).catch((error: Error) => {
       throw error instanceof MeshError ? error : invalidToken(reasonOf(error))
     })
+    const claims = verified.payload
     const { claim, realm, scopes } = this.#config
+    const accepted = [this.#config.audience].flat()
+    if (!accepted.some((audience) => audiencesOf(claims).includes(audience)))
+      throw invalidToken(mismatch('oauth.audience', 'aud', claims.aud))
+    const mark = markOfOtherKind(verified)
+    if (mark !== undefined) throw invalidToken(`it is not an access token, because it has ${mark}`)
+    for (const [method, value] of Object.entries(claims['cnf'] ?? {})) {
+      if (method !== 'x5t#S256') throw invalidToken('its "cnf" claim binds it to a key, and DPoP is not supported')
+      // The handshake proves possession of the key, whoever has signed the certificate (RFC 8705 §6.2).
+      const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
+      if (certificate === undefined || createHash('sha256').update(certificate.raw).digest('base64url') !== value)
+        throw invalidToken('its "cnf" claim binds it to a certificate that the client has not presented')
+    }
     const name = toOAuthName(claims[claim], realm)
     if (name === undefined) throw invalidToken(`its "${claim}" claim is missing, empty, too long or not a string`)
     // An unverified address may belong to another user.
     if (claim === 'email' && String(claims['email_verified']) === 'false') {
       throw invalidToken('its e-mail address is not verified')
     }
-    const granted = [claims['scope'], claims['scp']]
-      .flat()
-      .flatMap((it) => (typeof it === 'string' ? it.split(' ') : []))
-    const missing = scopes.find((scope) => !granted.includes(scope))
+    const missing = scopes.find((scope) => !hasScope(claims, scope, accepted))
     if (missing !== undefined) throw new MeshError('ERR_FORBIDDEN', `The bearer token lacks the scope "${missing}"`)
     return { name, expiresAt: (claims.exp! + CLOCK_TOLERANCE_SECONDS) * 1_000 }
   }
 
-  async #claimsOf(token: string): Promise<JWTPayload> {
+  async #verifySigned(token: string): Promise<JWTVerifyResult> {
     try {
       // The keys are fetched only once the header has been accepted.
       return await this.#verifyWith(token, async (header, input) => (await this.#keys.current())(header, input))
@@ -70,23 +84,22 @@ export class TokenVerifier {
     }
   }
 
-  async #verifyWith(token: string, keys: JWTVerifyGetKey): Promise<JWTPayload> {
+  async #verifyWith(token: string, keys: JWTVerifyGetKey): Promise<JWTVerifyResult> {
     const options: JWTVerifyOptions = {
       issuer: this.#config.issuer,
-      audience: this.#config.audience,
       algorithms: ALGORITHMS,
       requiredClaims: ['exp'],
       clockTolerance: CLOCK_TOLERANCE_SECONDS,
       currentDate: new Date(this.#clock.now())
     }
     try {
-      return (await jwtVerify(token, keys, options)).payload
+      return await jwtVerify(token, keys, options)
     } catch (error) {
       if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error
       // A token without a key id matches both keys during a rotation.
       for await (const key of error) {
         try {
-          return (await jwtVerify(token, key, options)).payload
+          return await jwtVerify(token, key, options)
         } catch (failure) {
           if (!(failure instanceof errors.JWSSignatureVerificationFailed)) throw failure
         }
@@ -98,11 +111,12 @@ export class TokenVerifier {
 
 /** Claims are checked after the signature, so a quoted value comes from the issuer. */
 function reasonOf(error: Error): string {
-  if (!(error instanceof errors.JWTClaimValidationFailed) || error.reason !== 'check_failed') return error.message
-  const { claim, payload } = error
-  if (claim !== 'aud' && claim !== 'iss') return error.message
-  const setting = claim === 'aud' ? 'oauth.audience' : 'oauth.issuer'
-  return `"${setting}" does not match its "${claim}" claim, ${JSON.stringify(payload[claim])}`
+  const isIssuer = error instanceof errors.JWTClaimValidationFailed && error.claim === 'iss'
+  return isIssuer ? mismatch('oauth.issuer', 'iss', error.payload.iss) : error.message
+}
+
+function mismatch(setting: string, claim: string, value: unknown): string {
+  return `"${setting}" does not match its "${claim}" claim, ${JSON.stringify(value) ?? 'which is missing'}`
 }
 
 function invalidToken(reason: string): MeshError {
