@@ -129,14 +129,14 @@ export interface Limits {
   spillBytes: number
   /**
    * Maximum unsettled messages that are durable, deduplicated, keyed or have a caller-supplied id (`ERR_QUEUE_FULL`).
-   * Default 1,000,000. 100,000 stored messages take about 46 MB.
+   * Other senders and targets than those that fill it get a quarter more. Default 1,000,000. 100,000 stored messages take about 46 MB.
    */
   outboxMessages: number
   /** How long a durable message without a `ttl` is retried. Default 604,800,000 ms (7 days). */
   durableTtl: number
   /** How long a caller-supplied id is remembered after its message settles. Default 86,400,000 ms (24 hours). */
   idRetention: number
-  /** Maximum caller-supplied ids remembered. The oldest are evicted first. Default 1,000,000, about 32 MB. */
+  /** Maximum caller-supplied ids remembered. The busiest senders lose their oldest. Default 1,000,000, about 32 MB. */
   sentIds: number
   /**
    * Maximum unfinished replicated jobs. Beyond it, new ones are refused (`ERR_QUEUE_FULL`). This limit and the next
@@ -155,7 +155,7 @@ export interface Limits {
   topicRetention: number
   /** Maximum size of the replicated publications, plus 2 KiB for each batch. The oldest are evicted. Default 1 GiB. */
   topicBytes: number
-  /** Maximum dead letters kept. The oldest are evicted first. Default 10,000. */
+  /** Maximum dead letters kept. The sender and target with the most lose their oldest. Default 10,000. */
   deadLetters: number
   /**
    * How long a causally ordered message waits for a missing dependency. It waits six times as long while the

@@ -3,10 +3,12 @@
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { FairMap } from '../../base/core/bounded-map.ts'
 import type { Change } from '../../base/core/change.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
+import { budgetOwnerOf } from './budget-owner.ts'
 import { type DeadLetterHeader, decodeDeadLetter, encodeDeadLetter } from './dead-letter-record.ts'
 import { idDigestOf } from './idempotent-sends.ts'
 import { decodeRecord } from './outbox-record.ts'
@@ -19,6 +21,7 @@ export interface StoredDeadLetter {
   /** The outbox record that holds its message, if the letter's own record does not. */
   readonly body: string | undefined
   readonly agent: string
+  readonly owner: string
   /** The digest of its caller-supplied id, if any. */
   readonly name: string | undefined
   /** Its sequence number, held until it is dropped so that a replay can be deduplicated. */
@@ -35,15 +38,10 @@ export class DeadLetterStore {
   readonly #numbers: ProducerSequences
   readonly #limit: number
   readonly #decoder = new StandaloneDecoder()
-  readonly #byId = new Map<string, StoredDeadLetter>()
+  readonly #byId = new FairMap<string, StoredDeadLetter>(Number.POSITIVE_INFINITY, ({ owner }) => owner)
   readonly #byName = new Map<string, StoredDeadLetter>()
   /** Letters between `take` and `release`, by id digest. */
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
-  /**
-   * Kept between evictions, because a new iterator would skip every entry deleted since the map's last rehash. Dropped
-   * when the store leaves its limit, because an idle iterator retains the map's old tables.
-   */
-  #oldest: MapIterator<StoredDeadLetter> | undefined
   #last = 0
 
   constructor(store: () => Store, numbers: ProducerSequences, limit: number) {
@@ -70,16 +68,9 @@ export class DeadLetterStore {
         const body = head.body?.[0]
         const { id, agent, peer, number, coordinated = '' } = head
         const claim = number === 0 ? undefined : this.#numbers.for(peer).restore(number)
-        this.putBack({
-          id,
-          record,
-          body,
-          agent,
-          name: idDigestOf(Draft.of(message.outgoing())),
-          claim,
-          peer,
-          coordinated
-        })
+        const draft = Draft.of(message.outgoing())
+        const owner = ownerOf(head, draft)
+        this.putBack({ id, record, body, agent, owner, name: idDigestOf(draft), claim, peer, coordinated })
       } catch (error) {
         unreadable(record, error)
       }
@@ -100,7 +91,8 @@ export class DeadLetterStore {
     const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
     const gone = this.#evict()
     const { agent, peer, coordinated = '' } = head
-    const entry = { id, record, body: head.body?.[0], agent, name: idDigestOf(draft), claim, peer, coordinated }
+    const owner = ownerOf(head, draft)
+    const entry = { id, record, body: head.body?.[0], agent, owner, name: idDigestOf(draft), claim, peer, coordinated }
     this.putBack(entry)
     const changes = gone.flatMap(deletionOf)
     changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })
@@ -165,7 +157,6 @@ export class DeadLetterStore {
     const entry = this.#byId.get(id)
     if (entry === undefined) throw noSuchLetter(id)
     this.#takeOut(entry)
-    this.#oldest = undefined
     if (entry.name !== undefined) this.#taken.set(entry.name, Promise.withResolvers())
     return entry
   }
@@ -186,7 +177,6 @@ export class DeadLetterStore {
   #putBackFirst(letters: readonly StoredDeadLetter[]): void {
     if (letters.length === 0) return
     const younger = [...this.#byId.values()]
-    this.#byId.clear()
     for (const letter of [...letters, ...younger]) this.putBack(letter)
   }
 
@@ -214,12 +204,11 @@ export class DeadLetterStore {
     if (claim !== undefined) this.#numbers.for(peer).settle(claim)
   }
 
-  /** Evicts the oldest letters until one more fits. */
+  /** Evicts the oldest letters of the owner with the most, until one more fits. */
   #evict(): StoredDeadLetter[] {
     const gone: StoredDeadLetter[] = []
     while (this.#byId.size >= Math.max(1, this.#limit)) {
-      this.#oldest ??= this.#byId.values()
-      const letter = this.#oldest.next().value!
+      const letter = this.#byId.get(this.#byId.nextEvicted())!
       this.#takeOut(letter)
       gone.push(letter)
     }
@@ -232,6 +221,11 @@ export class DeadLetterStore {
     for (let n = 2; this.#byId.has(free); n++) free = `${id}#${n}`
     return free
   }
+}
+
+/** A publication has no target, so its queue group takes that place. */
+function ownerOf({ agent }: DeadLetterHeader, { attributes }: Draft): string {
+  return `${budgetOwnerOf(attributes)}\n${agent}`
 }
 
 export function noSuchLetter(id: string): MeshError {

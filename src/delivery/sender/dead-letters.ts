@@ -55,7 +55,7 @@ export interface DeadLetter {
 
 /**
  * The messages that this node accepted but could not deliver. They survive restarts if the node has a `dataDir`. Beyond
- * `limits.deadLetters`, the oldest are evicted. The control plane keeps the dead letters of replicated publications, and
+ * `limits.deadLetters`, the largest owner pays. The control plane keeps the dead letters of replicated publications, and
  * they appear on every node that may subscribe to the pattern of their queue group.
  *
  * @example

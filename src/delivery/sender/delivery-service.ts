@@ -15,6 +15,7 @@ import type { DeliveryEvent, WaitReason } from '../events.ts'
 import { noDataDirError } from '../failures.ts'
 import { AtLeastOnce } from './at-least-once.ts'
 import { AtMostOnce } from './at-most-once.ts'
+import { budgetOwnerOf } from './budget-owner.ts'
 import { DeadLetterStore } from './dead-letter-store.ts'
 import { DeadLetterQueue } from './dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -151,12 +152,12 @@ export class DeliveryService {
   }
 
   /** Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR` or `ERR_QUEUE_FULL`. */
-  #checkCapacity({ durable }: Template): void {
+  #checkCapacity({ durable, attributes }: Template): void {
     const { store, limits } = this.#components
     const { stopped, outbox } = this.#dispatcher.runner
     if (stopped) throw stoppedError()
     if (durable && !store().durable) throw noDataDirError()
-    if (outbox.size < limits.outboxMessages) return
+    if (this.#dispatcher.shares.fits(limits.outboxMessages, budgetOwnerOf(attributes))) return
     const summary = `The outbox is full with ${outbox.size} unsettled messages.`
     throw new MeshError('ERR_QUEUE_FULL', `${summary} Raise limits.outboxMessages.`)
   }

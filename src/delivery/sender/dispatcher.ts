@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import { TokenBucket } from '../../base/core/token-bucket.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
@@ -12,6 +13,7 @@ import { SendScheduler } from '../core/send-scheduler.ts'
 import { cancelled, hasCode } from '../failures.ts'
 import type { Attempt } from './attempt.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from './attempt-runner.ts'
+import { budgetOwnerOf } from './budget-owner.ts'
 import { collision } from './collisions.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
 import { OutboxLoader } from './outbox-loader.ts'
@@ -41,6 +43,8 @@ const PRECHARGE_BURST = 8
 /** Admits messages to `AttemptRunner` through `SendScheduler`, and keeps `OutboxStorage` in step with their attempts. */
 export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorageListener {
   readonly runner: AttemptRunner<TrackedSend>
+  /** The unsettled messages, by `budgetOwnerOf`. */
+  readonly shares: Shares = new Shares()
   readonly #components: DispatcherComponents
   readonly #storage: OutboxStorage
   readonly #scheduler: SendScheduler<TrackedSend>
@@ -120,6 +124,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
 
   #take(send: TrackedSend): void {
     if (!send.template.durable) this.#volatile++
+    this.shares.add(budgetOwnerOf(send.template.attributes), 1)
     this.#components.ids.register(send)
     this.runner.add(send)
     this.#scheduler.add(send)
@@ -127,6 +132,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
 
   #leave(send: TrackedSend): void {
     if (!send.template.durable) this.#volatile--
+    this.shares.add(budgetOwnerOf(send.template.attributes), -1)
     this.#components.ids.unregister(send)
     this.#scheduler.ended(send)
     this.#pump()

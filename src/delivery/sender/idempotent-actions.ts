@@ -1,8 +1,12 @@
 import { encodeData } from '../../../protocols/envelope/data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { hashText } from '../../base/core/hash.ts'
 import { sortedCopy } from './canonical-data.ts'
-import { type ContentDigests, digestOf, isSameContent } from './digest.ts'
+import { digestOf, isSameContent } from './digest.ts'
 import type { SentIds, SentIdsComponents } from './sent-ids.ts'
+import type { SentRecord } from './sent-record.ts'
+
+type ActionRecord = Pick<SentRecord, 'name' | 'content' | 'owner'>
 
 /**
  * Idempotency keys for actions other than sends, such as a publication posted over HTTP. They share the storage and
@@ -21,7 +25,8 @@ export class IdempotentActions {
 
   /**
    * Runs the action unless one with this scope and id has succeeded, and then resolves with undefined. Rejects with
-   * `ERR_ID_REUSED` if that one had different content. `content` is decoded data.
+   * `ERR_ID_REUSED` if that one had different content. `content` is decoded data. `scope` starts with the kind of
+   * action and its caller, which own the id.
    */
   once<T>(scope: readonly string[], id: string, content: unknown, action: () => Promise<T>): Promise<T | undefined> {
     const name = digestOf(JSON.stringify([scope, id])).toString('latin1')
@@ -29,24 +34,25 @@ export class IdempotentActions {
     const first = this.#inFlight.get(name)
     if (first !== undefined) return first.then(again, again)
     const digests = { encoded: valueDigestOf(content), canonical: valueDigestOf(sortedCopy(content)) }
-    const run = this.#run(name, id, digests, action).finally(() => this.#inFlight.delete(name))
+    const owner = hashText(scope.slice(0, 2).join()).toString(36)
+    const run = this.#run({ name, content: digests, owner }, id, action).finally(() => this.#inFlight.delete(name))
     this.#inFlight.set(name, run)
     return run
   }
 
-  async #run<T>(name: string, id: string, content: ContentDigests, action: () => Promise<T>): Promise<T | undefined> {
-    const found = this.#ids.find(name)
+  async #run<T>(record: ActionRecord, id: string, action: () => Promise<T>): Promise<T | undefined> {
+    const found = this.#ids.find(record.name)
     // A new id is not awaited, so that the actions of a batch start in order.
     const known = found && (await found)
     if (known !== undefined) {
-      if (isSameContent(known.content, content)) return undefined
+      if (isSameContent(known.content, record.content)) return undefined
       throw new MeshError('ERR_ID_REUSED', `The id "${id}" was already used for a different message.`, {
         details: { id }
       })
     }
     const result = await action()
     const { store, clock } = this.#components
-    const changes = this.#ids.add({ name, content, at: Math.floor(clock.now()), attempts: 1, peer: '' })
+    const changes = this.#ids.add({ ...record, at: Math.floor(clock.now()), attempts: 1, peer: '' })
     // The action has succeeded. If the disk refuses the id, it is still remembered until the node stops.
     await store()
       .write(changes)

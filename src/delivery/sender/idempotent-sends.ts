@@ -2,14 +2,15 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
+import { hashText } from '../../base/core/hash.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import { type ReceiptLog, SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
+import { budgetOwnerOf } from './budget-owner.ts'
 import { canonicalData, type EncodedData } from './canonical-data.ts'
 import { type ContentDigests, digestOf, isSameContent } from './digest.ts'
 import type { SentIds } from './sent-ids.ts'
-import type { SentRecord } from './sent-record.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
 export interface IdempotentSendsComponents {
@@ -112,10 +113,11 @@ export class IdempotentSends {
   }
 
   /** Returns the writes that remember a delivered message with an identity. */
-  remember({ identity, attempts, attempt }: TrackedSend): Change[] {
+  remember({ identity, attempts, attempt, template }: TrackedSend): Change[] {
     const at = Math.floor(this.#components.clock.now())
-    const record: SentRecord = { name: identity!.id, content: identity!.content, at, attempts, peer: attempt!.peer }
-    return this.#components.ids.add(record)
+    const { id: name, content } = identity!
+    const owner = hashText(budgetOwnerOf(template.attributes)).toString(36)
+    return this.#components.ids.add({ name, content, at, attempts, peer: attempt!.peer, owner })
   }
 }
 

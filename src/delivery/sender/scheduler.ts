@@ -3,6 +3,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'
@@ -13,6 +14,7 @@ import type { Receipt } from '../../messaging/types.ts'
 import { codeOf } from '../core/failure-policy.ts'
 import { type ClockReading, Timetable } from '../core/timetable.ts'
 import { noDataDirError } from '../failures.ts'
+import { budgetOwnerOf } from './budget-owner.ts'
 import { isSameContent } from './digest.ts'
 import { decodeRecord, encodeRecord } from './outbox-record.ts'
 import { type HandoffComponents, type HandoffOwner, ScheduledHandoff } from './scheduled-handoff.ts'
@@ -43,7 +45,7 @@ export class Scheduler implements HandoffOwner {
   readonly #pending = new Map<string, ScheduledSend[]>()
   readonly #decoder = new StandaloneDecoder()
   readonly #wakeup: Wakeup
-  #size = 0
+  readonly #shares = new Shares()
   #sequence = 0
   #releasing: Promise<void> | undefined
   /** Monotonic ms before which nothing is released, after a storage failure. */
@@ -61,7 +63,7 @@ export class Scheduler implements HandoffOwner {
   }
 
   get size(): number {
-    return this.#size
+    return this.#shares.total
   }
 
   /** The pending sends, or those with this id, in lists that each start with the earliest. */
@@ -176,7 +178,7 @@ export class Scheduler implements HandoffOwner {
   claim(send: ScheduledSend): boolean {
     if (!send.pending) return false
     send.pending = false
-    this.#size--
+    this.#shares.add(budgetOwnerOf(send.template.attributes), -1)
     this.#timetable.remove(send)
     const sameId = this.#pending.get(send.id)!
     if (sameId.length === 1) this.#pending.delete(send.id)
@@ -215,8 +217,8 @@ export class Scheduler implements HandoffOwner {
 
   #accept(send: ScheduledSend, draft: Draft): ScheduledSend {
     const { store, limits } = this.#components
-    if (this.#size >= limits.outboxMessages) {
-      throw new MeshError('ERR_QUEUE_FULL', `${this.#size} messages are scheduled. Raise limits.outboxMessages.`)
+    if (!this.#shares.fits(limits.outboxMessages, budgetOwnerOf(send.template.attributes))) {
+      throw new MeshError('ERR_QUEUE_FULL', `${this.size} messages are scheduled. Raise limits.outboxMessages.`)
     }
     if (send.template.durable) {
       const progress = {
@@ -246,7 +248,7 @@ export class Scheduler implements HandoffOwner {
       return
     }
     send.pending = true
-    this.#size++
+    this.#shares.add(budgetOwnerOf(send.template.attributes), 1)
     const sameId = this.#pending.get(send.id)
     if (sameId === undefined) this.#pending.set(send.id, [send])
     else sameId.push(send)

@@ -1,6 +1,7 @@
 /** Remembers the caller-supplied ids of completed sends for `limits.idRetention`. */
 
 import type { Change } from '../../base/core/change.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { PageIndex } from '../core/page-index.ts'
@@ -22,15 +23,20 @@ interface Page {
   readonly number: number
   /** When its last message completed, in wall-clock ms. */
   last: number
+  /** The oldest pages are read ahead, so that their deletion is part of the write that causes it. */
+  reading?: Promise<unknown>
+  records?: readonly SentRecord[]
 }
 
 /**
  * Ids are stored singly as `ids/<page>/<n>` until the page is full, then merged into `ids/<page>`. Memory holds the
- * open page, and 24 to 48 bytes for each other id.
+ * open page, and 24 to 48 bytes for each other id. At the limit the oldest page is deleted, but the ids of the owners
+ * that have the fewest move to the open page.
  */
 export class SentIds {
   readonly #components: SentIdsComponents
   readonly #index = new PageIndex()
+  readonly #shares = new Shares()
   /** Full pages, oldest first. */
   readonly #pages: Page[] = []
   /** Full pages whose write may have failed. Each is kept until the store is seen to have it. */
@@ -53,6 +59,7 @@ export class SentIds {
       if (open !== undefined) this.#used = parseInt(open, 16) + 1
       try {
         const records = decodeSent(value)
+        for (const { owner } of records) this.#shares.add(owner, 1)
         if (open === undefined) this.#full(number, records)
         else for (const record of records) this.#note(record)
       } catch (error) {
@@ -60,7 +67,10 @@ export class SentIds {
       }
     }
     const changes: Change[] = []
-    this.#expire(changes)
+    for (let oldest: Page | undefined; oldest !== this.#pages[0]; this.#expire(changes)) {
+      oldest = this.#pages[0]
+      if (oldest !== undefined) await this.#readAhead(oldest)
+    }
     if (changes.length > 0)
       this.#components
         .store()
@@ -84,21 +94,39 @@ export class SentIds {
   /** Adds an id, and returns the changes to write with the message's completion. */
   add(record: SentRecord): Change[] {
     const changes: Change[] = []
-    const key = this.#key(this.#used++)
-    this.#note(record)
-    if (this.#used < IDS_PER_PAGE) changes.push({ key, value: encodeSent([record]) })
-    else this.#close(changes)
+    this.#append(record, changes)
     this.#expire(changes)
     return changes
   }
 
+  #append(record: SentRecord, changes: Change[]): void {
+    const key = this.#key(this.#used++)
+    this.#shares.add(record.owner, 1)
+    this.#note(record)
+    if (this.#used < IDS_PER_PAGE) changes.push({ key, value: encodeSent([record]) })
+    else this.#close(changes)
+  }
+
   async #searchPages(name: string, pages: readonly number[]): Promise<SentRecord | undefined> {
     for (const page of pages) {
-      const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#components.store().get(pageKey(page)))
-      const record = bytes && decodeSent(bytes).find((one) => one.name === name)
-      if (record !== undefined) return this.#ifUnexpired(record)
+      const record = (await this.#read(page)).find((one) => one.name === name && this.#ifUnexpired(one))
+      if (record !== undefined) return record
     }
-    return undefined
+    // The id may have moved while its page was being read.
+    return pages.every((page) => page >= (this.#pages[0]?.number ?? this.#number)) ? undefined : this.find(name)
+  }
+
+  async #read(page: number): Promise<SentRecord[]> {
+    const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#components.store().get(pageKey(page)))
+    return bytes === undefined ? [] : decodeSent(bytes)
+  }
+
+  #readAhead(page: Page): Promise<unknown> {
+    page.reading ??= this.#read(page.number).then(
+      (records) => (page.records = records),
+      () => (page.records = [])
+    )
+    return page.reading
   }
 
   #ifUnexpired(record: SentRecord): SentRecord | undefined {
@@ -116,9 +144,9 @@ export class SentIds {
 
   /** Merges the full page into one record. */
   #close(changes: Change[]): void {
-    for (let n = 0; n < this.#used - 1; n++) changes.push({ key: this.#key(n), value: undefined })
-    changes.push({ key: pageKey(this.#number), value: encodeSent(this.#open) })
-    const own = [...changes]
+    const own: Change[] = Array.from({ length: this.#used - 1 }, (_, n) => ({ key: this.#key(n), value: undefined }))
+    own.push({ key: pageKey(this.#number), value: encodeSent(this.#open) })
+    changes.push(...own)
     for (const [page, unsaved] of this.#unsaved) {
       if (this.#components.store().version(pageKey(page)) !== 0) this.#unsaved.delete(page)
       else changes.push(...unsaved)
@@ -133,22 +161,30 @@ export class SentIds {
 
   #full(number: number, records: readonly SentRecord[]): void {
     for (const { name } of records) this.#index.add(fingerprintOf(name), number)
-    this.#pages.push({ number, last: records.at(-1)?.at ?? 0 })
+    this.#pages.push({ number, last: Math.max(0, ...records.map(({ at }) => at)) })
   }
 
   /** Deletes whole pages that are expired or over the limit. */
   #expire(changes: Change[]): void {
     const { clock, limits, emit } = this.#components
     const old = clock.now() - limits.idRetention
-    for (let page = this.#pages[0]; page !== undefined; page = this.#pages[0]) {
-      const crowded = this.size > Math.max(limits.sentIds, IDS_PER_PAGE)
-      if (page.last > old && !crowded) return
-      if (page.last > old) emit({ kind: 'ids-forgotten', count: IDS_PER_PAGE })
+    const limit = Math.max(limits.sentIds, IDS_PER_PAGE)
+    for (let page = this.#pages[0]; page?.records !== undefined; page = this.#pages[0]) {
+      if (page.last > old && this.size <= limit) return
+      // Half of the limit, so that at most one id moves for each that is evicted.
+      const light = this.#shares.smallest(limit / 2)
+      const kept = page.records.filter(({ owner, at }) => at > old && light.has(owner))
+      if (page.last > old && kept.length < IDS_PER_PAGE)
+        emit({ kind: 'ids-forgotten', count: IDS_PER_PAGE - kept.length })
+      for (const { owner } of page.records) this.#shares.add(owner, -1)
+      for (const record of kept) this.#append(record, changes)
       this.#pages.shift()
       this.#unsaved.delete(page.number)
       this.#index.forgetBefore(page.number + 1)
       changes.push({ key: pageKey(page.number), value: undefined })
     }
+    for (const page of this.#pages.slice(0, 1 + Math.max(0, this.size - limit) / IDS_PER_PAGE))
+      void this.#readAhead(page)
   }
 }
 

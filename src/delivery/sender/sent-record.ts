@@ -10,15 +10,21 @@ export interface SentRecord {
   at: number
   attempts: number
   peer: string
+  /** A hash of the owner that `limits.sentIds` is charged to. */
+  owner: string
 }
 
-type Entry = Omit<SentRecord, 'content'> & { content: string }
+/** The owner of the ids that were stored without one. */
+const NO_OWNER = '-'
+
+type Entry = Omit<SentRecord, 'content' | 'owner'> & { content: string }
 
 /**
  * Layout per entry: name (16 bytes), content (16 bytes), varints at and attempts, length-prefixed peer.
  *
  * A record is one entry with its encoded digest. If its canonical digest differs, an entry with that digest comes
  * first, with the reversed name and 0 for both numbers. After a rollback, 0.1.0 takes that entry for an expired id.
+ * That entry also comes first if the owner differs from the previous record's. It has the owner in place of the peer.
  */
 export function encodeSent(records: readonly SentRecord[]): Uint8Array {
   const entries = records.flatMap(entriesOf)
@@ -36,12 +42,13 @@ export function encodeSent(records: readonly SentRecord[]): Uint8Array {
   return out.subarray(0, at)
 }
 
-function entriesOf(record: SentRecord): Entry[] {
+function entriesOf(record: SentRecord, index: number, all: readonly SentRecord[]): Entry[] {
   const { encoded, canonical } = record.content
   const entry = { ...record, content: encoded }
-  if (canonical === encoded) return [entry]
+  const owner = record.owner === (all[index - 1]?.owner ?? NO_OWNER) ? '' : record.owner
+  if (canonical === encoded && owner === '') return [entry]
   const name = Buffer.from(record.name, 'latin1').reverse().toString('latin1')
-  return [{ name, content: canonical, at: 0, attempts: 0, peer: '' }, entry]
+  return [{ name, content: canonical, at: 0, attempts: 0, peer: owner }, entry]
 }
 
 /** Throws `ERR_MALFORMED`. */
@@ -50,6 +57,7 @@ export function decodeSent(bytes: Uint8Array): SentRecord[] {
   const text = (length: number, encoding: 'latin1' | 'utf8') => Buffer.from(cursor.take(length)).toString(encoding)
   const records: SentRecord[] = []
   let canonical: string | undefined
+  let owner = NO_OWNER
   while (cursor.position < bytes.length) {
     const name = text(DIGEST_BYTES, 'latin1')
     const digest = text(DIGEST_BYTES, 'latin1')
@@ -58,9 +66,10 @@ export function decodeSent(bytes: Uint8Array): SentRecord[] {
     const peer = text(cursor.varint(), 'utf8')
     if (at === 0 && attempts === 0) {
       canonical = digest
+      owner = peer || owner
       continue
     }
-    records.push({ name, content: { encoded: digest, canonical: canonical ?? digest }, at, attempts, peer })
+    records.push({ name, content: { encoded: digest, canonical: canonical ?? digest }, at, attempts, peer, owner })
     canonical = undefined
   }
   return records

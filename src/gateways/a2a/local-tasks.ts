@@ -73,7 +73,10 @@ export class LocalTasks implements TaskStore {
     }
     this.#table.reserve(entry, Message.toJSON(call.message))
     record.skill = call.type
-    const turn = new Turn(record, call.message, (json) => this.#table.reserve(entry, json))
+    const turn = new Turn(record, call.message, {
+      reserve: (json) => this.#table.reserve(entry, json),
+      recount: () => this.#table.recount(entry)
+    })
     entry.isRunning = true
     entry.log.push(turn.begin(this.#clock.now()))
     const feed = feedOf(entry)

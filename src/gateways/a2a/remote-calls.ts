@@ -4,7 +4,7 @@ import { Role, SendMessageConfiguration, type SendMessageRequest, type Task } fr
 import type { Client } from '@a2a-js/sdk/client'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Context } from '../../agent/types.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { FairMap } from '../../base/core/bounded-map.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import { Extension, restoreRequest, STREAM_CLOSED, wrapEvent } from './conventions.ts'
 import { fromPart } from './parts.ts'
@@ -34,9 +34,9 @@ interface Conversation {
 /** Keeps the conversations with one remote agent. A gateway names its remote task itself, and needs only the context. */
 export class RemoteCalls {
   /** By sender and subject. */
-  readonly #conversations = new BoundedMap<string, Conversation>(MAX_CONVERSATIONS)
+  readonly #conversations = new FairMap<string, Conversation>(MAX_CONVERSATIONS, agentIn)
   /** How often a message's task has failed. Its retry needs a new id, or the agent may return that task again. */
-  readonly #failures = new BoundedMap<string, number>(MAX_CONVERSATIONS)
+  readonly #failures = new FairMap<string, number>(MAX_CONVERSATIONS, agentIn)
 
   /** Yields each part's value and returns the whole result. If the caller asks for events, it yields only those. */
   async *call(client: Client, skill: string, message: Message, context: Context): AsyncGenerator<unknown> {
@@ -76,7 +76,7 @@ export class RemoteCalls {
       }
       throw error
     } finally {
-      if (subject && task.contextId) this.#conversations.touch(sender + subject, conversationOf(task, messageId))
+      if (subject && task.contextId) this.#conversations.set(sender + subject, conversationOf(task, messageId))
     }
     const { error } = remote
     if (error !== undefined) {
@@ -87,6 +87,10 @@ export class RemoteCalls {
     yield* finalParts(task).map(fromPart)
     return resultOf(task)
   }
+}
+
+function agentIn(_: unknown, key: string): string {
+  return key.slice(0, key.indexOf('\n'))
 }
 
 function requestOf(

@@ -2,7 +2,7 @@ import type { Step } from './task-store.ts'
 
 interface Link {
   /** Undefined in the last link. */
-  next?: { readonly step: Step; readonly link: Link }
+  next?: { readonly step: Step; readonly link: Link } | undefined
 }
 
 /**
@@ -12,6 +12,8 @@ interface Link {
 export class StepLog {
   readonly #waiting = new Set<() => void>()
   #last: Link = {}
+  /** The last link at the previous `trim`. */
+  #mark: WeakRef<Link> | undefined
   #isClosed = false
 
   push(step: Step): void {
@@ -19,6 +21,13 @@ export class StepLog {
     this.#last.next = { step, link }
     this.#last = link
     for (const wake of this.#waiting) wake()
+  }
+
+  /** Ends the readers that have not reached the previous call, because they retain content that the task has dropped. */
+  trim(): void {
+    const mark = this.#mark?.deref()
+    if (mark !== undefined) mark.next = undefined
+    this.#mark = new WeakRef(this.#last)
   }
 
   close(): void {
@@ -38,7 +47,7 @@ export class StepLog {
       if (next !== undefined) {
         position.link = next.link
         yield next.step
-      } else if (this.#isClosed || signal.aborted) return
+      } else if (this.#isClosed || signal.aborted || position.link !== this.#last) return
       else await this.#changed(signal)
     }
   }

@@ -3,8 +3,10 @@
 import { Task, TaskState } from '@a2a-js/sdk'
 import { estimateSize } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store, WriteKind } from '../../storage/types.ts'
+import { type EvictableTasks, makeRoom, type TaskBudget } from '../tasks/eviction.ts'
 import { StepLog } from './step-log.ts'
 import { isInterrupted, timestampOf } from './task-model.ts'
 import type { TaskRecord } from './task-store.ts'
@@ -19,6 +21,8 @@ const OVERHEAD_BYTES = 128
 /** Shorter content is bounded well enough by its bytes and the number of tasks. */
 const MIN_MEASURED_BYTES = 1_024
 
+type LimitName = 'a2a.maxTasks' | 'limits.messageBytes' | 'limits.decodedBytes'
+
 /** Only the record and the sizes are stored. */
 export interface TableEntry {
   readonly record: TaskRecord
@@ -26,6 +30,8 @@ export interface TableEntry {
   bytes: number
   /** The estimated memory of the task's values. */
   decodedBytes: number
+  /** `bytes` after the last `recount`. */
+  countedBytes?: number
   isRunning: boolean
   /** Set while the record has a change that is not stored yet. Never rejects. */
   saving?: Promise<void> | undefined
@@ -46,6 +52,7 @@ export class TaskTable {
   readonly #store: Store
   readonly #clock: Clock
   readonly #entries = new Map<string, TableEntry>()
+  readonly #budgets: Record<LimitName, TaskBudget<TableEntry>>
   #bytes = 0
   #decodedBytes = 0
   #timer: Timer | undefined
@@ -54,6 +61,16 @@ export class TaskTable {
     this.#store = store
     this.#clock = clock
     this.limits = limits
+    const maxBytes = MAX_FULL_TASKS * limits.taskBytes
+    this.#budgets = {
+      'a2a.maxTasks': { limit: limits.maxTasks, total: () => this.#entries.size, sizeOf: () => 1 },
+      'limits.messageBytes': { limit: maxBytes, total: () => this.#bytes, sizeOf: ({ bytes }) => bytes },
+      'limits.decodedBytes': {
+        limit: limits.decodedBytes,
+        total: () => this.#decodedBytes,
+        sizeOf: (e) => e.decodedBytes
+      }
+    }
   }
 
   /** A task that was working fails. Running it again could repeat its side effects. */
@@ -61,10 +78,9 @@ export class TaskTable {
     for await (const [, value] of this.#store.entries(PREFIX)) {
       const { bytes, decodedBytes = 0, ...stored } = JSON.parse(new TextDecoder().decode(value))
       const task = Task.fromJSON(stored.task)
-      const entry = { ...this.entryOf({ ...stored, task }), bytes, decodedBytes }
+      const entry = this.entryOf({ ...stored, task })
       this.#entries.set(task.id, entry)
-      this.#bytes += bytes
-      this.#decodedBytes += decodedBytes
+      this.#charge(entry, bytes, decodedBytes)
       if (task.status?.state !== TaskState.TASK_STATE_WORKING) continue
       const error = new MeshError('ERR_STOPPED', 'The node stopped before the task finished.')
       task.status = statusOf(
@@ -105,30 +121,46 @@ export class TaskTable {
 
   /** Accounts for new content, and adds the entry if it is new. Throws `ERR_LIMIT` if there is no room. */
   reserve(entry: TableEntry, json: unknown): void {
-    const { maxTasks, taskBytes } = this.limits
+    const { taskBytes } = this.limits
     const { id } = entry.record.task
     const text = Buffer.from(JSON.stringify(json))
     const bytes = text.length + OVERHEAD_BYTES
     if (entry.bytes + bytes > taskBytes) {
       throw new MeshError('ERR_LIMIT', `The task exceeds ${taskBytes} bytes. Raise limits.messageBytes.`)
     }
-    while (!this.#entries.has(id) && this.#entries.size >= maxTasks) this.#evict(entry, 'a2a.maxTasks')
-    while (this.#bytes + bytes > MAX_FULL_TASKS * taskBytes) this.#evict(entry, 'limits.messageBytes')
+    if (!this.#entries.has(id)) this.#makeRoom(entry, 'a2a.maxTasks', 1)
+    this.#makeRoom(entry, 'limits.messageBytes', bytes)
     const size = text.length < MIN_MEASURED_BYTES ? 0 : estimateSize(text, 'json')
-    if (size > 0 && !entry.isRunning) this.#checkRoomToRun(size)
-    while (this.#decodedBytes + size > this.limits.decodedBytes) this.#evict(entry, 'limits.decodedBytes')
+    if (size > 0 && !entry.isRunning) this.#checkRoomToRun(entry.record.owner, size)
+    this.#makeRoom(entry, 'limits.decodedBytes', size)
     this.#entries.set(id, entry)
-    entry.decodedBytes += size
-    this.#decodedBytes += size
+    this.#charge(entry, bytes, size)
+  }
+
+  /** Gives back the room of content that the task no longer has. The task must have grown by a sixteenth in between. */
+  recount(entry: TableEntry): void {
+    if (entry.bytes < (entry.countedBytes ?? 0) * (17 / 16)) return
+    const { task } = entry.record
+    const text = Buffer.from(JSON.stringify(Task.toJSON(task)))
+    const objects = task.artifacts.reduce((sum, { parts }) => sum + parts.length, task.history.length)
+    const bytes = Math.min(0, text.length + objects * OVERHEAD_BYTES - entry.bytes)
+    this.#charge(entry, bytes, Math.min(0, estimateSize(text, 'json') - entry.decodedBytes))
+    entry.countedBytes = entry.bytes
+    entry.log.trim()
+  }
+
+  #charge(entry: TableEntry, bytes: number, decodedBytes: number): void {
     entry.bytes += bytes
     this.#bytes += bytes
+    entry.decodedBytes += decodedBytes
+    this.#decodedBytes += decodedBytes
   }
 
   /** A running task holds several copies of its request, so running tasks may fill only half of the table. */
-  #checkRoomToRun(size: number): void {
-    let running = 0
-    for (const entry of this.#entries.values()) if (entry.isRunning) running += entry.decodedBytes
-    if (running === 0 || running + size <= this.limits.decodedBytes / 2) return
+  #checkRoomToRun(owner: string, size: number): void {
+    const running = new Shares()
+    for (const entry of this.#entries.values()) if (entry.isRunning) running.add(entry.record.owner, entry.decodedBytes)
+    if (running.total === 0 || running.fits(this.limits.decodedBytes / 2, owner, size)) return
     const advice = 'Retry later, or raise the heap (--max-old-space-size), and with it the default limits.decodedBytes.'
     throw new MeshError('ERR_LIMIT', `Running tasks hold too much data. ${advice}`)
   }
@@ -139,21 +171,23 @@ export class TaskTable {
     await this.#store.write([{ key: PREFIX + record.task.id, value }], kind)
   }
 
-  /** Evicts from the caller that uses the most, so that a busy caller cannot displace the tasks of a quiet one. */
-  #evict(except: TableEntry, limit: 'a2a.maxTasks' | 'limits.messageBytes' | 'limits.decodedBytes'): void {
-    const idle = [...this.#entries.values()].filter((entry) => entry !== except && !entry.isRunning)
-    if (idle.length === 0) {
-      throw new MeshError('ERR_LIMIT', `Running tasks fill the node's task table. Retry later, or raise ${limit}.`)
+  /** A caller loses its finished tasks before those that wait for it. */
+  #makeRoom(growing: TableEntry, limit: LimitName, size: number): void {
+    const tasks: EvictableTasks<TableEntry> = {
+      entries: () => this.#entries.values(),
+      ownerOf: ({ record }) => record.owner,
+      isIdle: (entry) => entry !== growing && !entry.isRunning,
+      evict: (idle) => {
+        const finished = idle.filter(({ record }) => !isInterrupted(record.task.status))
+        const candidates = finished.length > 0 ? finished : idle
+        this.#delete(candidates.reduce((a, b) => (timestampOf(b.record.task) < timestampOf(a.record.task) ? b : a)))
+      }
     }
-    const field = limit === 'limits.decodedBytes' ? 'decodedBytes' : 'bytes'
-    const usage = (own: TableEntry[]): number =>
-      limit === 'a2a.maxTasks' ? own.length : own.reduce((sum, entry) => sum + entry[field], 0)
-    const largest = [...Map.groupBy(idle, ({ record }) => record.owner).values()].reduce((a, b) =>
-      usage(b) > usage(a) ? b : a
+    if (makeRoom(tasks, this.#budgets[limit], growing.record.owner, size)) return
+    throw new MeshError(
+      'ERR_LIMIT',
+      `Running tasks fill this caller's share of the table. Retry later, or raise ${limit}.`
     )
-    const finished = largest.filter(({ record }) => !isInterrupted(record.task.status))
-    const candidates = finished.length > 0 ? finished : largest
-    this.#delete(candidates.reduce((a, b) => (timestampOf(b.record.task) < timestampOf(a.record.task) ? b : a)))
   }
 
   #delete({ record: { task }, log, bytes, decodedBytes }: TableEntry): void {

@@ -38,6 +38,13 @@ const NOT_TAKEN: readonly unknown[] = [
 
 export type Outcome = 'completed' | 'cancelled' | { readonly error: unknown }
 
+/** The account of a task whose size is limited. */
+interface Room {
+  /** Called with new content before it is added. It throws if there is no room. */
+  reserve(json: unknown): void
+  recount(): void
+}
+
 /**
  * One message and its answer. The task depends only on the inputs and their times, so every gateway that replays a
  * stored turn gets the same task. Plain values form one artifact.
@@ -50,20 +57,21 @@ export class Turn {
   readonly #artifact: Artifact
   /** The status before this turn. */
   readonly #question: TaskStatus | undefined
-  /** Called with new content before it is added. It throws if there is no room. */
-  readonly #reserve: (json: unknown) => void
+  readonly #room: Room | undefined
+  /** The number of status messages that have left the history. */
+  #dropped = 0
   /** A final status that the handler has announced. It takes effect when the call ends. */
   #announced: { status: TaskStatus; metadata: Task['metadata']; isReply: boolean } | undefined
   #hasOutput = false
   #hasArtifact = false
 
-  constructor(record: TaskRecord, message: Message, reserve: (json: unknown) => void = () => {}) {
+  constructor(record: TaskRecord, message: Message, room?: Room) {
     this.#record = record
     this.#message = message
     this.#number = nextTurnOf(record.task)
     this.#artifact = Artifact.fromJSON({ artifactId: `${record.task.id}-${this.#number}`, name: record.skill })
     this.#question = record.task.status
-    this.#reserve = reserve
+    this.#room = room
   }
 
   begin(time: number): Step {
@@ -178,6 +186,19 @@ export class Turn {
     return isFinal ? [] : [this.#setStatus(status, metadata)]
   }
 
+  /** Progress never fails a task. Without room, the turn's earlier status messages and replaced artifacts make room. */
+  #reserve(json: unknown): void {
+    try {
+      this.#room?.reserve(json)
+    } catch {
+      const { history } = this.#record.task
+      const first = history.lastIndexOf(this.#message) + 1
+      this.#dropped += history.splice(first, history.length - first - 1).length
+      this.#room!.recount()
+      this.#room!.reserve(json)
+    }
+  }
+
   #setStatus(status: TaskStatus, metadata?: Task['metadata']): Step {
     const { task } = this.#record
     task.status = status
@@ -190,7 +211,7 @@ export class Turn {
   /** Gives an agent's message the ids of this task. */
   #adopt(message: Message): Message {
     const { id, contextId, history } = this.#record.task
-    const messageId = message.messageId || `${id}-${this.#number}-${history.length}`
+    const messageId = message.messageId || `${id}-${this.#number}-${history.length + this.#dropped}`
     return { ...message, messageId, taskId: id, contextId, role: Role.ROLE_AGENT, parts: withContent(message.parts) }
   }
 }

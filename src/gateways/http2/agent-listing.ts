@@ -30,15 +30,15 @@ export class AgentListing {
   answer(exchange: HttpExchange): void {
     const known = exchange.headers['if-none-match']
     const { body, etag } = this.#list()
-    if (known !== etag) {
-      this.#respond(exchange, etag, body)
+    const { wait = 0 } = known === etag ? preferencesOf(exchange.headers) : {}
+    if (known !== etag || wait === 0) {
+      this.#respond(exchange, etag, known === etag ? undefined : body)
       return
     }
-    const { wait = 0 } = preferencesOf(exchange.headers)
     const waiter = { exchange, known, until: this.#components.clock.monotonic() + wait }
     exchange.onGone = () => this.#waiting.delete(waiter)
     this.#waiting.add(waiter)
-    this.#poll()
+    if (this.#timer === undefined) this.#poll()
   }
 
   /** Lists no agents from now on, so that other meshes stop routing through this node. */

@@ -17,9 +17,11 @@ export interface HttpExchangeHost {
   readonly decoding: DecodeBudget
   /** Monotonic time of the next timeout sweep. Used as a cheap timestamp that never causes an early timeout. */
   readonly next: number
-  /** Accounts for buffered body bytes. Returns false if the server is over its budget. */
-  hold(bytes: number): boolean
-  release(bytes: number): void
+  /** Accounts for buffered body bytes. Returns false instead if they exceed the caller's share of the budget. */
+  hold(bytes: number, caller: string): boolean
+  release(bytes: number, caller: string): void
+  /** Charges a connection to the caller of its latest request. Throws `ERR_OVERLOADED` beyond that caller's share. */
+  claim(session: InboundSession, caller: string): void
   ended(exchange: HttpExchange): void
   refused(exchange: HttpExchange, error: MeshError): void
 }
@@ -49,6 +51,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   isReset = false
   readonly #host: HttpExchangeHost
   #held = 0
+  #owner = ''
   /** The limit for decoding the body. It reserves the body's share of the node's budget until the exchange closes. */
   readonly limit: DecodeReservation
   #ended = false
@@ -86,6 +89,12 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     return this.session.nameOf(this.headers.authorization)
   }
 
+  /** Names the authenticated caller, who pays for the connection and the body. Throws `ERR_OVERLOADED`. */
+  chargeTo(caller: string): void {
+    this.#owner = caller
+    if (this.session.owner !== caller) this.#host.claim(this.session, caller)
+  }
+
   /** Whether the response has ended or the client has disconnected. */
   get over(): boolean {
     return this.#ended || this.disconnected
@@ -107,8 +116,8 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     if (this.#inflow !== undefined) return this.#inflow.received(chunk)
     const chunks = this.#chunks
     if (chunks === undefined) return true
-    this.#held += chunk.length
-    const whenWritable = this.#host.hold(chunk.length)
+    const whenWritable = this.#host.hold(chunk.length, this.#owner)
+    if (whenWritable) this.#held += chunk.length
     if (whenWritable && this.#held <= this.#maxBytes) {
       chunks.push(chunk)
       coalesceChunks(chunks)
@@ -222,7 +231,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     if (this.#chunks !== undefined) this.#reader!.reject(brokenOff())
     this.#chunks = undefined
     this.#inflow?.closed()
-    if (this.#held > 0) this.#host.release(this.#held)
+    if (this.#held > 0) this.#host.release(this.#held, this.#owner)
     this.limit.release()
     this.#host.ended(this)
     if (!answered) this.onGone?.()

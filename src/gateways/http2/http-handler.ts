@@ -263,6 +263,7 @@ export class HttpHandler {
   }
 
   #serveAs(caller: string, exchange: HttpExchange, serve: Serve): Promise<void> | undefined {
+    exchange.chargeTo(caller)
     const encoding = exchange.headers['content-encoding']
     if (encoding === undefined || /^(?:identity)?$/i.test(encoding)) return serve(caller)
     // A compressed body could expand past the size limit, so it is refused (RFC 9110 §15.5.16).

@@ -8,6 +8,8 @@ export abstract class InboundSession {
   readonly address: string
   /** Requests in flight. */
   open = 0
+  /** The caller that the connection is charged to. */
+  owner: string | undefined
   /** Monotonic time at which the last request ended or the session opened. */
   quietSince: number
   readonly #callers: Authenticator

@@ -1,6 +1,7 @@
 /** Bounded cache of the proxy agents that send on behalf of HTTP callers. */
 
 import type { Agent } from '../../agent/agent.ts'
+import { FairMap } from '../../base/core/bounded-map.ts'
 import type { GatewayComponents } from '../gateway.ts'
 
 const MAX_PROXIES = 1_024
@@ -17,7 +18,7 @@ interface ProxyEntry {
 /** There is one agent per caller and event source, because CloudEvents ids are unique only within a source. */
 export class ProxyAgents {
   readonly #components: Pick<GatewayComponents, 'proxyAgent'>
-  readonly #entries = new Map<string, ProxyEntry>()
+  readonly #entries = new FairMap<string, ProxyEntry>(MAX_PROXIES, ({ caller }) => caller)
   /** The most recently used entry, which is usually the next one needed. */
   #last: ProxyEntry | undefined
 
@@ -41,10 +42,6 @@ export class ProxyAgents {
     const key = keyOf(caller, source)
     const known = this.#entries.get(key)
     if (known !== undefined) return known
-    if (this.#entries.size >= MAX_PROXIES) {
-      const [oldest] = this.#entries.keys()
-      this.#entries.delete(oldest!)
-    }
     const entry = {
       caller,
       source,

@@ -12,6 +12,7 @@ import { type AddressInfo, createServer as createTcpServer, type Server, type So
 import { createServer as createTlsServer } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_HEADER_BYTES, PROTOCOLS } from '../../../protocols/http2/constants.ts'
+import { RESERVE, Shares } from '../../base/core/fair-share.ts'
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
 import type { DecodeBudget } from '../../base/decode-budget.ts'
 import { PeriodicCheck } from '../../base/periodic-check.ts'
@@ -76,7 +77,8 @@ export class HttpServer implements HttpExchangeHost {
   readonly #http1 = this.#createHttp1()
   #server: Server | undefined
   readonly #rounds: PeriodicCheck
-  #held = 0
+  readonly #held = new Shares()
+  readonly #connections = new Shares()
 
   constructor(options: HttpServerOptions, events: HttpServerEvents, clock: Clock) {
     this.#options = options
@@ -103,7 +105,9 @@ export class HttpServer implements HttpExchangeHost {
     const server = this.#create()
     this.#server = server
     this.#options.gate?.guardServer(server)
-    server.maxConnections = this.#options.connections
+    // A connection's caller is unknown until its first request, so the reserve is enforced by `claim`.
+    const reserve = this.#options.anonymous === undefined ? RESERVE : 0
+    server.maxConnections = Math.floor(this.#options.connections * (1 + reserve))
     server.on('connection', (socket: Socket) => {
       this.#options.gate?.trackSocket(socket)
       this.#sockets.add(socket)
@@ -181,7 +185,7 @@ export class HttpServer implements HttpExchangeHost {
     this.#sessions.set(socket, session)
     http2.setLocalWindowSize(SESSION_WINDOW)
     http2.on('error', (error) => this.#refuse(session.address, error))
-    http2.on('close', () => this.#sessions.delete(socket))
+    http2.on('close', () => this.#forget(session))
     http2.on('stream', (stream, headers) => {
       // The session may have closed in this event loop iteration.
       if (stream.session === undefined) stream.on('error', () => {}).close()
@@ -190,8 +194,9 @@ export class HttpServer implements HttpExchangeHost {
   }
 
   #serveHttp1(socket: Socket): void {
-    this.#sessions.set(socket, new Http1Session(socket, this.#authenticator, this.next))
-    socket.once('close', () => this.#sessions.delete(socket))
+    const session = new Http1Session(socket, this.#authenticator, this.next)
+    this.#sessions.set(socket, session)
+    socket.once('close', () => this.#forget(session))
     this.#http1.emit('connection', socket)
   }
 
@@ -232,13 +237,37 @@ export class HttpServer implements HttpExchangeHost {
     return this.#options.decoding
   }
 
-  hold(bytes: number): boolean {
-    this.#held += bytes
-    return this.#held <= this.#options.heldBytes
+  hold(bytes: number, caller: string): boolean {
+    const fits = this.#held.fits(this.#options.heldBytes, caller, bytes)
+    if (fits) this.#held.add(caller, bytes)
+    return fits
   }
 
-  release(bytes: number): void {
-    this.#held -= bytes
+  release(bytes: number, caller: string): void {
+    this.#held.add(caller, -bytes)
+  }
+
+  claim(session: InboundSession, caller: string): void {
+    if (!this.#sessions.has(session.socket)) return
+    this.#charge(session, undefined)
+    if (this.#connections.fits(this.#options.connections, caller)) this.#charge(session, caller)
+    if (session.owner !== undefined) return
+    session.close()
+    const summary = `"${caller}" has ${this.#connections.of(caller)} connections, and the listener is full.`
+    const error = new MeshError('ERR_OVERLOADED', `${summary} Close some, or raise transports.http2.connections.`)
+    this.#events.refused(session.address, error)
+    throw error
+  }
+
+  #charge(session: InboundSession, owner: string | undefined): void {
+    if (session.owner !== undefined) this.#connections.add(session.owner, -1)
+    if (owner !== undefined) this.#connections.add(owner, 1)
+    session.owner = owner
+  }
+
+  #forget(session: InboundSession): void {
+    this.#sessions.delete(session.socket)
+    this.#charge(session, undefined)
   }
 
   ended(exchange: HttpExchange): void {

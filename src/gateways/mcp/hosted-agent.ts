@@ -17,10 +17,11 @@ import {
   TOOL_METADATA
 } from './conventions.ts'
 import { type ListHandlerOptions, listHandler } from './list-handler.ts'
+import { MAX_CALLS } from './relay/hosted-server.ts'
 import { advertisingTasks, withTasks } from './tasks/host.ts'
 
-/** Subscriptions and listeners stay open, so each holds a slot for as long as its client is connected. */
-const LISTENER_OPTIONS = { concurrency: 16_384 }
+/** Subscriptions and listeners stay open, so each holds a slot for as long as its client is connected. `MAX_CALLS` limits them. */
+const LISTENER_OPTIONS = { concurrency: 2 * MAX_CALLS }
 const MAX_INSTRUCTIONS = 65_536
 
 export interface HostedAgentOptions extends ListHandlerOptions {

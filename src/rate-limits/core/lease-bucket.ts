@@ -1,5 +1,6 @@
 import { MAX_NEEDS, RETRY, TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Ask, Grant, RateMessage } from '../../../protocols/rate-limits/messages.ts'
+import { fitsShare } from '../../base/core/fair-share.ts'
 import { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
 import type { Machine, Sink } from '../../base/core/machine.ts'
 import type { LeaseBucketOptions, LeaseEffect, LeaseInput } from './lease-types.ts'
@@ -98,7 +99,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     const { line } = demand
     if (line.length === 0 && demand.spend(tokens, now)) this.#end(request, demand, true, now, sink)
     else if (!wait && line.some((other) => other.wait)) this.#end(request, demand, false, now, sink)
-    else if (this.#waiting >= this.#options.waiting || this.#exceedsKeyLimit(key)) sink.push({ kind: 'full', ticket })
+    else if (!this.#hasRoom(demand) || this.#exceedsKeyLimit(key)) sink.push({ kind: 'full', ticket })
     else {
       demand.add(request, this.#asks.reach, now)
       this.#waiting++
@@ -106,6 +107,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       this.#ask(key, demand, now, sink)
     }
     if (this.#limit.owned && demand.idle(now)) this.#demands.delete(key)
+  }
+
+  #hasRoom({ line, parked }: TokenDemand): boolean {
+    return fitsShare(this.#options.waiting, this.#waiting, line.length + parked.length)
   }
 
   /** Whether the key limit excludes this key. Only the owner can tell. */

@@ -14,7 +14,7 @@ export interface LeaseBucketOptions {
   shared: boolean
   /** The maximum number of keys. */
   keys: number
-  /** The maximum number of waiting requests across all keys. */
+  /** The budget of waiting requests, which the keys share. */
   waiting: number
   /** How long a failed node keeps its share because it may only be partitioned, in ms. */
   forgetAfter: number

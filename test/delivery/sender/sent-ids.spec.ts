@@ -20,7 +20,7 @@ function fixture(limits = {}) {
     await ids.load((record, error) => assert.fail(`${record}: ${error}`))
     return ids
   }
-  const add = (ids: SentIds, n: number) => store.write(ids.add({ ...record(n), at: time.now }))
+  const add = (ids: SentIds, n: number, fields = {}) => store.write(ids.add({ ...record(n), at: time.now, ...fields }))
   const keys = async () => {
     const found: string[] = []
     for await (const [key] of store.entries('')) found.push(key)
@@ -34,7 +34,8 @@ const record = (n: number) => ({
   name: nameOf(n),
   content: { encoded: nameOf(-n), canonical: nameOf(n % 2 === 0 ? -n : n + 0.5) },
   attempts: n,
-  peer: 'p'
+  peer: 'p',
+  owner: n % 3 === 0 ? 'a' : 'b'
 })
 
 describe('caller-supplied ids', () => {
@@ -74,11 +75,26 @@ describe('caller-supplied ids', () => {
     const { life, add, events } = fixture({ sentIds: 2_048 })
     const ids = await life()
     for (let n = 1; n <= 5_000; n++) {
-      await add(ids, n)
+      await add(ids, n, { owner: 'a' })
       assert(ids.size <= 2_048)
     }
     assert.equal(await ids.find(nameOf(1)), undefined)
     assert.equal((await ids.find(nameOf(5_000)))?.attempts, 5_000)
     assert.deepEqual(events, Array(3).fill({ kind: 'ids-forgotten', count: 1_024 }))
+  })
+
+  it('of a light owner outlast those of a heavy one, also across restarts', async () => {
+    const { life, add, time } = fixture({ sentIds: 2_048 })
+    let ids = await life()
+    for (let n = 1; n <= 10_000; n++) {
+      await add(ids, n, { owner: n % 500 === 1 ? 'light' : 'heavy' })
+      if (n % 3_000 === 0) ids = await life()
+      assert(ids.size <= 2_048)
+    }
+    for (let n = 1; n <= 10_000; n += 500) assert.equal((await ids.find(nameOf(n)))?.attempts, n)
+    assert.equal(await ids.find(nameOf(2)), undefined)
+    time.now += 10_000
+    assert.equal(await ids.find(nameOf(1)), undefined)
+    assert((await life()).size < 1_024)
   })
 })

@@ -282,9 +282,9 @@ describe('the A2A bridge', () => {
     assert.equal(outcomeOf(large), 'FAILED ERR_LIMIT')
     for (let i = 0; i < 3; i++) await send(alice, 'echo', { text: '' })
     await assert.rejects(alice.getTask(ref(large)), errors.TaskNotFoundError)
+    for (const key of 'ab') await begin(alice, key)
+    await assert.rejects(begin(alice, 'c'), /a2a.maxTasks/)
     assert.deepEqual(valuesOf(await bob.getTask(ref(quiet))), ['kept'])
-    for (const key of 'abc') await begin(alice, key)
-    await assert.rejects(begin(alice, 'd'), /a2a.maxTasks/)
     await node.stop({ drain: false })
 
     await using brief = await serve({ a2a: { taskTtl: '100ms' } })

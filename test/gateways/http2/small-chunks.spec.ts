@@ -38,6 +38,7 @@ describe('a body sent byte by byte [slow]', () => {
       decoding: new DecodeBudget(2 ** 24),
       hold: () => true,
       release: () => {},
+      claim: () => {},
       refused: () => {},
       ended: () => {}
     }

@@ -5,6 +5,7 @@ import type { Message } from '../../../../protocols/envelope/message.ts'
 import { checkDepth } from '../../../../protocols/envelope/tags.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Context } from '../../../agent/types.ts'
+import { Shares } from '../../../base/core/fair-share.ts'
 import { agentOf } from '../../../messaging/source.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { isJsonObject } from '../../json-values.ts'
@@ -26,8 +27,8 @@ import { plainParams, plainParts, plainResult } from './plain-call.ts'
 import { RelayedCall } from './relayed-call.ts'
 import { invalidState } from './revisions.ts'
 
-/** Parked calls hold no handler slot, so they need a limit of their own. */
-const MAX_CALLS = 16_384
+/** Parked calls hold no handler slot, so they need a limit of their own. Listeners have a second budget of this size. */
+export const MAX_CALLS = 16_384
 /** Answers need handler slots too, so beyond this number, calls give up theirs while they wait for an answer. */
 const MAX_WAITING_READERS = 64
 
@@ -54,6 +55,7 @@ export class HostedServer {
   readonly #options: HostedServerOptions
   readonly #calls = new Map<string, RelayedCall>()
   readonly #listeners = new Set<RelayedCall>()
+  readonly #shares = { calls: new Shares(), listeners: new Shares() }
   #draining = false
   #onIdle = (): void => {}
 
@@ -154,12 +156,15 @@ export class HostedServer {
     const { name } = this.#options
     const isListener = target.tool === undefined && LISTENING_METHODS.includes(message.type)
     if (isListener && this.#draining) throw new MeshError('ERR_STOPPED', `"${name}" is draining on this node.`)
-    if (this.#calls.size >= MAX_CALLS) throw new MeshError('ERR_OVERLOADED', `"${name}" has ${MAX_CALLS} open calls.`)
+    const [shares, owner] = [this.#shares[isListener ? 'listeners' : 'calls'], agentOf(message.source)]
+    if (!shares.fits(MAX_CALLS, owner)) throw new MeshError('ERR_OVERLOADED', `"${name}" has ${MAX_CALLS} open calls.`)
+    shares.add(owner, 1)
     // A gateway passes on no questions from a listener's stream.
     const call = this.#createCall(message, isListener ? { ...profile, capabilities: {} } : profile)
     if (isListener) this.#listeners.add(call)
     else this.#calls.set(call.id, call)
     call.signal.addEventListener('abort', () => {
+      shares.add(owner, -1)
       this.#listeners.delete(call)
       if (this.#calls.delete(call.id) && !this.busy) this.#onIdle()
     })

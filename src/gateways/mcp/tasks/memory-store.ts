@@ -7,6 +7,7 @@ import { abortable } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { authorOf } from '../../../messaging/source.ts'
 import { toJsonValue } from '../../json-values.ts'
+import { type EvictableTasks, makeRoom } from '../../tasks/eviction.ts'
 import type { StoredTask, TaskCall, TaskStore } from './store.ts'
 
 const MAX_TASKS = 1_000
@@ -67,8 +68,7 @@ export class MemoryTasks {
   #start(owner: string, sender: Agent, call: TaskCall): string {
     const { agent, type, record } = call
     const bytes = sizeOf(call.data)
-    while (this.#entries.size >= MAX_TASKS) this.#evict()
-    this.#makeRoom(bytes)
+    this.#makeRoom(owner, 1, bytes)
     const id = randomUUID()
     const now = this.#clock.now()
     const progress = { parts: [], version: 0, error: undefined, worker: undefined }
@@ -104,11 +104,12 @@ export class MemoryTasks {
       }
       const bytes = sizeOf(part.data)
       partBytes += bytes
-      if (partBytes > this.#maxBytes) {
+      // A small part must not count for more than it does in a call without a task.
+      if (partBytes - PART_BYTES * (parts.length + 1) > this.#maxBytes) {
         const message = `The output does not fit in one tool result of ${this.#maxBytes} bytes (limits.messageBytes).`
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', message)
       }
-      this.#makeRoom(bytes)
+      this.#makeRoom(entry.owner, 0, bytes)
       this.#charge(entry, bytes)
       parts.push(part.data)
       this.#update(entry, { parts, version: entry.task.version + 1, worker: authorOf(part.source).peer })
@@ -132,24 +133,18 @@ export class MemoryTasks {
     this.#bytes += bytes
   }
 
-  #makeRoom(bytes: number): void {
-    while (this.#bytes + bytes > MAX_FULL_TASKS * this.#maxBytes) this.#evict()
-  }
-
-  /** Evicts from the caller that uses the most, so that a busy caller cannot displace the tasks of a quiet one. */
-  #evict(): void {
-    const finished = [...this.#entries.values()].filter(({ task }) => task.state !== 'working')
-    if (finished.length === 0) {
-      const remedy = "Retry later, or set mcp.tasks to 'replicated'."
-      throw new MeshError(
-        'ERR_LIMIT',
-        `${this.#entries.size} running tasks fill the gateway's memory for tasks. ${remedy}`
-      )
+  #makeRoom(owner: string, count: number, bytes: number): void {
+    const tasks: EvictableTasks<Entry> = {
+      entries: () => this.#entries.values(),
+      ownerOf: (entry) => entry.owner,
+      isIdle: ({ task }) => task.state !== 'working',
+      evict: ([oldest]) => this.#delete(oldest)
     }
-    const share = (own: Entry[]): number =>
-      own.reduce((sum, { bytes }) => sum + 1 / MAX_TASKS + bytes / (MAX_FULL_TASKS * this.#maxBytes), 0)
-    const byOwner = [...Map.groupBy(finished, ({ owner }) => owner).values()]
-    this.#delete(byOwner.reduce((a, b) => (share(b) > share(a) ? b : a))[0])
+    const number = { limit: MAX_TASKS, total: () => this.#entries.size, sizeOf: () => 1 }
+    const size = { limit: MAX_FULL_TASKS * this.#maxBytes, total: () => this.#bytes, sizeOf: (e: Entry) => e.bytes }
+    if (makeRoom(tasks, number, owner, count) && makeRoom(tasks, size, owner, bytes)) return
+    const remedy = "Retry later, or set mcp.tasks to 'replicated'."
+    throw new MeshError('ERR_LIMIT', `Running tasks fill this caller's share of the gateway's memory. ${remedy}`)
   }
 
   #delete(entry: Entry | undefined): void {
