@@ -6,6 +6,7 @@ import type { Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import { merge, providedKeys, satisfies } from './core/descriptions.ts'
 import type { CompiledContract } from './define.ts'
+import { inputSchemaOf } from './json-schema/export.ts'
 import { detailsIn } from './summaries.ts'
 
 export interface CatalogComponents {
@@ -13,6 +14,9 @@ export interface CatalogComponents {
   directory: Directory
   authority: Pick<Authorizer, 'open' | 'check' | 'mayHost' | 'onChange'>
 }
+
+/** The schemas by which gateways refuse data, by validator. Each is exported when a gateway first asks for it. */
+const enforced = new WeakMap<object, ReturnType<typeof inputSchemaOf>>()
 
 /** The descriptions of this node's agent instances. Keeps the membership digest and the directory in step with them. */
 export class Catalog {
@@ -78,9 +82,11 @@ export class Catalog {
       .filter(({ description }) => satisfies(description, query) && authority.mayHost(description.name, peer))
     return merge(
       matching.map(({ description: { name, operations }, handle, receive }) => {
-        const declared = operations.map(({ type, kind, input }): DeclaredOperation => {
-          const validated = handle.has(type) || receive.has(type)
-          return { type, kind, validated, ...(validated && input !== undefined && { input }) }
+        const declared = operations.map(({ type, kind }): DeclaredOperation => {
+          const validator = handle.get(type) ?? receive.get(type)
+          if (validator && !enforced.has(validator)) enforced.set(validator, inputSchemaOf(validator, true))
+          const input = validator && enforced.get(validator)
+          return { type, kind, validated: validator !== undefined, ...(input !== undefined && { input }) }
         })
         return { name, tags: [], operations: declared, instances: 1 }
       })

@@ -4,17 +4,28 @@ import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/sp
 import type { JsonSchema } from '../types.ts'
 import { type ExportSettings, libraryOptionsOf } from './library-options.ts'
 import { admitsAll, merge } from './merge.ts'
-import { BARE_OBJECT, OPTIONAL, taggedForm, tagOf } from './tagged-forms.ts'
-import { isSchema, mapChildren, mapSchemas, schemasIn } from './traverse.ts'
+import { BARE_OBJECT, LOOSE_TYPES, OPTIONAL, taggedForm, tagOf } from './tagged-forms.ts'
+import { isSchema, mapChildren, mapSchemas, mapValues, schemasIn } from './traverse.ts'
 
 /** MCP clients enforce formats. Their rules for others, such as `uri` and `email`, are stricter than a validator's. */
 const REPLY_FORMATS = new Set<unknown>(['date', 'date-time', 'uuid'])
+/** A pattern that means the same in Unicode mode: it has no dot, negated class, Unicode escape or surrogate pair. */
+const PORTABLE_PATTERN =
+  /^(?:\\[^SWDpPu]|\[(?!\^)(?:\\[^SWDpPu]|[^\]\\\u{10000}-\u{10ffff}])*\]|[^\\.[\u{10000}-\u{10ffff}])*$/u
 
-/** The data that a validator accepts. Undefined if it cannot export a schema. */
-export function inputSchemaOf(validator: StandardSchemaV1): JsonSchema | undefined {
-  const schema = exported(validator, { side: 'input', isReply: false })
+/**
+ * The data that a validator is meant for. If `isEnforced`, it is all the data that the validator accepts, such as text
+ * for a coerced number. Undefined if it cannot export a schema.
+ */
+export function inputSchemaOf(validator: StandardSchemaV1, isEnforced = false): JsonSchema | undefined {
+  const schema = exported(validator, { side: 'input', isEnforced })
   if (schema === undefined) return undefined
-  return { ...asRoot(spellOutUndefined(schema, false)), ...(isOptional(schema) && { [OPTIONAL]: true }) }
+  const loose = isEnforced && validator['~standard'].vendor !== 'zod' && { [LOOSE_TYPES]: true }
+  return {
+    ...asRoot(spellOutUndefined(schema, isEnforced)),
+    ...loose,
+    ...(isOptional(schema) && { [OPTIONAL]: true })
+  }
 }
 
 /**
@@ -22,7 +33,7 @@ export function inputSchemaOf(validator: StandardSchemaV1): JsonSchema | undefin
  * such as an object with extra fields, or a value of its result type. Undefined if it cannot export a schema.
  */
 export function replySchemaOf(validator: StandardSchemaV1): JsonSchema | undefined {
-  const exports = (['input', 'output'] as const).map((side) => exported(validator, { side, isReply: true }))
+  const exports = (['input', 'output'] as const).map((side) => exported(validator, { side, isEnforced: true }))
   const sides: JsonSchema[] = exports.filter((schema) => schema !== undefined)
   if (sides.length === 0) return undefined
   const [first, second = first] = sides.map((side) => mapSchemas(side, withoutStricterRules))
@@ -59,14 +70,34 @@ function exported(validator: StandardSchemaV1, settings: ExportSettings): JsonSc
     if (schema === undefined) return undefined
     // Arktype leaves `undefined` out of a union.
     const optional = vendor === 'arktype' && (validator as unknown as ArktypeSchema).overlaps('undefined')
-    return mapSchemas(optional ? { ...schema, [OPTIONAL]: true } : schema, compilable)
+    const whole = vendor === 'arktype' && settings.isEnforced ? correctArktype(schema, validator as never) : schema
+    return mapSchemas(optional ? { ...whole, [OPTIONAL]: true } : whole, compilable)
   } catch {
     return undefined
   }
 }
 
 interface ArktypeSchema {
+  readonly json: unknown
   overlaps(definition: string): boolean
+}
+
+/** Finds the nested unions with `undefined` in arktype's own description. It tells them apart only by their keys. */
+function correctArktype(schema: JsonSchema, { json }: ArktypeSchema): JsonSchema {
+  const keys = new Set<unknown>()
+  JSON.stringify(json, function (this: { key?: string }, _, value: unknown) {
+    if (value !== json && Array.isArray(value) && value.some((it) => it?.unit === 'undefined')) keys.add(this.key)
+    return value
+  })
+  const mark = (child: unknown, key?: string): unknown =>
+    keys.has(key) ? { ...Object(child), [OPTIONAL]: true } : child
+  return mapSchemas(schema, ({ format, ...each }) => ({
+    // It gives this format to any text that `Date` can parse.
+    ...(format !== undefined && format !== 'date-time' && { format }),
+    ...mapChildren(each, (child, keyword) => (/items$/i.test(keyword) ? mark(child) : child)),
+    ...(isSchema(each.properties) && { properties: mapValues(each.properties, mark) }),
+    ...(tagOf(each) === '$date' && taggedForm('$date'))
+  }))
 }
 
 /** Removes what a client's validator would fail to compile. It reads patterns in Unicode mode. */
@@ -80,15 +111,28 @@ function compilable({ id: _, ...schema }: JsonSchema): JsonSchema {
   }
 }
 
+/** Removes or widens the exported rules that no JSON Schema validator applies as the contract does. */
+export function widened({ oneOf, ...schema }: Record<string, unknown>): JsonSchema {
+  const { format, pattern } = schema
+  // Zod exports a pattern for these, but validates with a parser that accepts more.
+  if (format === 'ipv6' || format === 'cidrv6') delete schema.pattern
+  // An e-mail address may have a pattern of the user's own.
+  if (format === 'email' && typeof pattern === 'string') delete schema.format
+  // A validator takes the first branch that fits, although several may.
+  return { ...schema, ...(oneOf !== undefined && { anyOf: oneOf }) }
+}
+
 /** Removes or widens the rules by which a client would reject a reply that the validator accepts. */
-function withoutStricterRules({ format, multipleOf, oneOf, ...schema }: JsonSchema): JsonSchema {
+function withoutStricterRules(given: JsonSchema): JsonSchema {
+  const { format, multipleOf, pattern, minLength, ...schema } = widened(given)
   return {
     ...schema,
+    ...(typeof pattern === 'string' && PORTABLE_PATTERN.test(pattern) && { pattern }),
+    // Clients count code points, and most validators count UTF-16 units.
+    ...(typeof minLength === 'number' && { minLength: Math.ceil(minLength / 2) }),
     ...(REPLY_FORMATS.has(format) && { format }),
     // In floating-point arithmetic, 0.07 is not a multiple of 0.01.
-    ...(Number.isInteger(multipleOf) && { multipleOf }),
-    // A validator takes the first branch that fits, although several may.
-    ...(oneOf !== undefined && { anyOf: oneOf })
+    ...(Number.isInteger(multipleOf) && { multipleOf })
   }
 }
 
@@ -96,17 +140,22 @@ function withoutStricterRules({ format, multipleOf, oneOf, ...schema }: JsonSche
  * Replaces the `OPTIONAL` annotations with what JSON has in place of `undefined`: nothing for a property, and a tagged
  * form in a list. The caller deals with the root.
  */
-function spellOutUndefined({ [OPTIONAL]: _, ...schema }: JsonSchema, isReply: boolean): JsonSchema {
+function spellOutUndefined({ [OPTIONAL]: _, ...schema }: JsonSchema, isEnforced: boolean): JsonSchema {
   const result = mapChildren(schema, (child, keyword) => {
-    const spelled = spellOutUndefined(child, isReply)
+    const spelled = spellOutUndefined(child, isEnforced)
     const isItem = keyword === 'items' || keyword === 'prefixItems'
     return isItem && isOptional(child) ? orElse(spelled, taggedForm('$undefined')) : spelled
   })
-  const { required, properties } = schema
-  if (!isReply || !Array.isArray(required) || !isSchema(properties)) return result
+  const { required, properties, prefixItems, minItems } = schema
   const isAlwaysSent = (property: unknown): boolean =>
     !isSchema(property) || !(isOptional(property) || admitsAll(property))
-  return { ...result, required: required.filter((key) => isAlwaysSent(properties[key])) }
+  if (isEnforced && Array.isArray(prefixItems) && minItems === prefixItems.length)
+    return { ...result, minItems: prefixItems.findLastIndex(isAlwaysSent) + 1 }
+  if (!isEnforced || !Array.isArray(required)) return result
+  return {
+    ...result,
+    required: required.filter((key) => isAlwaysSent(Object(properties)[key] ?? schema.additionalProperties))
+  }
 }
 
 function isOptional(schema: JsonSchema): boolean {

@@ -15,6 +15,9 @@ export const OPTIONAL = 'x-optional'
  */
 export const BARE_OBJECT = 'x-bare-object'
 
+/** The annotation at the root of an enforced input whose validator may take `Infinity` for a number, or a list for an object. */
+export const LOOSE_TYPES = 'x-loose-types'
+
 const BASE64 = { type: 'string', contentEncoding: 'base64' }
 const DATE_TIME = { type: 'string', format: 'date-time' }
 const PAIRS = { type: 'array', items: { type: 'array', minItems: 2, maxItems: 2 } }

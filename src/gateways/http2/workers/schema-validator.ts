@@ -6,8 +6,9 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { Ajv2020, type ErrorObject, type Options, type ValidateFunction } from 'ajv/dist/2020.js'
 import type { JsonSchema } from '../../../../protocols/discovery/messages.ts'
 import { propertyOf } from '../../../../protocols/errors.ts'
+import { widened } from '../../../contracts/json-schema/export.ts'
 import { admitsAll } from '../../../contracts/json-schema/merge.ts'
-import { OPTIONAL, type Tag, taggedForm, tagOf } from '../../../contracts/json-schema/tagged-forms.ts'
+import { LOOSE_TYPES, OPTIONAL, type Tag, taggedForm, tagOf } from '../../../contracts/json-schema/tagged-forms.ts'
 import { isSchema, keysOf, mapSchemas, schemasIn, toDraft2020 } from '../../../contracts/json-schema/traverse.ts'
 
 /** Patterns, nested unions and `uniqueItems` can take far more than linear time. */
@@ -30,7 +31,6 @@ const VALUES: Record<Tag, readonly [string, (value: unknown) => boolean]> = {
 
 const OPTIONS: Options = {
   strict: false,
-  strictNumbers: true,
   meta: false,
   validateSchema: false,
   logger: false,
@@ -38,12 +38,24 @@ const OPTIONS: Options = {
   verbose: true,
   ownProperties: true,
   inlineRefs: false,
-  // In floating-point arithmetic, 0.07 is not a multiple of 0.01.
-  multipleOfPrecision: 6,
+  code: { regExp: Object.assign(inEitherMode, { code: '' }) },
   // Validators disagree on the details of formats, so these admit what any of them does.
-  formats: { uri: (text) => URL.canParse(text), email: /@/, uuid: /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i },
+  formats: {
+    uri: (text) => URL.canParse(text.trim()),
+    email: /@/,
+    ipv6: /:.*:/s,
+    cidrv6: /:.*:.*\//s,
+    uuid: /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i
+  },
   keywords: [{ keyword: DECODED, errors: false, validate: (tag: Tag, value: unknown) => VALUES[tag][1](value) }]
 }
+
+/** These replace Ajv's keywords, which refuse some values that validators accept. */
+const KEYWORDS = [
+  // Most validators count UTF-16 units, and there are at least as many of them as code points.
+  { keyword: 'minLength', type: 'string', validate: (limit: number, text: string) => text.length >= limit },
+  { keyword: 'multipleOf', type: 'number', validate: isNearMultiple }
+] as const
 
 const TOO_SLOW = { message: '', expected: `data that can be validated within ${VALIDATE_TIMEOUT_MS} ms` }
 
@@ -51,7 +63,10 @@ const TOO_SLOW = { message: '', expected: `data that can be validated within ${V
 export function schemaValidator(schema: JsonSchema): StandardSchemaV1 {
   const check = withTimeout(COMPILE_TIMEOUT_MS, (): ValidateFunction => {
     // An instance remembers every `$id`, so each schema gets its own.
-    return new Ajv2020(OPTIONS).compile(mapSchemas(toDraft2020(schema), forDecodedData))
+    const isLoose = schema[LOOSE_TYPES] === true
+    const ajv = new Ajv2020({ ...OPTIONS, strictNumbers: !isLoose })
+    for (const definition of KEYWORDS) ajv.removeKeyword(definition.keyword).addKeyword(definition)
+    return ajv.compile(mapSchemas(toDraft2020(schema), (each) => forDecodedData(widened(each), isLoose)))
   })
   const validate = (value: unknown): StandardSchemaV1.Result<unknown> => {
     if (value === undefined && schema[OPTIONAL] === true) return { value }
@@ -71,11 +86,30 @@ export function schemaValidator(schema: JsonSchema): StandardSchemaV1 {
   return { '~standard': { version: 1, vendor: 'phoenix-mesh', validate } }
 }
 
+/** In floating-point arithmetic, 0.07 is not a multiple of 0.01, and the error grows with the quotient. */
+function isNearMultiple(step: number, value: number): boolean {
+  const quotient = value / step
+  return !(Math.abs(quotient - Math.round(quotient)) > 1e-6 + 8 * Number.EPSILON * Math.abs(quotient))
+}
+
+/** A schema does not say whether a pattern had the flag `u`. Ajv caches the result by its `toString()`. */
+function inEitherMode(pattern: string): { test(text: string): boolean; toString(): string } {
+  const modes = [new RegExp(pattern, 'u')]
+  try {
+    modes.push(new RegExp(pattern))
+  } catch {
+    // It is valid only with the flag.
+  }
+  return { test: (text) => modes.some((mode) => mode.test(text)), toString: () => pattern }
+}
+
 /** Adapts one subschema to data that holds dates, bigints and `undefined` as such. `$async` is an extension of Ajv. */
-function forDecodedData({ $async: _, [DECODED]: __, ...schema }: JsonSchema): JsonSchema {
+function forDecodedData({ $async: _, [DECODED]: __, ...schema }: JsonSchema, isLoose: boolean): JsonSchema {
   const tag = tagOf(schema)
   if (tag !== undefined && isDeepStrictEqual(schema.properties, taggedForm(tag).properties)) return { [DECODED]: tag }
   const { required, properties, additionalProperties } = schema
+  if (isLoose && schema.type === 'object' && [required ?? []].flat().length === 0)
+    Object.assign(schema, { type: ['object', 'array'] })
   // A schema does not say whether the values of a record are optional. The worker's JSON omits an undefined one.
   if (isSchema(additionalProperties) && !admitsAll(additionalProperties)) {
     Object.assign(schema, { additionalProperties: { if: { [DECODED]: '$undefined' }, else: additionalProperties } })
@@ -103,7 +137,7 @@ function issueOf(error: ErrorObject, data: unknown): StandardSchemaV1.Issue {
   const isTypeError = keyword === 'type' || keyword === DECODED
   const wanted = keyword === 'required' ? parentSchema?.properties?.[key!] : isTypeError ? parentSchema : undefined
   const expected = VALUES[wanted?.[DECODED] as Tag]?.[0] ?? wanted?.type?.toString()
-  const bound = params.limit ?? params.format
+  const bound = params.limit ?? params.format ?? (keyword === 'minLength' ? error.schema : undefined)
   const issue = { message: '', path, expected, code: bound === undefined ? keyword : `${keyword}: ${bound}` }
   return issue
 }
