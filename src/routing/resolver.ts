@@ -13,6 +13,8 @@ import { noAgentError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
 import type { Claims } from './route-sync.ts'
 
+type SlotWait = WaitBounds & { readonly sender?: string }
+
 export interface ResolverComponents {
   clock: Clock
   host: Host
@@ -60,9 +62,9 @@ export class Resolver {
    * Resolves once the router has an instance and, with `type`, may have a slot. Rejects with `ERR_NO_RESPONDERS`,
    * `ERR_CIRCUIT_OPEN`, `ERR_TIMEOUT` or `ERR_ABORTED`.
    */
-  resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: WaitBounds): Promise<void> {
+  resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: SlotWait): Promise<void> {
     const { router, clock } = this.#components
-    // Callers wait in FIFO order. A keyed call waits for its owner only.
+    // The senders of requests take turns. A keyed call waits for its owner only.
     if (type !== undefined && router.throttled(name, type, clock.monotonic(), constraints)) {
       this.#components.throttled()
       return this.#awaitSlot(name, type, constraints, bounds)
@@ -182,11 +184,11 @@ export class Resolver {
     name: string,
     type: string,
     constraints: RouteConstraints | undefined,
-    bounds: WaitBounds | undefined
+    bounds: SlotWait | undefined
   ): Promise<void> {
     const { router, clock } = this.#components
     const { promise, resolve } = Promise.withResolvers<void>()
-    const waiter = router.wait(name, type, constraints, resolve, true)
+    const waiter = router.wait(name, type, constraints, resolve, true, bounds?.sender)
     if (waiter === undefined) resolve()
     return withDeadline(promise, clock, bounds).catch((error: unknown) => {
       waiter?.leave()

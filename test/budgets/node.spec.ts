@@ -46,6 +46,22 @@ describe("a heavy user of a node's budgets", () => {
     })
   }
 
+  it("does not keep a light caller's request behind its own", async () => {
+    await using mesh = await createMesh({ nodes: 2, seed: 5 })
+    const work = () => mesh.sleep(200)
+    await mesh.nodes[0]!.agent('worker', { handle: { work: [work, { concurrency: 16 }] } })
+    const [heavy, light] = [await mesh.nodes[1]!.agent('heavy'), await mesh.nodes[1]!.agent('light')]
+    let isFlooding = true
+    const flood = async (): Promise<void> => {
+      while (isFlooding) await heavy.request('worker', 0, { type: 'work', timeout: 60_000 })
+    }
+    const floods = range(800).map(() => flood().catch(() => {}))
+    await mesh.advance(15_000)
+    for (const _ of range(5)) await light.request('worker', 0, { type: 'work' })
+    isFlooding = false
+    await Promise.all(floods)
+  })
+
   it("lets another key wait for a rate limit's tokens", async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 4 })
     const { rateLimits } = mesh.nodes[0]!

@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { aborted, withDeadline } from '../../base/deadline.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
+import { agentOf } from '../../messaging/source.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
@@ -130,7 +131,7 @@ export class RequestRouter {
 
   #bounded<T>({ deadline, options }: OutgoingRequest, promise: Promise<T>): Promise<T> {
     const { clock } = this.#components
-    const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
+    const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
     return withDeadline(promise, clock, { timeout, signal: options.signal })
   }
 
@@ -145,8 +146,8 @@ export class RequestRouter {
     let route = this.#routeOf(request, avoid)
     let member = router.choose(name, type, clock.monotonic(), route)
     while (member === undefined) {
-      const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
-      await resolver.resolve(name, type, route, { timeout, signal })
+      const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
+      await resolver.resolve(name, type, route, { timeout, signal, sender: agentOf(template.attributes.source) })
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.

@@ -22,9 +22,9 @@ export class Flow {
   }
 
   /** With `at`, waits for a slot at that target only. */
-  wait(at: TargetFlow | undefined, resume: () => void, late: boolean): Waiter {
+  wait(at: TargetFlow | undefined, resume: () => void, late: boolean, sender: string): Waiter {
     const line = at === undefined ? this.line : at.line
-    return line.wait(++this.#tickets, resume, late)
+    return line.wait(++this.#tickets, resume, late, sender)
   }
 }
 

@@ -444,19 +444,21 @@ export class Router {
   /**
    * Calls `resume` when a slot may be free. The caller must then `choose` synchronously or, with `late`, soon after, at
    * the risk of losing the slot. To cancel, call `leave` on the result. Returns undefined if the name is unknown.
+   * Callers with different values of `sender` take turns.
    */
   wait(
     name: string,
     type: string,
     constraints: RouteConstraints | undefined,
     resume: () => void,
-    late = false
+    late = false,
+    sender = ''
   ): Waiter | undefined {
     const group = this.#groups.get(name)
     if (group === undefined) return undefined
     const flow = group.flows.of(type)
     const target = constraints && only(group, constraints)
-    return flow.wait(target && flowAt(target, flow, this.settings), resume, late)
+    return flow.wait(target && flowAt(target, flow, this.settings), resume, late, sender)
   }
 
   /** Frees the probe slot of a choice that will have no outcome, because nothing was sent or no answer is expected. */

@@ -1,4 +1,6 @@
-/** A FIFO queue of callers that wait for a concurrency slot. */
+/** A round-robin queue of callers that wait for a concurrency slot. */
+
+import { RemovableQueue } from '../../base/core/removable-queue.ts'
 
 /** How long a slot is kept for a `late` waiter. It normally claims the slot in the same event-loop iteration. */
 const CLAIM_TIMEOUT_MS = 5
@@ -10,9 +12,11 @@ export class Waiter {
   /** It claims its slot shortly after `resume`, not during it. */
   readonly late: boolean
   readonly #line: WaitQueue
-  waits = true
+  readonly sender: string
+  gone = false
 
-  constructor(line: WaitQueue, ticket: number, resume: () => void, late: boolean) {
+  constructor(line: WaitQueue, ticket: number, resume: () => void, late: boolean, sender: string) {
+    this.sender = sender
     this.#line = line
     this.ticket = ticket
     this.resume = resume
@@ -21,17 +25,16 @@ export class Waiter {
 
   /** Leaves the queue. Safe to call twice. */
   leave(): void {
-    if (!this.waits) return
-    this.waits = false
-    this.#line.left()
+    if (this.gone) return
+    this.gone = true
+    this.#line.left(this)
   }
 }
 
-/** Woken waiters take precedence over new callers. */
+/** Senders take turns, and the waiters of one sender keep their order. Woken waiters take precedence over new callers. */
 export class WaitQueue {
-  /** Valid from `#head` on. May include waiters that have left. */
-  #waiting: Waiter[] = []
-  #head = 0
+  /** In the order of their turns. No queue is empty. */
+  readonly #bySender = new Map<string, RemovableQueue<Waiter>>()
   length = 0
   /** Waiters that were woken and have not claimed their slot. */
   #woken = 0
@@ -44,9 +47,10 @@ export class WaitQueue {
     return true
   }
 
-  wait(ticket: number, resume: () => void, late: boolean): Waiter {
-    const waiter = new Waiter(this, ticket, resume, late)
-    this.#waiting.push(waiter)
+  wait(ticket: number, resume: () => void, late: boolean, sender: string): Waiter {
+    const waiter = new Waiter(this, ticket, resume, late, sender)
+    if (!this.#bySender.has(sender)) this.#bySender.set(sender, new RemovableQueue())
+    this.#bySender.get(sender)!.push(waiter)
     this.length++
     return waiter
   }
@@ -57,19 +61,21 @@ export class WaitQueue {
     return this.#woken
   }
 
-  /** The oldest waiter's ticket, or Infinity. */
+  /** The next waiter's ticket, or Infinity. */
   get first(): number {
-    if (this.length === 0) return Number.POSITIVE_INFINITY
-    while (!this.#waiting[this.#head]!.waits) this.#head++
-    return this.#waiting[this.#head]!.ticket
+    return this.#bySender.values().next().value?.peek()?.ticket ?? Number.POSITIVE_INFINITY
   }
 
-  /** Wakes the oldest waiter. */
+  /** Wakes the next waiter. */
   wake(now: number): void {
-    if (this.first === Number.POSITIVE_INFINITY) return
-    const waiter = this.#waiting[this.#head++]!
+    const [queue] = this.#bySender.values()
+    if (queue === undefined) return
+    const waiter = queue.shift()!
     const before = this.#woken++
-    waiter.leave()
+    waiter.gone = true
+    this.length--
+    if (queue.length === 0 || this.#bySender.size > 1) this.#bySender.delete(waiter.sender)
+    if (queue.length > 0) this.#bySender.set(waiter.sender, queue)
     if (waiter.late) this.#wokenAt = now
     try {
       waiter.resume()
@@ -84,17 +90,10 @@ export class WaitQueue {
   }
 
   /** Called by a waiter that leaves. */
-  left(): void {
+  left({ sender }: Waiter): void {
+    const queue = this.#bySender.get(sender)!
     this.length--
-    if (this.length === 0) {
-      this.#waiting = []
-      this.#head = 0
-    } else if (this.#waiting.length > 2 * this.length + SPARE) {
-      this.#waiting = this.#waiting.slice(this.#head).filter(({ waits }) => waits)
-      this.#head = 0
-    }
+    queue.forget()
+    if (queue.length === 0) this.#bySender.delete(sender)
   }
 }
-
-/** Stale entries tolerated before the array is compacted. */
-const SPARE = 64
