@@ -1,11 +1,11 @@
 /** The calls of replicated jobs. */
 
-import { ByteReader } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MAX_PAGES } from '../paged-groups/constants.ts'
 import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
-import { MAX_ITEMS, REPLICATED_JOBS } from './constants.ts'
-import { type Call, JOB_STATES, OVERLAPS } from './messages.ts'
+import { MAX_ITEMS, MAX_TEXT_BYTES, MAX_WAITS, REPLICATED_JOBS } from './constants.ts'
+import { type Call, JOB_STATES, OVERLAPS, type Wait } from './messages.ts'
 
 const ACTOR = { noAdmin: optional(isFlag) }
 const ADDRESS = { ...ACTOR, agent: isText, id: isText }
@@ -26,6 +26,7 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   cancel: ADDRESS,
   retry: { ...ADDRESS, finishedAt: optional(isCount) },
   poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: optional(isFlag) },
+  wait: { group: isCount },
   list: {
     ...ACTOR,
     agent: optional(isText),
@@ -51,6 +52,29 @@ export const JOB_CALLS: CallProtocol<Call> = {
   subject: 'replicated jobs',
   fields: FIELDS,
   outside: ['resync']
+}
+
+export function encodeWaits(waits: readonly Wait[]): Uint8Array {
+  const out = new ByteWriter(64 * waits.length).number(waits.length)
+  for (const { agent, id, after, seen, caller = '' } of waits)
+    out.text(agent).text(id).number(after).text(seen).text(caller)
+  return out.view()
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function decodeWaits(body: Uint8Array): Wait[] {
+  const input = new ByteReader(body)
+  const text = (): string => input.text(MAX_TEXT_BYTES)
+  const read = (): Wait => ({
+    agent: text(),
+    id: text(),
+    after: input.number(),
+    seen: text(),
+    caller: text() || undefined
+  })
+  const waits = Array.from({ length: input.number(MAX_WAITS) }, read)
+  input.end()
+  return waits
 }
 
 /** Splits the body of a `submit` call into its batches. Throws `ERR_MALFORMED`. */

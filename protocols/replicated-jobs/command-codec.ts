@@ -19,9 +19,10 @@ export function encodeCommand(
   sections: readonly Section[],
   sizeHint = 256
 ): Uint8Array {
-  const out = new ByteWriter(sizeHint).number(COMMAND_VERSION).number(time)
+  const out = new ByteWriter(sizeHint).number(limits.progressBytes === undefined ? 1 : 2).number(time)
   out.number(limits.backlog).number(limits.backlogBytes).number(limits.retention).number(limits.finishedBytes)
   out.number(limits.ttl)
+  if (limits.progressBytes !== undefined) out.number(limits.progressBytes)
   let last: Update | undefined
   for (const section of sections) {
     if (section.kind === 'batch') {
@@ -52,14 +53,15 @@ function writeUpdate(out: ByteWriter, update: Update): void {
 /** Values are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const input = new ByteReader(bytes)
-  input.number(COMMAND_VERSION, COMMAND_VERSION)
+  const version = input.number(COMMAND_VERSION, 1)
   const time = input.number()
   const limits = {
     backlog: input.number(),
     backlogBytes: input.number(),
     retention: input.number(),
     finishedBytes: input.number(),
-    ttl: input.number()
+    ttl: input.number(),
+    progressBytes: version === 1 ? undefined : input.number()
   }
   const items: Command['items'][number][] = []
   const text = (): string => input.text(MAX_TEXT_BYTES)

@@ -10,17 +10,26 @@ export const REPLICATED_JOBS_FEATURE = 'replicated-jobs'
 /** The name of the Raft group. */
 export const JOBS_GROUP = 'jobs'
 
-export const COMMAND_VERSION = 1
+/** The highest version of commands and snapshots. */
+export const COMMAND_VERSION = 2
 
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
 /** The combinations of agent, type and priority that may have jobs at one time. */
 export const MAX_FLOWS = 10_000
+/** The jobs in one `wait` call. */
+export const MAX_WAITS = 256
 /** How long the leader holds a poll that has no news. */
 export const POLL_MS = 5_000
-/** What a job, result or part of progress is charged in addition to its bytes. It bounds their number. */
+/** What a job is charged in addition to its bytes, and in version 1 also a part of progress. It bounds their number. */
 export const RECORD_OVERHEAD = 1_024
-/** The charged size of the progress of one attempt. */
+/** What a part takes in memory and on disk, besides its bytes and its job's id. */
+export const PART_OVERHEAD = 96
+/** The same for a page. The part that starts a command pays it. */
+export const PAGE_OVERHEAD = 512
+/** The charged size of a finished job of which only the id is kept. */
+export const ID_BYTES = 128
+/** The charged size of the progress that one job keeps. */
 export const MAX_PROGRESS_BYTES = 64 * 2 ** 20
 
 /** The leader's answer for each job of a submission. */

@@ -89,6 +89,8 @@ export interface CommandLimits {
   readonly finishedBytes: number
   /** The lifetime of a job without a `ttl`. */
   readonly ttl: number
+  /** The progress of all unfinished jobs. Exactly the commands of version 2 have it. */
+  readonly progressBytes?: number | undefined
 }
 
 /** What the leader knew about a submitter. `zone` holds its node's zone and role; see `joinOrigin`. */
@@ -234,6 +236,13 @@ interface JobAddress {
   readonly id: string
 }
 
+/** What a client has seen of a job, as in a `poll`. */
+export interface Wait extends JobAddress {
+  readonly after: number
+  readonly seen: string
+  readonly caller: string | undefined
+}
+
 /** For whom a node calls. */
 export interface Actor {
   /** The outside client for which a gateway calls. */
@@ -263,6 +272,8 @@ export type Call = Actor &
         /** Asks for the note and subject of a turn, instead of its latest progress. */
         readonly note?: boolean | undefined
       } & JobAddress)
+    /** The body has the `Wait`s. The call ends the peer's previous one with the same `group`. */
+    | { readonly op: 'wait'; readonly group: number }
     | {
         readonly op: 'list'
         readonly agent?: string | undefined
@@ -311,6 +322,8 @@ export interface PollReply {
   readonly parts: readonly (Value & { readonly sequence: number; readonly attempt: number })[]
   /** The sequence number of the job's latest part. */
   readonly last: number
+  /** How many of the job's oldest parts were dropped. Earlier releases leave it out. */
+  readonly dropped?: number | undefined
 }
 
 export interface ListReply {

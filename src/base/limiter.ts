@@ -1,6 +1,8 @@
+import { RemovableQueue } from './core/removable-queue.ts'
+
 /** A semaphore. Tasks start in the order in which they were given. */
 export class Limiter {
-  readonly #waiting = new Set<() => void>()
+  readonly #waiting = new RemovableQueue<{ readonly gone: false; start(): void }>()
   #free: number
 
   constructor(concurrency: number) {
@@ -9,16 +11,13 @@ export class Limiter {
 
   async run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free--
-    else await new Promise<void>((resolve) => this.#waiting.add(resolve))
+    else await new Promise<void>((start) => this.#waiting.push({ gone: false, start }))
     try {
       return await task()
     } finally {
-      const [next] = this.#waiting
+      const next = this.#waiting.shift()
       if (next === undefined) this.#free++
-      else {
-        this.#waiting.delete(next)
-        next()
-      }
+      else next.start()
     }
   }
 }

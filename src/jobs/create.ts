@@ -21,6 +21,7 @@ import type { Receipt, WaitOptions } from '../messaging/types.ts'
 import { protectBy } from '../security/protection-gate.ts'
 import type { Store } from '../storage/types.ts'
 import { JobAccess, type JobAccessComponents, SCHEDULE_AGENT } from './access.ts'
+import { JobPoller } from './client/job-poller.ts'
 import { JobsApi, type JobsApiComponents } from './client/jobs-api.ts'
 import { Submitter } from './client/submitter.ts'
 import type { JobEvent } from './events.ts'
@@ -102,6 +103,7 @@ export class ReplicatedJobs implements JobSubmissions {
       access,
       clock,
       client,
+      poller: new JobPoller(clock, client),
       decoding,
       messageBytes: limits.messageBytes,
       templates,

@@ -5,7 +5,7 @@ export type JobEvent =
   | { kind: 'job-failed'; agent: string; id: string; attempts: number; code: string; message: string }
   /** Raised on the leader when an exactly-once job has committed, but its handler did not return. */
   | { kind: 'job-unfinished'; agent: string; id: string; attempts: number; code: string; message: string }
-  /** Raised on the worker when a handler has succeeded, but its return value cannot be stored. */
+  /** Raised on the worker when a handler's return value, or a part of its progress, cannot be stored. */
   | { kind: 'job-result-dropped'; agent: string; id: string; code: string; message: string }
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */
   | { kind: 'job-unreadable'; agent: string; code: string; message: string }

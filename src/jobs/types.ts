@@ -41,7 +41,7 @@ export interface JobRecord {
   readonly result: Payload | undefined
   /**
    * Why the job has failed or, while it is being retried, why its last attempt did. A job that has succeeded has one if
-   * its result was not stored, or if its handler did not finish after an exactly-once commit (`ERR_UNFINISHED`).
+   * its result was not stored or has been evicted, or if its handler did not finish after an exactly-once commit (`ERR_UNFINISHED`).
    */
   readonly error: JobError | undefined
   /** The last attempts that have ended, oldest first: at most 10, in 20 KiB. Only `get()` returns them. */
@@ -60,9 +60,14 @@ export interface JobRecord {
  * One step of a job. Pass the last `sequence` as `after` to resume. Only progress raises the sequence, so a `'state'`
  * update repeats the one before it.
  */
-export type JobUpdate =
-  | { readonly kind: 'progress'; readonly sequence: number; readonly attempt: number; readonly progress: Payload }
-  | { readonly kind: 'state'; readonly sequence: number; readonly state: JobState; readonly job: JobRecord }
+export type JobUpdate = (
+  | { readonly kind: 'progress'; readonly attempt: number; readonly progress: Payload }
+  | { readonly kind: 'state'; readonly state: JobState; readonly job: JobRecord }
+) & {
+  readonly sequence: number
+  /** The number of parts before this update that the control plane has dropped. Absent if there are none. */
+  readonly skipped?: number
+}
 
 export interface GetJobOptions extends WaitOptions {
   /** Includes the job's data in the record. Default false. */

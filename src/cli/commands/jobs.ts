@@ -127,6 +127,7 @@ async function follow(session: Session, first: JobRecord, flags: ResultFlags, ou
   const updates = session.stream('watchJob', { agent, id, timeout, after: flags.progress ? 0 : SKIP_PROGRESS })
   let job = first
   for await (const update of updates as AsyncIterable<JobUpdate>) {
+    if (update.skipped !== undefined) output.note(`${update.skipped} part(s) of progress were dropped to make room`)
     if (update.kind === 'state') job = update.job
     else if (output.json) output.value(update, '')
     else output.note(`progress ${update.sequence}: ${formatJson(update.progress)}`)

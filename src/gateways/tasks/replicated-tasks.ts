@@ -71,8 +71,8 @@ export class ReplicatedTasks {
   async peek(task: TaskName, signal?: AbortSignal): Promise<Turn | undefined> {
     if (!isValid(task.id) || !isValid(task.agent)) return undefined
     await this.#requireControlPlane()
-    const turn = await this.#reader(task, 1).latest(signal)
-    return turn !== undefined && !this.#isExpired(turn) ? turn : undefined
+    const turn = await this.#reader(task, 1).latest(signal).catch(evicted)
+    return typeof turn === 'object' && !this.#isExpired(turn) ? turn : undefined
   }
 
   /** Yields what follows `turns`, which were read before. It ends after the last turn, or when the task expires. */
@@ -132,7 +132,8 @@ export class ReplicatedTasks {
     await this.#requireControlPlane()
     const turns: Turn[] = []
     for (;;) {
-      const next = await read(this.#reader(task, turns.length + 1))
+      const next = await read(this.#reader(task, turns.length + 1)).catch(evicted)
+      if (next === 'evicted') return []
       if (typeof next === 'object') {
         turns.push(next)
         continue
@@ -221,4 +222,10 @@ export class ReplicatedTasks {
 
 function isValid(name: string): boolean {
   return name !== '' && name.isWellFormed() && Buffer.byteLength(name) <= MAX_NAME_BYTES
+}
+
+/** A task has expired once the control plane has evicted the output of one of its turns. */
+function evicted(error: unknown): 'evicted' {
+  if (propertyOf(error, 'code') === 'ERR_NO_JOB') return 'evicted'
+  throw error
 }

@@ -98,7 +98,7 @@ class PartList {
   add({ sequence, attempt, data }: TurnPage['parts'][number]): 'added' | 'restarted' {
     if (sequence !== this.sequence + 1) {
       const summary = `The control plane has dropped ${sequence - this.sequence - 1} parts of the task's output.`
-      throw new MeshError('ERR_LIMIT', `${summary} Raise limits.jobBacklogBytes on the voters.`)
+      throw new MeshError('ERR_LIMIT', `${summary} Its agent stores more progress than the voters keep.`)
     }
     const isRestart = this.#parts.length > 0 && attempt !== this.#attempt
     if (isRestart) this.#parts = []

@@ -6,7 +6,6 @@ import type { Payload, Priority } from '../../../protocols/envelope/message.ts'
 import { readDataWithin } from '../../../protocols/envelope/read-data.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
-import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import {
   type Call,
@@ -42,11 +41,13 @@ import type {
   ScheduleRecord,
   WatchJobOptions
 } from '../types.ts'
+import type { JobPoller, PollCall } from './job-poller.ts'
 
 export interface JobsApiComponents {
   readonly access: Pick<JobAccess, 'ownActor'>
   readonly clock: Clock
   readonly client: LeaderClient<Call>
+  readonly poller: JobPoller
   readonly decoding: DecodeLimit
   readonly messageBytes: number
   /** Resolves the send options of a schedule's job. */
@@ -130,20 +131,18 @@ export class JobsApi implements TurnJobs {
     let sequence = after
     let reported: string | undefined
     for (;;) {
-      const { record, parts, last } = await poll(sequence)
+      const { record, parts, last, dropped = 0 } = await poll(sequence)
       const { state } = record
       const isFinal = FINAL_STATES.includes(state)
       if (!isFinal && state !== reported)
         yield { kind: 'state', sequence, state: (reported = state), job: this.#recordOf(record) }
-      for (const part of parts)
-        yield {
-          kind: 'progress',
-          sequence: (sequence = part.sequence),
-          attempt: part.attempt,
-          progress: this.#decode(part)
-        }
+      for (const part of parts) {
+        const skipped = skipping(part.sequence - 1 - sequence)
+        sequence = part.sequence
+        yield { kind: 'progress', sequence, attempt: part.attempt, progress: this.#decode(part), ...skipped }
+      }
       if (!isFinal || sequence < last) continue
-      yield { kind: 'state', sequence, state, job: this.#recordOf(record) }
+      yield { kind: 'state', sequence, state, job: this.#recordOf(record), ...skipping(dropped - sequence) }
       return
     }
   }
@@ -151,21 +150,17 @@ export class JobsApi implements TurnJobs {
   /** Without a `timeout`, only the first answer is bounded. Later outages are waited out. */
   #poller(job: AwaitedJob, id: string, { timeout, signal }: WaitOptions): Poll {
     const { agent } = job
-    const { clock, client } = this.#components
+    const { clock } = this.#components
     const deadline = clock.monotonic() + (timeout ?? Number.POSITIVE_INFINITY)
     let seen: string | undefined
     return async (after) => {
-      let isReachable = seen !== undefined
       const left =
         seen === undefined && timeout === undefined ? DEFAULT_TIMEOUT_MS : Math.max(0, deadline - clock.monotonic())
       const late = (): MeshError =>
-        isReachable
-          ? new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues.`, {
-              details: { agent, id }
-            })
-          : client.unavailable()
-      const call = { op: 'poll', agent, id, after, seen } as const
-      const reply = (await this.#call(call, { timeout: left, signal }, late, () => (isReachable = false))) as PollReply
+        new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues.`, {
+          details: { agent, id }
+        })
+      const reply = await this.#poll({ op: 'poll', agent, id, after, seen }, { timeout: left, signal }, late)
       if (reply.record === undefined) throw noJob(agent, id)
       job.record = reply.record
       seen = reply.record.state
@@ -190,7 +185,7 @@ export class JobsApi implements TurnJobs {
     const { after, seen, note, signal } = query
     const timeout = seen === undefined ? undefined : Number.POSITIVE_INFINITY
     const call = { op: 'poll', agent, id, after, seen, note } as const
-    const { record, parts, last } = (await this.#call(call, { timeout, signal })) as PollReply
+    const { record, parts, last } = await this.#poll(call, { timeout, signal })
     if (record === undefined) return undefined
     const decoded = parts.map((part) => ({ sequence: part.sequence, attempt: part.attempt, data: this.#decode(part) }))
     const turn = { ...this.#recordOf(record), retryable: record.error?.retryable }
@@ -241,14 +236,14 @@ export class JobsApi implements TurnJobs {
     checkCall(agent, id, options)
     let inDoubt = false
     const repeated = (error: MeshError): boolean => (inDoubt ||= mayHaveApplied(error))
-    const { changed, state } = (await this.#call({ op, agent, id }, options, undefined, repeated)) as ControlReply
+    const { changed, state } = (await this.#call({ op, agent, id }, options, repeated)) as ControlReply
     return changed || (inDoubt && state !== undefined && isDone(state))
   }
 
   async schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord> {
     const { templates, messageBytes } = this.#components
     const { call, body } = declarationOf(name, options, templates(), messageBytes)
-    const declare = (): Promise<unknown> => this.#call(call, options, undefined, undefined, body)
+    const declare = (): Promise<unknown> => this.#call(call, options, undefined, body)
     // An outside client gets an answer in time, and repeats the call itself.
     const isBounded = options.timeout !== undefined || this.#caller !== undefined
     return (await (isBounded ? declare() : awaitVoters(declare))) as ScheduleRecord
@@ -270,27 +265,41 @@ export class JobsApi implements TurnJobs {
     checkOptions(options)
     let inDoubt = false
     const repeated = (error: MeshError): boolean => (inDoubt ||= mayHaveApplied(error))
-    return (await this.#call({ op: 'unschedule', name }, options, undefined, repeated)) === true || inDoubt
+    return (await this.#call({ op: 'unschedule', name }, options, repeated)) === true || inDoubt
   }
 
-  async #call(
-    call: Call,
-    options: WaitOptions,
-    late?: () => MeshError,
-    repeated?: (error: MeshError) => void,
-    body?: Uint8Array
+  #call(call: Call, options: WaitOptions, repeated?: (error: MeshError) => void, body?: Uint8Array): Promise<unknown> {
+    const { client } = this.#components
+    return this.#bounded(options, (isWanted) => client.call(this.#withActor(call), isWanted, 0, repeated, body))
+  }
+
+  /** `late` makes the error for a timeout during which the leader has answered. */
+  async #poll(call: PollCall, options: WaitOptions, late?: () => MeshError): Promise<PollReply> {
+    if (call.seen === undefined) return (await this.#call(call, options)) as PollReply
+    const { client, poller } = this.#components
+    let isReachable = true
+    const poll = (isWanted: () => boolean): Promise<unknown> =>
+      poller.poll(this.#withActor(call), isWanted, (reached) => (isReachable = reached))
+    return (await this.#bounded(options, poll, () =>
+      isReachable && late ? late() : client.unavailable()
+    )) as PollReply
+  }
+
+  #withActor<T extends Call>(call: T): T {
+    const caller = this.#caller
+    return { ...call, ...(caller === undefined ? this.#components.access.ownActor(call.op) : { caller }) }
+  }
+
+  async #bounded(
+    { timeout = DEFAULT_TIMEOUT_MS, signal }: WaitOptions,
+    start: (isWanted: () => boolean) => Promise<unknown>,
+    late = (): MeshError => this.#components.client.unavailable()
   ): Promise<unknown> {
-    const { clock, client } = this.#components
-    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     let isWanted = !signal?.aborted
-    const wait = call.op === 'poll' && call.seen !== undefined ? POLL_MS : 0
-    const actor = this.#caller === undefined ? this.#components.access.ownActor(call.op) : { caller: this.#caller }
-    const reply = isWanted
-      ? client.call({ ...call, ...actor }, () => isWanted, wait, repeated, body)
-      : new Promise(() => {})
+    const reply = isWanted ? start(() => isWanted) : new Promise(() => {})
     const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
     try {
-      return await withDeadline(reply, clock, bounds, late ?? (() => client.unavailable()))
+      return await withDeadline(reply, this.#components.clock, bounds, late)
     } finally {
       isWanted = false
     }
@@ -316,6 +325,10 @@ export class JobsApi implements TurnJobs {
 
 /** Waits for news of a job. With `after`, any new part or state is news; otherwise only the end. */
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
+
+function skipping(skipped: number): { skipped: number } | undefined {
+  return skipped > 0 ? { skipped } : undefined
+}
 
 function checkCall(agent: unknown, id: unknown, options: WaitOptions, ...more: string[]): void {
   checkText('agent', agent)

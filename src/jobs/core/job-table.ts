@@ -2,14 +2,20 @@
 
 import {
   Admission,
+  ID_BYTES,
   MAX_FLOWS,
   MAX_PROGRESS_BYTES,
+  PAGE_OVERHEAD,
+  PART_OVERHEAD,
   RECORD_OVERHEAD
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Command, SubmittedJob, Update, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import { fitsShare } from '../../base/core/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
+import { FinishedJobs } from './finished-jobs.ts'
 import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
 import { Owners } from './owners.ts'
+import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
 
@@ -18,10 +24,11 @@ const DEFAULT_REACH = 2_048
 /** The jobs that one command makes due or evicts, beyond those that it adds. It keeps each command short. */
 const MAX_SWEEP = 8_192
 const RECENT_JOBS = 65_536
-/** With the largest backlog, this keeps a snapshot below Raft's limit. */
-const MAX_FINISHED = 2_000_000
-/** A full backlog refuses jobs, but leaves this much room for the progress of those that run. */
+/** In version 1, a full backlog leaves this much room for the progress of the jobs that run. */
 const PROGRESS_HEADROOM = 1.25
+/** A job at its limit drops many parts at once, so that a part costs the same as below the limit. */
+const TRIMMED_BYTES = (7 / 8) * MAX_PROGRESS_BYTES
+const NO_USAGE: Readonly<AgentUsage> = { flows: 0, backlog: 0, backlogBytes: 0, progressBytes: 0 }
 
 /** The public state of each `Status`. */
 export const STATE_OF: readonly WireState[] = [
@@ -47,24 +54,22 @@ export interface Flow {
   readonly index: number
   readonly name: string
   readonly agent: string
+  readonly usage: AgentUsage
   /** The ready and running jobs, oldest first. Only the first `reach` can have been sent to a worker. */
   readonly queue: RowList
   reach: number
-  /** The number of jobs by `Status`, and in total. */
+  /** The number of records by `Status`, and of all rows. */
   readonly counts: number[]
   size: number
 }
 
-/** The stored parts of one job. */
-export interface Progress {
-  /** The number of dropped parts. They belong to earlier attempts. */
-  dropped: number
-  /** The attempt of the latest part, and the number of that attempt's next part. */
-  attempt: number
-  next: number
-  bytes: number
-  /** The page, item and charged size of each part. */
-  readonly parts: number[]
+/** What one agent takes of the shared limits. */
+export interface AgentUsage {
+  flows: number
+  /** Its unfinished jobs, their size, and the part of that which is progress. */
+  backlog: number
+  backlogBytes: number
+  progressBytes: number
 }
 
 /** Lets the leader follow the table. It must not change it. */
@@ -75,12 +80,17 @@ export interface TableObserver {
   changed(row: number): void
 }
 
+function partOverhead(item: number): number {
+  return PART_OVERHEAD + (item === 0 ? PAGE_OVERHEAD : 0)
+}
+
 /**
  * Invariants:
  * - The state depends only on the commands. Row numbers and flow indexes are local, and never leave the replica.
  * - Of the due jobs with one key, only the oldest is queued or retrying.
  * - `pages` counts every reference from a row or a part.
  * - Only finished jobs are evicted.
+ * - Until its first command of version 2, the table changes exactly like that of 0.2.0.
  */
 export class JobTable {
   readonly rows = new Rows()
@@ -91,17 +101,18 @@ export class JobTable {
   readonly flows = new Map<string, Flow>()
   /** For each key that a job holds, the jobs that wait for it. */
   readonly keys = new Map<number, RowList | undefined>()
-  /** Failed jobs have their own list, so that a flood of successes does not evict them. */
-  readonly finished = [new RowList(), new RowList()] as const
-  readonly finishedBytes: [number, number] = [0, 0]
+  readonly agents = new Map<string, AgentUsage>()
+  finished: FinishedJobs = new FinishedJobs(this)
   readonly progress = new Map<number, Progress>()
   readonly pages = new Map<number, number>()
   /** By agent, the peers that may hold its jobs. */
   readonly workers = new Map<string, Set<string>>()
+  version = 1
   /** The last sequence number. */
   sequence = 0
   backlog = 0
   backlogBytes = 0
+  progressBytes = 0
   /** No unfinished job expires before this time. */
   nextExpiry = Number.POSITIVE_INFINITY
   observer: TableObserver | undefined
@@ -141,15 +152,15 @@ export class JobTable {
 
   /** The earliest time at which an empty command would change something. */
   nextSweep({ retention, finishedBytes }: Command['limits']): number {
-    if (this.#evictable(finishedBytes) !== NONE) return 0
-    const ends = this.finished.map(({ head }) => (head === NONE ? Infinity : this.rows.endsAt[head]! + retention))
-    return Math.min(this.due.next, ...ends)
+    if (!this.finished.excess(finishedBytes).next().done) return 0
+    return Math.min(this.due.next, this.finished.oldestEnd + retention)
   }
 
   /** Applies the command at log index `page`. Returns an `Admission` for each job, and 1 for each effective update. */
   apply(command: Command, page: number): Uint8Array {
     const { time, items } = command
     const results = new Uint8Array(items.length)
+    if (this.version === 1 && command.limits.progressBytes !== undefined) this.#upgrade()
     this.retain(page)
     for (let left = MAX_SWEEP; left > 0 && this.due.next <= time; left--) this.#becomeDue(this.due.first)
     for (const [i, item] of items.entries()) {
@@ -183,7 +194,7 @@ export class JobTable {
     const hash = fingerprint(agent, job.id)
     if (this.ids.find(hash) !== NONE) return Admission.duplicate
     const bytes = job.data.length + (job.note?.length ?? 0) + RECORD_OVERHEAD
-    if (this.backlog >= limits.backlog || this.backlogBytes + bytes > limits.backlogBytes) return Admission.backlogFull
+    if (!this.#hasRoom(agent, bytes, limits)) return Admission.backlogFull
     const flow = this.#flowFor(attributes)
     if (flow === undefined) return Admission.tooManyFlows
     const { rows } = this
@@ -211,28 +222,52 @@ export class JobTable {
     const flow = this.flowOf(row)
     this.ids.add(row)
     flow.size++
+    if (this.rows.hasOnlyId(row)) return
     flow.counts[status[row]!]!++
     this.retain(page[row]!)
     if (updatePage[row] !== 0) this.retain(updatePage[row]!)
-    this.#account(row, 1)
+    if (!this.isFinished(row)) this.#account(row, 1)
   }
 
-  /** Adds the row to the totals for its status, or takes it out. */
+  /** Adds an unfinished job to the totals, or takes it out. */
   #account(row: number, sign: 1 | -1): void {
-    const { status, bytes, endsAt } = this.rows
-    if (this.isFinished(row)) this.finishedBytes[status[row] === Status.failed ? 1 : 0] += sign * bytes[row]!
-    else {
-      this.backlog += sign
-      this.backlogBytes += sign * bytes[row]!
-      this.nextExpiry = Math.min(this.nextExpiry, endsAt[row]!)
-    }
+    const { bytes, endsAt } = this.rows
+    this.#charge(row, sign, sign * bytes[row]!, sign * (this.progress.get(row)?.bytes ?? 0))
+    this.nextExpiry = Math.min(this.nextExpiry, endsAt[row]!)
+  }
+
+  #charge(row: number, jobs: number, bytes: number, progressBytes: number): void {
+    const { usage } = this.flowOf(row)
+    this.backlog += jobs
+    this.backlogBytes += bytes
+    this.progressBytes += progressBytes
+    usage.backlog += jobs
+    usage.backlogBytes += bytes
+    usage.progressBytes += progressBytes
+  }
+
+  /** In version 2, progress has a limit of its own, so that it cannot take the reserve of other agents. */
+  #hasRoom(agent: string, bytes: number, limits: Command['limits']): boolean {
+    if (this.version === 1) return this.backlog < limits.backlog && this.backlogBytes + bytes <= limits.backlogBytes
+    const own = this.agents.get(agent) ?? NO_USAGE
+    return (
+      fitsShare(limits.backlog, this.backlog, own.backlog) &&
+      fitsShare(
+        limits.backlogBytes,
+        this.backlogBytes - this.progressBytes,
+        own.backlogBytes - own.progressBytes,
+        bytes
+      )
+    )
   }
 
   #flowFor(attributes: SubmittedJob['attributes']): Flow | undefined {
     if (this.#lastFlow?.attributes === attributes) return this.#lastFlow.flow
     const { target, priority = 'normal' } = attributes.routing!
     const name = `${priority} ${target!.length} ${target} ${attributes.type}`
-    const flow = this.flows.get(name) ?? (this.flows.size < MAX_FLOWS ? this.addFlow(name, target!) : undefined)
+    const own = this.version === 1 ? Infinity : (this.agents.get(target!)?.flows ?? 0)
+    const flow =
+      this.flows.get(name) ?? (fitsShare(MAX_FLOWS, this.flows.size, own) ? this.addFlow(name, target!) : undefined)
     this.#lastFlow = flow && { attributes, flow }
     return flow
   }
@@ -240,7 +275,10 @@ export class JobTable {
   addFlow(name: string, agent: string): Flow {
     const index = this.#freeFlows.pop() ?? this.#flowsByIndex.length
     const counts = STATE_OF.map(() => 0)
-    const flow = { index, name, agent, queue: new RowList(), reach: DEFAULT_REACH, counts, size: 0 }
+    const usage = this.agents.get(agent) ?? { ...NO_USAGE }
+    usage.flows++
+    this.agents.set(agent, usage)
+    const flow = { index, name, agent, usage, queue: new RowList(), reach: DEFAULT_REACH, counts, size: 0 }
     this.flows.set(name, (this.#flowsByIndex[index] = flow))
     return flow
   }
@@ -271,7 +309,12 @@ export class JobTable {
       return false
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed'
     if (needsQueue && !this.isQueued(row)) return false
-    if (kind === 'progress') return this.#addPart(row, update, page, item, limits.backlogBytes)
+    if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
+    if (rows.hasOnlyId(row)) {
+      // It has no data to run with, so the job can only be submitted again.
+      this.#delete(row)
+      return false
+    }
     this.retain(page)
     if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
     rows.updatePage[row] = page
@@ -295,14 +338,12 @@ export class JobTable {
     rows.endsAt[row] = time
     rows.dueAt[row] = 0
     this.#setStatus(row, status)
-    this.#account(row, 1)
-    this.finished[status === Status.failed ? 1 : 0].push(rows, row)
+    this.finished.add(row)
     if (holdsKey) this.#passKey(rows.key[row]!)
   }
 
   #requeue(row: number, expiresAt: number): void {
-    this.#unlink(row)
-    this.#account(row, -1)
+    this.finished.remove(row)
     this.rows.endsAt[row] = expiresAt
     this.#enqueue(row)
     this.#account(row, 1)
@@ -351,13 +392,12 @@ export class JobTable {
     }
   }
 
-  /** Takes the row out of the list or heap for its status. */
+  /** Takes an unfinished job out of the list or heap for its status. */
   #unlink(row: number): void {
     const { rows } = this
     const status = rows.status[row]!
     if (status <= Status.retrying) this.due.remove(row)
     else if (status === Status.blocked) this.keys.get(rows.key[row]!)!.remove(rows, row)
-    else if (status >= Status.succeeded) this.finished[status === Status.failed ? 1 : 0].remove(rows, row)
     else {
       const flow = this.flowOf(row)
       this.observer?.leaving(flow, row)
@@ -375,78 +415,100 @@ export class JobTable {
   }
 
   /**
-   * A repeated part is ignored. Beyond the job's limit, which one attempt cannot reach, its oldest parts are dropped.
-   * Once progress has taken the backlog far beyond `maxBacklogBytes`, a job keeps only its latest part.
+   * A repeated part is ignored. A job drops its oldest parts beyond its limit, and all of them if its worker has skipped
+   * some. While its agent has more than its share of all progress, it keeps only its latest part.
    */
-  #addPart(
-    row: number,
-    { attempt, amount, data }: Update,
-    page: number,
-    item: number,
-    maxBacklogBytes: number
-  ): boolean {
-    const progress = this.progress.get(row) ?? { dropped: 0, attempt: 0, next: 0, bytes: 0, parts: [] }
-    if (attempt === progress.attempt && amount < progress.next) return false
-    const { parts } = progress
-    const bytes = data.length + RECORD_OVERHEAD
-    const most = this.backlogBytes > PROGRESS_HEADROOM * maxBacklogBytes + MAX_PROGRESS_BYTES ? 0 : MAX_PROGRESS_BYTES
-    let growth = bytes
-    let cut = 0
-    for (; cut < parts.length && progress.bytes + growth > most; cut += 3) {
-      this.#release(parts[cut]!)
-      growth -= parts[cut + 2]!
+  #addPart(row: number, update: Update, page: number, item: number, limits: Command['limits']): boolean {
+    const { attempt, amount, data, id } = update
+    const progress = this.progress.get(row) ?? new Progress()
+    const skipped = amount - (attempt === progress.attempt ? progress.next : 0)
+    if (skipped < 0) return false
+    const before = progress.bytes
+    const bytes = data.length + (this.version === 1 ? RECORD_OVERHEAD : id.length + partOverhead(item))
+    if (this.version === 1) {
+      const isFull = this.backlogBytes > PROGRESS_HEADROOM * limits.backlogBytes + MAX_PROGRESS_BYTES
+      progress.trim(isFull ? 0 : MAX_PROGRESS_BYTES - bytes, this.#release)
+    } else {
+      const { progressBytes: limit = Infinity } = limits
+      const fits = fitsShare(limit, this.progressBytes, this.flowOf(row).usage.progressBytes, bytes)
+      if (skipped > 0 || !fits) progress.trim(0, this.#release)
+      else if (before + bytes > MAX_PROGRESS_BYTES) progress.trim(TRIMMED_BYTES - bytes, this.#release)
+      progress.dropped += skipped
     }
-    parts.splice(0, cut)
-    parts.push(page, item, bytes)
-    this.retain(page)
-    progress.dropped += cut / 3
+    progress.push(page, item, bytes)
     progress.attempt = attempt
     progress.next = amount + 1
-    progress.bytes += growth
+    const growth = progress.bytes - before
+    this.retain(page)
     this.rows.bytes[row]! += growth
-    this.backlogBytes += growth
+    this.#charge(row, 0, growth, growth)
     this.progress.set(row, progress)
     this.observer?.changed(row)
     return true
   }
 
-  /** Beyond the limit, the oldest job of the larger list. The last finished job stays, however large it is. */
-  #evictable(limit: number): number {
-    const [others, failed] = this.finished
-    const [otherBytes, failedBytes] = this.finishedBytes
-    const size = others.size + failed.size
-    if (size <= 1 || (size <= MAX_FINISHED && otherBytes + failedBytes <= limit)) return NONE
-    return (failedBytes > otherBytes ? failed : others).head
+  /** Charges progress by its real size, and groups the finished jobs by agent. */
+  #upgrade(): void {
+    const { rows } = this
+    const finished = this.finished.lists().flatMap((lists) => lists.flatMap((list) => [...list.rowsIn(rows)]))
+    for (const [row, progress] of this.progress) {
+      const before = progress.bytes
+      progress.recharge((item) => partOverhead(item) - RECORD_OVERHEAD)
+      const growth = progress.bytes - before
+      rows.bytes[row]! += growth
+      if (!this.isFinished(row)) this.#charge(row, 0, growth, growth)
+    }
+    this.version = 2
+    this.finished = new FinishedJobs(this)
+    for (const row of finished) this.finished.add(row)
   }
 
   #evict({ time, limits }: Command, most: number): void {
     let left = most
-    for (const list of this.finished) {
-      for (; left > 0 && list.head !== NONE && this.rows.endsAt[list.head]! + limits.retention <= time; left--)
-        this.#delete(list.head)
-    }
-    for (let row = this.#evictable(limits.finishedBytes); left > 0 && row !== NONE; left--) {
+    for (const row of this.finished.endedBy(time - limits.retention)) {
+      if (left-- === 0) return
       this.#delete(row)
-      row = this.#evictable(limits.finishedBytes)
     }
+    for (const { row, what } of this.finished.excess(limits.finishedBytes)) {
+      if (left-- === 0) return
+      if (what === 'id') this.#delete(row)
+      else {
+        this.finished.remove(row)
+        if (what === 'progress') this.#dropProgress(row)
+        else this.#dropRecord(row)
+        this.finished.add(row)
+      }
+    }
+  }
+
+  #dropProgress(row: number): void {
+    const progress = this.progress.get(row)
+    this.rows.bytes[row]! -= progress?.bytes ?? 0
+    progress?.trim(0, this.#release)
+  }
+
+  #dropRecord(row: number): void {
+    const { rows } = this
+    this.#dropProgress(row)
+    this.progress.delete(row)
+    this.#release(rows.page[row]!)
+    this.#release(rows.updatePage[row]!)
+    this.flowOf(row).counts[rows.status[row]!]!--
+    rows.updatePage[row] = rows.updateItem[row] = rows.key[row] = 0
+    rows.bytes[row] = ID_BYTES
   }
 
   #delete(row: number): void {
     const { rows } = this
     const flow = this.flowOf(row)
-    this.#unlink(row)
-    this.#account(row, -1)
-    this.#release(rows.page[row]!)
-    this.#release(rows.updatePage[row]!)
-    const parts = this.progress.get(row)?.parts ?? []
-    for (let i = 0; i < parts.length; i += 3) this.#release(parts[i]!)
-    this.progress.delete(row)
+    this.finished.remove(row)
+    if (!rows.hasOnlyId(row)) this.#dropRecord(row)
     this.ids.remove(row)
     this.owners.release(rows.owner[row]!)
-    flow.counts[rows.status[row]!]!--
     rows.release(row)
     if (--flow.size > 0) return
     this.flows.delete(flow.name)
+    if (--flow.usage.flows === 0) this.agents.delete(flow.agent)
     this.#freeFlows.push(flow.index)
     this.#lastFlow = undefined
   }
@@ -455,14 +517,14 @@ export class JobTable {
     this.pages.set(page, (this.pages.get(page) ?? 0) + 1)
   }
 
-  #release(page: number): void {
+  readonly #release = (page: number): void => {
     const count = this.pages.get(page)! - 1
     if (count > 0) this.pages.set(page, count)
     else {
       this.pages.delete(page)
       this.onReleased(page)
     }
-  }
+  };
 
   /** The unfinished jobs whose submission or latest update is in one of the pages. */
   *unfinishedIn(pages: ReadonlySet<number>): Generator<number> {

@@ -1,5 +1,7 @@
 /** The columns of the job table, and the linked lists that run through them. */
 
+import { ID_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
+
 /** The end of a list, or no row. */
 export const NONE = -1
 
@@ -58,6 +60,11 @@ export class Rows {
   size = 0
   end = 0
   #free = NONE
+
+  /** Whether the job's record was evicted. The row then refers to no page, and every other row is larger. */
+  hasOnlyId(row: number): boolean {
+    return this.bytes[row] === ID_BYTES
+  }
 
   /** Adds a row as the newest. */
   allocate(): number {
@@ -133,6 +140,10 @@ export class RowList {
     else next[this.tail] = row
     this.tail = row
     this.size++
+  }
+
+  *rowsIn({ next }: Rows): Generator<number> {
+    for (let row = this.head; row !== NONE; row = next[row]!) yield row
   }
 
   remove({ previous, next }: Rows, row: number): void {

@@ -53,10 +53,12 @@ export class Intake {
       if (total > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} jobs`)
       return { bytes, batch }
     })
-    const refusal = proposer.refusal(state, body.length)
     // An earlier attempt of the call may be in flight, or stored by a later leader.
-    if (refusal !== undefined) await proposer.committed.then(confirm)
+    const isFull = proposer.refusal(state, body.length) !== undefined
+    if (isFull) await proposer.committed.then(confirm)
     const proposed = batches.map(({ bytes, batch }) => {
+      const owned = (): number => state.pinnedBytesOf(batch.attributes.routing!.target!)
+      const refusal = isFull ? proposer.refusal(state, bytes.length, owned) : undefined
       try {
         const submitter = this.check(peer, batch.attributes, batch.jobs)
         if (refusal !== undefined) return { batch, first: 0, applied: this.#refuse(batch, refusal) }

@@ -135,6 +135,8 @@ export class Leadership implements TableObserver {
         return queries.get(peer, call, isWanted)
       case 'poll':
         return queries.poll(peer, call, isWanted)
+      case 'wait':
+        return queries.wait(peer, call.group, body)
       case 'list':
         return queries.scan(isWanted, () => queries.list(call, access.reader(peer, call)))
       case 'counts':
@@ -186,6 +188,9 @@ export class Leadership implements TableObserver {
     const { status, endsAt } = this.#state.table.rows
     if (status[row] !== Status.failed && status[row] !== Status.cancelled) return undefined
     if (finishedAt !== undefined && finishedAt !== endsAt[row]) return undefined
+    // This deletes the id of an evicted job, and the send with `rerun` then submits it again.
+    if (finishedAt !== undefined && this.#state.table.rows.hasOnlyId(row))
+      return this.#dispatcher.record(this.#dispatcher.create(row, stored), 'requeued', 0)
     const problem = stored.unreadable?.submission ?? (stored.unreadable?.lost ? undefined : stored.unreadable?.update)
     if (problem !== undefined) throw problem
     const send = this.#dispatcher.create(row, stored)

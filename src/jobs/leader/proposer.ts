@@ -1,17 +1,21 @@
 /** Gathers the leader's changes of jobs into commands. */
 
 import { encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_FLOWS, MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
+import { MAX_FINISHED } from '../core/finished-jobs.ts'
 import type { JobState } from '../replica/job-state.ts'
 
-/** The table drops old progress only far beyond `backlogBytes`, so an excess on disk lowers that by a multiple. */
+/** The progress of all unfinished jobs. Each part takes memory on every voter. */
+const MAX_ALL_PROGRESS = 2 ** 30
+/** Version 1 drops old progress only far beyond `backlogBytes`, so an excess on disk lowers that by a multiple. */
 const EXCESS_FACTOR = 8
 
 export class JobProposer extends Proposer<Section> {
   readonly #limits: CommandLimits
   readonly #state: JobState
+  #isUpgraded = false
 
   constructor(limits: CommandLimits, state: JobState, components: ProposerComponents) {
     super(components)
@@ -24,7 +28,7 @@ export class JobProposer extends Proposer<Section> {
     const { table, bytes, pinnedBytes } = this.#state
     const kept = this.disks.kept(this.#state)
     if (kept === undefined) return this.#limits
-    const charged = Math.ceil(((table.finishedBytes[0] + table.finishedBytes[1]) * kept) / (bytes - pinnedBytes))
+    const charged = Math.ceil((table.finished.bytes * kept) / (bytes - pinnedBytes))
     return { ...this.#limits, finishedBytes: Math.min(this.#limits.finishedBytes, charged) }
   }
 
@@ -44,12 +48,35 @@ export class JobProposer extends Proposer<Section> {
 
   protected encode(time: number, sections: readonly Section[], size: number): Uint8Array {
     const { limits } = this
+    const { backlogBytes, progressBytes } = this.#state.table
+    const added = size + RECORD_OVERHEAD * sections.length
+    const room = Math.floor(this.disks.room(this.#state, added))
     // Submissions were admitted before they were added. Ticks and progress are left to the table.
     const isAdmitted = sections.some((section) => section.kind === 'batch' && section.tick === undefined)
-    const room = isAdmitted
-      ? Infinity
-      : Math.floor(this.disks.room(this.#state, size + RECORD_OVERHEAD * sections.length))
-    const allowed = Math.max(0, this.#state.table.backlogBytes + Math.min(room, EXCESS_FACTOR * room))
-    return encodeCommand(time, { ...limits, backlogBytes: Math.min(limits.backlogBytes, allowed) }, sections, size)
+    const within = (bytes: number): number =>
+      isAdmitted ? limits.backlogBytes : Math.max(0, Math.min(limits.backlogBytes, bytes))
+    this.#isUpgraded ||=
+      this.version > 1 && (this.#state.version > 1 || room < added || this.#isNearLimit(limits, added))
+    if (!this.#isUpgraded) {
+      const allowed = within(backlogBytes + Math.min(room, EXCESS_FACTOR * room))
+      return encodeCommand(time, { ...limits, backlogBytes: allowed }, sections, size)
+    }
+    const onDisk = Math.floor(Math.max(progressBytes + room, this.disks.maxPending))
+    const progress = Math.min(MAX_ALL_PROGRESS, Math.floor(limits.backlogBytes / 4) + MAX_PROGRESS_BYTES, onDisk)
+    const allowed = within(backlogBytes - progressBytes + room)
+    return encodeCommand(time, { ...limits, backlogBytes: allowed, progressBytes: progress }, sections, size)
+  }
+
+  /** Below its limits the table needs no version 2, and its voters can still be rolled back. */
+  #isNearLimit(limits: CommandLimits, bytes: number): boolean {
+    const { backlog, backlogBytes, progressBytes, finished, flows } = this.#state.table
+    const shares = [
+      (backlogBytes + finished.bytes + bytes) / Math.min(limits.backlogBytes, limits.finishedBytes),
+      backlog / limits.backlog,
+      finished.size / MAX_FINISHED,
+      flows.size / MAX_FLOWS,
+      progressBytes / MAX_PROGRESS_BYTES
+    ]
+    return Math.max(...shares) > 1 / 2
   }
 }

@@ -1,7 +1,8 @@
 /** Answers the calls that read jobs. */
 
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
-import { toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
@@ -25,6 +26,12 @@ import type { JobDispatcher } from './job-dispatcher.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 
+/** One job that a held call waits for. */
+interface Check {
+  readonly row: number
+  hasNews(): boolean
+}
+
 const LIST_RECORDS = 100
 /** The rows that one `list` call examines, and those that it reads. */
 const LIST_ROWS = 200_000
@@ -46,7 +53,9 @@ export interface QueriesComponents {
 
 export class Queries {
   readonly #components: QueriesComponents
-  readonly #watchers = new Map<number, Set<() => void>>()
+  /** The functions that end held calls: by row, and by the peer and group of a `wait`. */
+  readonly #watchers = new Map<number, Map<Check, () => void>>()
+  readonly #groups = new Map<string, () => void>()
   readonly #reads = new Limiter(MAX_READING)
   readonly #scans = new Limiter(1)
 
@@ -55,11 +64,11 @@ export class Queries {
   }
 
   changed(row: number): void {
-    if (this.#watchers.size > 0) for (const wake of this.#watchers.get(row) ?? []) wake()
+    if (this.#watchers.size > 0) for (const [{ hasNews }, end] of this.#watchers.get(row) ?? []) if (hasNews()) end()
   }
 
   stop(): void {
-    for (const row of this.#watchers.keys()) this.changed(row)
+    for (const watchers of this.#watchers.values()) for (const end of watchers.values()) end()
   }
 
   /** Returns the job's row, or `NONE`. Throws `ERR_FORBIDDEN` if it is another owner's. */
@@ -101,13 +110,10 @@ export class Queries {
     const { agent, id, after, seen } = call
     await confirm()
     const row = this.ownRow(peer, call)
-    const hasNews = (): boolean =>
-      state.table.find(agent, id) !== row ||
-      state.table.isFinished(row) ||
-      (after !== undefined && (this.#lastPart(row) > after || this.#stateOf(row) !== seen))
+    const check = this.#check(row, call)
     // The first call of a client returns at once.
-    if (row !== NONE && seen !== undefined && !hasNews()) {
-      await this.#until(row, hasNews)
+    if (seen !== undefined && !check.hasNews()) {
+      await this.#hold([check]).ended
       if (!state.table.isFinished(row)) await confirm()
     }
     if (!isWanted()) return { record: undefined, parts: [], last: 0 }
@@ -116,25 +122,62 @@ export class Queries {
       const current = state.table.find(agent, id)
       if (record === undefined || current === NONE) return { record: undefined, parts: [], last: 0 }
       const last = this.#lastPart(current)
-      return { record, last, parts: after === undefined ? [] : await this.#partsAfter(current, after) }
+      const { dropped, bytes } = state.table.progress.get(current) ?? {}
+      // The parts of a turn are its outcome, so it is of no use without them.
+      if (call.note !== undefined && (bytes === 0 || state.table.rows.hasOnlyId(current)))
+        throw new MeshError('ERR_NO_JOB', "The task's output was deleted to make room for newer jobs of its agent.")
+      return { record, last, dropped, parts: after === undefined ? [] : await this.#partsAfter(current, after) }
     })
   }
 
-  #until(row: number, isDone: () => boolean): Promise<void> {
+  /** Resolves with the positions of the jobs that have news. An unknown or forbidden job always has. */
+  async wait(peer: string, group: number, body: Uint8Array): Promise<number[]> {
+    const { state, access, confirm } = this.#components
+    const waits = decodeWaits(body)
+    await confirm()
+    const readers = new Map<string | undefined, MayRead>()
+    const checks = waits.map((wait) => {
+      const row = state.table.find(wait.agent, wait.id)
+      if (!readers.has(wait.caller)) readers.set(wait.caller, access.reader(peer, wait))
+      return this.#check(row !== NONE && readers.get(wait.caller)!(state.table.ownerOf(row)) ? row : NONE, wait)
+    })
+    const key = `${peer} ${group}`
+    this.#groups.get(key)?.()
+    const { ended, end } = this.#hold(checks)
+    this.#groups.set(key, end)
+    await ended
+    if (this.#groups.get(key) === end) this.#groups.delete(key)
+    return checks.flatMap(({ hasNews }, position) => (hasNews() ? position : []))
+  }
+
+  #check(row: number, { after, seen }: Pick<CallOf<'poll'>, 'after' | 'seen'>): Check {
+    const { table } = this.#components.state
+    const sequence = table.rows.sequence[row]
+    const hasNews = (): boolean =>
+      row === NONE ||
+      table.rows.sequence[row] !== sequence ||
+      table.isFinished(row) ||
+      (after !== undefined && (this.#lastPart(row) > after || this.#stateOf(row) !== seen))
+    return { row, hasNews }
+  }
+
+  /** Ends at the first news, after `POLL_MS`, or with the leadership. */
+  #hold(checks: readonly Check[]): { ended: Promise<void>; end(): void } {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const watchers = this.#watchers.get(row) ?? new Set()
-    const finish = (): void => {
+    if (checks.some(({ hasNews }) => hasNews())) return { ended: Promise.resolve(), end: resolve }
+    const timer = this.#components.clock.after(POLL_MS, resolve)
+    for (const check of checks) {
+      const watchers = this.#watchers.get(check.row) ?? new Map()
+      this.#watchers.set(check.row, watchers.set(check, resolve))
+    }
+    const ended = promise.then(() => {
       timer.cancel()
-      watchers.delete(wake)
-      if (watchers.size === 0) this.#watchers.delete(row)
-      resolve()
-    }
-    const wake = (): void => {
-      if (this.#components.state.table.observer === undefined || isDone()) finish()
-    }
-    const timer = this.#components.clock.after(POLL_MS, finish)
-    this.#watchers.set(row, watchers.add(wake))
-    return promise
+      for (const check of checks) {
+        const watchers = this.#watchers.get(check.row)!
+        if (watchers.delete(check) && watchers.size === 0) this.#watchers.delete(check.row)
+      }
+    })
+    return { ended, end: resolve }
   }
 
   /** Call within `scan`. */
@@ -154,7 +197,7 @@ export class Queries {
     ) {
       if (left === 1) cursor = [next, rows.sequence[next]!]
       if (agent !== undefined && table.flowOf(next).agent !== agent) continue
-      if (!mayRead(table.ownerOf(next))) continue
+      if (rows.hasOnlyId(next) || !mayRead(table.ownerOf(next))) continue
       if (wanted === undefined || STATE_OF[rows.status[next]!] === wanted) found.push([next, rows.sequence[next]!])
     }
     if (found.length === LIST_READS) cursor = found.at(-1)
@@ -192,7 +235,8 @@ export class Queries {
       for (const [status, count] of counts.entries()) sums[STATE_OF[status]!] += count
       byAgent.set(agent, sums)
     }
-    return Array.from(byAgent, ([agent, sums]) => ({ agent, ...sums })).sort((a, b) => (a.agent < b.agent ? -1 : 1))
+    const all = Array.from(byAgent, ([agent, sums]) => ({ agent, ...sums }))
+    return all.filter((sums) => JOB_STATES.some((name) => sums[name] > 0)).sort((a, b) => (a.agent < b.agent ? -1 : 1))
   }
 
   #countsByFlow(mayRead: MayRead): Iterable<{ agent: string; counts: readonly number[] }> {
@@ -202,7 +246,8 @@ export class Queries {
     const isReadable: boolean[] = []
     const found: { agent: string; counts: number[] }[] = []
     for (let row = 0; row < end; row++) {
-      if (status[row] === Status.free || !(isReadable[owner[row]!] ??= mayRead(table.ownerOf(row)))) continue
+      if (status[row] === Status.free || table.rows.hasOnlyId(row)) continue
+      if (!(isReadable[owner[row]!] ??= mayRead(table.ownerOf(row)))) continue
       const { counts } = (found[flow[row]!] ??= { agent: table.flowOf(row).agent, counts: STATE_OF.map(() => 0) })
       counts[status[row]!]!++
     }
@@ -237,6 +282,7 @@ export class Queries {
     const found = await state.readPartly(row, call?.id, (stored) => {
       const { job, attributes, unreadable } = stored
       if (!mayRead(stored.owner, stored)) return undefined
+      if (call === undefined && state.table.rows.hasOnlyId(row)) return undefined
       if (call !== undefined && unreadable !== undefined) this.#checkReadable(row, unreadable, data, turn !== undefined)
       if ((call !== undefined && job.id !== call.id) || (turn && job.note === undefined)) return undefined
       const record = this.#recordOf(row, stored, data)
@@ -342,7 +388,7 @@ export class Queries {
 /** A job that succeeds at its first attempt stores no history. */
 function historyOf({ state, attempts, worker = '', finishedAt }: WireRecord, { update }: StoredJob): JobAttempt[] {
   const history = decodeHistory(update?.setbacks?.history)
-  if (state !== 'succeeded' || history.length > 0) return history
+  if (state !== 'succeeded' || update === undefined || history.length > 0) return history
   return [{ attempt: attempts, worker, endedAt: finishedAt!, outcome: 'succeeded' }]
 }
 

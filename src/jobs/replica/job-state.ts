@@ -1,7 +1,7 @@
 /** The state machine of the jobs group, as Raft sees it. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { MeshError } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -9,7 +9,7 @@ import type { Command, SubmittedJob, Update } from '../../../protocols/replicate
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
 import { aliasOf } from '../core/id-index.ts'
-import { describeFlow, JobTable } from '../core/job-table.ts'
+import { type AgentUsage, describeFlow, JobTable } from '../core/job-table.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
 
 /** What the pages say about a job. */
@@ -25,7 +25,7 @@ export interface StoredJob extends SubmittedJob {
 export interface Unreadable {
   readonly submission: MeshError | undefined
   readonly update: MeshError | undefined
-  /** Set if one of the two is lost on every voter. */
+  /** Set if one of the two is lost on every voter, or was evicted. */
   readonly lost: MeshError | undefined
 }
 
@@ -37,6 +37,10 @@ const ITEM_BYTES = 320
 
 /** The part of `RECORD_OVERHEAD` that a job does not take on disk. */
 const UNSTORED_BYTES = RECORD_OVERHEAD - 256
+
+const EVICTED =
+  "The job's data and outcome were deleted to make room for newer jobs of its agent (limits.finishedJobBytes, disk " +
+  'space). Its id stays taken. To repeat a failed or cancelled job, send it again with rerun: true.'
 
 const FORMAT: PageFormat<Command> = {
   prefix: 'jobs/page/',
@@ -58,12 +62,21 @@ export class JobState extends PagedState<Command> {
   readonly #release = (page: number): void => this.pages.release(page)
 
   get pinnedBytes(): number {
-    return this.table.backlogBytes - UNSTORED_BYTES * this.table.backlog
+    return pinnedBy(this.table)
+  }
+
+  pinnedBytesOf(agent: string): number {
+    const usage = this.table.agents.get(agent)
+    return usage === undefined ? 0 : pinnedBy(usage)
   }
 
   get bytes(): number {
-    const { finished, finishedBytes } = this.table
-    return finished.reduce((sum, { size }, i) => sum + finishedBytes[i]! - UNSTORED_BYTES * size, this.pinnedBytes)
+    const { bytes, size, ids } = this.table.finished
+    return this.pinnedBytes + bytes - UNSTORED_BYTES * (size - ids)
+  }
+
+  override get version(): number {
+    return this.table.version
   }
 
   protected execute(command: Command, index: number): Uint8Array {
@@ -109,6 +122,7 @@ export class JobState extends PagedState<Command> {
   read<T>(row: number, use: (job: StoredJob) => T): Promise<T | undefined> {
     return this.readPartly(row, undefined, (job) => {
       if (job.unreadable === undefined) return use(job)
+      if (this.table.rows.hasOnlyId(row)) return undefined
       throw job.unreadable.submission ?? job.unreadable.update
     })
   }
@@ -120,6 +134,11 @@ export class JobState extends PagedState<Command> {
     const sequence = rows.sequence[row]
     const exists = (): boolean => this.table === table && sequence !== 0 && rows.sequence[row] === sequence
     while (exists()) {
+      if (rows.hasOnlyId(row)) {
+        const lost = new MeshError('ERR_NO_JOB', EVICTED)
+        const job = storedJob(this.#standIn(row, id), 0, undefined, 0)
+        return use({ ...job, unreadable: { submission: lost, update: lost, lost } })
+      }
       const [updatePage, updateItem] = [rows.updatePage[row]!, rows.updateItem[row]!]
       const isCurrent = (): boolean =>
         exists() && rows.updatePage[row] === updatePage && rows.updateItem[row] === updateItem
@@ -146,6 +165,10 @@ export class JobState extends PagedState<Command> {
     const job = { ...NO_VALUE, id, time: 0, delay: 0, at: 0, ttl: undefined, key: undefined, extra: undefined }
     return { time: 0, items: [{ kind: 'job', owner: this.table.ownerOf(row), zone: '', attributes, job }] }
   }
+}
+
+function pinnedBy({ backlog, backlogBytes }: Pick<AgentUsage, 'backlog' | 'backlogBytes'>): number {
+  return backlogBytes - UNSTORED_BYTES * backlog
 }
 
 function storedJob(

@@ -3,12 +3,18 @@
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_FLOWS, MAX_SCHEDULES, MAX_TEXT_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
+import {
+  COMMAND_VERSION,
+  MAX_FLOWS,
+  MAX_SCHEDULES,
+  MAX_TEXT_BYTES
+} from '../../../protocols/replicated-jobs/constants.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
+import { RESERVE } from '../../base/core/fair-share.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
+import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
 
-const VERSION = 1
 /**
  * The room reserved for a row, which usually takes about 25 bytes. Memory that is never written takes no space, and
  * a buffer that is large enough for a mapping of its own does not fragment the allocator's heap.
@@ -29,11 +35,11 @@ export interface TableSnapshot {
 /**
  * Layout, in varints: version, sequence number, fragments, workers, flows, the rows in order of submission, the order
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
- * owner is its position among the owners so far, followed by its name if it is new.
+ * owner is its position among the owners so far, followed by its name if it is new. The versions have the same layout.
  */
 export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   const { rows } = table
-  const out = new ByteWriter(ROW_BYTES * rows.size + 1_024).number(VERSION).number(table.sequence)
+  const out = new ByteWriter(ROW_BYTES * rows.size + 1_024).number(table.version).number(table.sequence)
   out.number(fragments.length)
   for (const fragment of fragments) out.bytes(fragment)
   out.number(table.workers.size)
@@ -47,11 +53,17 @@ export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   const positions = writeRows(out, table, flows)
   const keyLists = [...table.keys.values()].filter((list) => list !== undefined && list.size > 0) as RowList[]
   out.number(keyLists.length)
-  for (const list of [...flows.map(({ queue }) => queue), ...table.finished, ...keyLists]) {
-    out.number(list.size)
-    for (let row = list.head, last = 0; row !== NONE; last = positions[row]!, row = rows.next[row]!)
-      out.number(zigzag(positions[row]! - last))
+  const writeJoined = (lists: readonly RowList[]): void => {
+    let last = 0
+    out.number(lists.reduce((sum, { size }) => sum + size, 0))
+    for (const list of lists) {
+      for (let row = list.head; row !== NONE; last = positions[row]!, row = rows.next[row]!)
+        out.number(zigzag(positions[row]! - last))
+    }
   }
+  for (const { queue } of flows) writeJoined([queue])
+  for (const lists of table.finished.lists()) writeJoined(lists)
+  for (const list of keyLists) writeJoined([list])
   out.number(table.progress.size)
   for (const [row, { dropped, attempt, next, parts }] of table.progress) {
     out.number(positions[row]!).number(dropped).number(attempt).number(next)
@@ -115,14 +127,16 @@ function readTable(input: ByteReader): TableSnapshot {
   const { rows } = table
   const times = <T>(most: number, read: () => T): T[] => Array.from({ length: input.number(most) }, read)
   const text = (): string => input.text(2 * MAX_TEXT_BYTES)
-  input.number(VERSION, VERSION)
+  table.version = input.number(COMMAND_VERSION, 1)
   table.sequence = input.number()
   const fragments = times(input.left, () => new Uint8Array(input.bytes(input.left)))
   times(input.left, () => {
     const agent = text()
     times(input.left, () => table.setWorker(agent, text(), true))
   })
-  const flows = times(MAX_FLOWS, () => Object.assign(table.addFlow(text(), text()), { reach: input.number() }))
+  const flows = times(MAX_FLOWS * (1 + RESERVE), () =>
+    Object.assign(table.addFlow(text(), text()), { reach: input.number() })
+  )
   readRows(input, table, flows.length)
   const readList = (list: RowList): RowList => {
     for (let count = input.number(rows.size), row = 0; count > 0; count--) {
@@ -133,12 +147,21 @@ function readTable(input: ByteReader): TableSnapshot {
     return list
   }
   const keyLists = input.number(rows.size)
-  for (const list of [...flows.map(({ queue }) => queue), ...table.finished]) readList(list)
+  for (const { queue } of flows) readList(queue)
+  const finished = [readList(new RowList()), readList(new RowList())]
   for (let i = 0; i < keyLists; i++) {
     const list = readList(new RowList())
     table.keys.set(rows.key[list.head]!, list)
   }
   times(rows.size, () => readProgress(input, table))
+  for (let row = 0; row < rows.size; row++) table.register(row)
+  for (const { head, size } of finished) {
+    for (let row = head, left = size; left > 0; left--) {
+      const next = rows.next[row]!
+      table.finished.add(row)
+      row = next
+    }
+  }
   times(MAX_SCHEDULES, () => table.schedules.put(readSchedule(input)))
   input.end()
   return { table, fragments }
@@ -175,7 +198,6 @@ function readRows(input: ByteReader, table: JobTable, flows: number): void {
     rows.owner[row] = table.owners.retain((owners[input.number(owners.length)] ??= input.text(MAX_TEXT_BYTES)))
   }
   for (let row = 0; row < size; row++) {
-    table.register(row)
     if (status[row]! <= Status.retrying) table.due.add(row)
     if (key[row] !== 0 && (table.isQueued(row) || status[row] === Status.retrying)) table.keys.set(key[row]!, undefined)
   }
@@ -183,12 +205,14 @@ function readRows(input: ByteReader, table: JobTable, flows: number): void {
 
 function readProgress(input: ByteReader, table: JobTable): void {
   const row = input.number(table.rows.size - 1)
-  const parts: number[] = []
-  const progress = { dropped: input.number(), attempt: input.number(), next: input.number(), bytes: 0, parts }
+  const progress = Object.assign(new Progress(), {
+    dropped: input.number(),
+    attempt: input.number(),
+    next: input.number()
+  })
   for (let count = input.number(input.left), page = 0; count > 0; count--) {
     page += input.number()
-    parts.push(page, input.number(), input.number())
-    progress.bytes += parts.at(-1)!
+    progress.push(page, input.number(), input.number())
     table.retain(page)
   }
   table.progress.set(row, progress)

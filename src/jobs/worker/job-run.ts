@@ -4,7 +4,7 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { toAnswerShape } from '../../../protocols/error-details.ts'
 import { isQuestion, MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
-import { MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type { RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
@@ -12,6 +12,7 @@ import { CANCELLED } from '../../agent/active-handlers.ts'
 import { INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock, Coordinator } from '../../base/ports.ts'
+import { formatSize } from '../../base/units.ts'
 import type { Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import { encodeValue } from '../values.ts'
@@ -190,18 +191,21 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     else this.#current.refuse(RETURNED)
   }
 
-  /** The leader has committed the oldest `count` parts. */
-  partsCommitted(count: number): void {
-    for (const { data } of this.parts.splice(0, count)) this.#openBytes -= data.length
-    this.firstPart += count
+  /** Forgets the parts before the one with the number `end`. */
+  releaseParts(end: number): void {
+    for (const { data } of this.parts.splice(0, end - this.firstPart)) this.#openBytes -= data.length
+    this.firstPart = Math.max(this.firstPart, end)
     this.#writable?.resolve()
     this.#writable = undefined
   }
 
-  /** The leader cannot store this part. */
-  dropPart(index: number): void {
-    this.#openBytes -= this.parts.splice(index, 1)[0]!.data.length
-    this.partsCommitted(0)
+  /** The leader cannot store the part with this number. */
+  dropPart(number: number, cause: unknown): void {
+    if (number < this.firstPart) return
+    this.#openBytes -= this.parts.splice(number - this.firstPart, 1)[0]?.data.length ?? 0
+    this.releaseParts(0)
+    const shape = toRemoteShape(cause)
+    this.#host.resultDropped(this, { ...shape, message: `A part of progress was not stored. ${shape.message}` })
   }
 
   /** An earlier attempt has committed on this node, with this outcome. */
@@ -230,17 +234,27 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     if (!this.isTurn) this.addPart(value)
   }
 
+  /** The parts of a turn are its outcome, so only a turn fails for a part that cannot be kept. */
   addPart(value: unknown): void {
     if (this.phase === 'ended' || this.dropped) return
-    const part = encodeValue(value, 'progress', this.#host.messageBytes)
-    const bytes = this.#progressBytes + part.data.length + RECORD_OVERHEAD
-    if (bytes > MAX_PROGRESS_BYTES) {
-      const summary = `Job "${this.id}" has reached its limit of progress with ${this.firstPart + this.parts.length} parts.`
-      throw new MeshError('ERR_LIMIT', `${summary} Report less often, or in larger parts.`)
+    const { parts } = this
+    try {
+      const part = encodeValue(value, 'progress', this.#host.messageBytes)
+      this.#progressBytes += part.data.length + this.id.length + PART_OVERHEAD
+      if (this.isTurn && this.#progressBytes > MAX_PROGRESS_BYTES)
+        throw new MeshError(
+          'ERR_LIMIT',
+          `The output of task "${this.id}" exceeds its limit of ${formatSize(MAX_PROGRESS_BYTES)}.`
+        )
+      this.#openBytes += part.data.length
+      parts.push(part)
+    } catch (error) {
+      if (this.isTurn) throw error
+      this.dropPart(this.firstPart + parts.length, error)
     }
-    this.#progressBytes = bytes
-    this.#openBytes += part.data.length
-    this.parts.push(part)
+    // The voters are away or slower than the handler, and would not keep more than this anyway.
+    if (this.#openBytes + PART_OVERHEAD * parts.length > MAX_PROGRESS_BYTES)
+      this.releaseParts(this.firstPart + Math.min(parts.length - 1, Math.ceil(parts.length / 8)))
     this.#host.changed(this, true)
   }
 

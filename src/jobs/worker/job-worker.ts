@@ -3,7 +3,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { msOf } from '../../../protocols/envelope/iso-time.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
-import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { BlockedRun, Call, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
@@ -238,10 +238,10 @@ export class JobWorker implements RunHost {
     return { ephemeral: !store().durable, stateful, ...(blocked.length > 0 && { blocked }) }
   }
 
-  #judged(run: ReportedRun, { phase, parts }: RunReport, verdict: number): void {
+  #judged(run: ReportedRun, { phase, firstPart, parts }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
     if (run instanceof JobRun && verdict === Verdict.keep) {
-      run.partsCommitted(parts.length)
+      run.releaseParts(firstPart + parts.length)
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
       else if (run.parts.length > 0 || run.phase === 'ended') this.#reporter.report(run)
     } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run)
@@ -255,17 +255,11 @@ export class JobWorker implements RunHost {
   }
 
   /** This node's `limits.messageBytes` is above the leader's. */
-  #dropValue(run: ReportedRun, { outcome, parts }: RunReport, error: MeshError): void {
+  #dropValue(run: ReportedRun, { outcome, firstPart, parts }: RunReport, error: MeshError): void {
     if (outcome?.ok) {
       run.outcome = withoutResult(error)
       this.resultDropped(run, run.outcome.error!)
-    } else if (run instanceof JobRun && parts.length > 0) {
-      run.dropPart(parts.length - 1)
-      this.resultDropped(run, {
-        ...toRemoteShape(error),
-        message: `A part of progress was not stored. ${error.message}`
-      })
-    }
+    } else if (run instanceof JobRun && parts.length > 0) run.dropPart(firstPart + parts.length - 1, error)
   }
 
   #drop(run: JobRun): void {

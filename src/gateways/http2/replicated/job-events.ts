@@ -45,9 +45,9 @@ export async function streamJobEvents(
 }
 
 function toEvent(update: JobUpdate): string {
-  const { sequence } = update
+  const { sequence, skipped } = update
   const id = formatJobEventId({ sequence, final: update.kind === 'state' && isFinished(update.state) })
-  if (update.kind === 'state') return serverSentEvent(id, toPlainText(update.job), 'state')
+  if (update.kind === 'state') return serverSentEvent(id, toPlainText({ ...update.job, skipped }), 'state')
   const { attempt, progress = null } = update
-  return serverSentEvent(id, toPlainText({ sequence, attempt, progress }), 'progress')
+  return serverSentEvent(id, toPlainText({ sequence, attempt, progress, skipped }), 'progress')
 }

@@ -1,0 +1,114 @@
+/** Waits for news of jobs, at a cost that does not grow with the number of other waiters. */
+
+import { encodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
+import { MAX_WAITS, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Call, PollReply, Wait } from '../../../protocols/replicated-jobs/messages.ts'
+import { Limiter } from '../../base/limiter.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
+import { isFinished, SKIP_PROGRESS } from '../records.ts'
+
+export type PollCall = Extract<Call, { op: 'poll' }>
+
+/** The polls that the leader holds for this node at a time. */
+const MAX_HELD = 256
+/** Further `wait` calls queue, so that the leader keeps room for this node's submissions and reports. */
+const MAX_OPEN_GROUPS = 768
+/** How long a leader without the call `wait` is not asked for it again. */
+const UNSUPPORTED_MS = 60_000
+
+interface Waiter extends Wait {
+  isWanted(): boolean
+  reached(isReachable: boolean): void
+  wake(): void
+}
+
+/** Waiters that share one open `wait` call. A new call of the group replaces the last one. */
+interface Group {
+  readonly number: number
+  readonly waiters: Set<Waiter>
+  serial: number
+  isDue: boolean
+}
+
+/**
+ * A waiter first gets a held `poll` of its own, which answers in one round trip. If that ends without news, or if too
+ * many are open, it joins a group. It polls again only when its job has news.
+ */
+export class JobPoller {
+  readonly #clock: Clock
+  readonly #client: LeaderClient<Call>
+  readonly #groups: Group[] = []
+  readonly #open = new Limiter(MAX_OPEN_GROUPS)
+  #held = 0
+  /** In monotonic ms. */
+  #unsupportedUntil = 0
+
+  constructor(clock: Clock, client: LeaderClient<Call>) {
+    this.#clock = clock
+    this.#client = client
+  }
+
+  /** `call` has `seen`. `reached` is told whether the leader answers meanwhile. The reply may have no news. */
+  async poll(call: PollCall, isWanted: () => boolean, reached: Waiter['reached']): Promise<unknown> {
+    const { agent, id, after, seen, caller } = call
+    const hold = (held: PollCall): Promise<unknown> => this.#client.call(held, isWanted, POLL_MS, () => reached(false))
+    if (this.#clock.monotonic() < this.#unsupportedUntil) return hold(call)
+    if (this.#held < MAX_HELD) {
+      this.#held++
+      const reply = (await hold(call).finally(() => this.#held--)) as PollReply
+      const { record, last } = reply
+      if (record === undefined || record.state !== seen || isFinished(record.state) || last > (after ?? last))
+        return reply
+      reached(true)
+    }
+    const wait = { agent, id, after: after ?? SKIP_PROGRESS, seen: seen!, caller }
+    await new Promise<void>((wake) => this.#join({ ...wait, isWanted, reached, wake }))
+    return hold({ ...call, after: wait.after })
+  }
+
+  #join(waiter: Waiter): void {
+    const groups = this.#groups
+    let group = groups.findLast(({ waiters }) => waiters.size < MAX_WAITS)
+    if (group === undefined)
+      groups.push((group = { number: groups.length, waiters: new Set(), serial: 0, isDue: false }))
+    group.waiters.add(waiter)
+    this.#schedule(group)
+  }
+
+  #schedule(group: Group): void {
+    if (group.isDue) return
+    group.isDue = true
+    this.#clock.endOfTurn(() => void this.#open.run(() => this.#wait(group)))
+  }
+
+  async #wait(group: Group, failures = 0): Promise<void> {
+    const client = this.#client
+    const serial = ++group.serial
+    group.isDue = false
+    for (const waiter of group.waiters) if (!waiter.isWanted()) group.waiters.delete(waiter)
+    const waiters = [...group.waiters]
+    if (waiters.length === 0) return
+    let woken = waiters
+    try {
+      const news = (await client.attempt(
+        { op: 'wait', group: group.number },
+        encodeWaits(waiters),
+        POLL_MS
+      )) as number[]
+      woken = news.map((position) => waiters[position]!)
+      for (const waiter of waiters) waiter.reached(true)
+    } catch (error) {
+      if (client.isTransient(error)) {
+        await client.pause(failures + 1)
+        if (serial !== group.serial) return
+        for (const waiter of waiters) waiter.reached(false)
+        return this.#wait(group, failures + 1)
+      }
+      // The waiters' own polls report any error that concerns them.
+      this.#unsupportedUntil = this.#clock.monotonic() + UNSUPPORTED_MS
+    }
+    for (const waiter of woken) if (group.waiters.delete(waiter)) waiter.wake()
+    if (serial === group.serial) this.#schedule(group)
+  }
+}
