@@ -55,6 +55,7 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   contract: async () => (await import('./ours/contracts.ts')).validatedRequests,
   validator: async () => (await import('./ours/contracts.ts')).validatedRequests,
   jobs: async () => (await import('./ours/jobs/backlog.ts')).backlog,
+  waiters: async () => (await import('./ours/jobs/waiters.ts')).waiters,
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours
 }

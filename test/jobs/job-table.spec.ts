@@ -7,13 +7,15 @@ import { NONE, Status } from '../../src/jobs/core/rows.ts'
 import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
 
 const limits = { backlog: 12, backlogBytes: 2 ** 20, retention: 400, finishedBytes: 6_000, ttl: 1_000 }
-const attributes = ['a', 'b'].map((type) => ({ source: 's', type, routing: { target: 'worker' } }))
+const attributesOf = (target: string) => ['a', 'b'].map((type) => ({ source: 's', type, routing: { target } }))
+const attributes = { worker: attributesOf('worker'), other: attributesOf('other') }
+const agentOf = (id: string) => (/^1[0-5]$/.test(id) ? 'other' : 'worker')
 const value = { code: 1, data: new Uint8Array(3) }
 const snapshotOf = (table: JobTable) => encodeTable({ table, fragments: [] })
 
 function submission(id: string, type = 0, key?: string, delay = 0): Command['items'][number] {
   const job = { id, time: 0, delay, at: 0, ttl: undefined, key, extra: undefined, ...value }
-  return { kind: 'job', owner: 'o', zone: '', attributes: attributes[type]!, job }
+  return { kind: 'job', owner: 'o', zone: '', attributes: attributes[agentOf(id)][type]!, job }
 }
 
 function update(
@@ -22,8 +24,8 @@ function update(
   kind: (typeof UPDATE_KINDS)[number],
   amount = 0
 ): Command['items'][number] {
-  const sequence = table.rows.sequence[table.find('worker', id)] ?? 0
-  return { kind, agent: 'worker', id, sequence, attempt: 1, worker: 'w', amount, setbacks: undefined, ...value }
+  const sequence = table.rows.sequence[table.find(agentOf(id), id)] ?? 0
+  return { kind, agent: agentOf(id), id, sequence, attempt: 1, worker: 'w', amount, setbacks: undefined, ...value }
 }
 
 function rowsOf(table: JobTable): number[] {
@@ -45,13 +47,19 @@ function checkInvariants(table: JobTable): void {
   assert.deepEqual(holders.map((row) => key[row]).sort(), [...table.keys.keys()].sort())
   for (const row of rows) if (status[row] === Status.blocked) assert.ok(table.keys.has(key[row]!))
   const parts = [...table.progress.values()].flatMap(({ parts }) => parts.filter((_, i) => i % 3 === 0))
-  const references = [...rows.flatMap((row) => [page[row]!, updatePage[row]!]), ...parts].filter(Boolean)
+  const sum = (values: number[]) => values.reduce((total, value) => total + value, 0)
+  assert.equal(table.finished.bytes, sum(rows.map((row) => bytes[row]!)) - table.backlogBytes)
+  assert.equal(table.progressBytes, sum(unfinished.map((row) => table.progress.get(row)?.bytes ?? 0)))
+  for (const total of ['backlog', 'backlogBytes', 'progressBytes'] as const)
+    assert.equal(sum(Array.from(table.agents.values(), (usage) => usage[total])), table[total])
+  const records = rows.filter((row) => !table.rows.hasOnlyId(row))
+  const references = [...records.flatMap((row) => [page[row]!, updatePage[row]!]), ...parts].filter(Boolean)
   assert.deepEqual(
     new Map([...Map.groupBy(references, (one) => one)].map(([one, all]) => [one, all.length])),
     table.pages
   )
   for (const flow of table.flows.values()) {
-    const own = rows.filter((row) => table.flowOf(row) === flow)
+    const own = records.filter((row) => table.flowOf(row) === flow)
     assert.deepEqual(
       flow.counts,
       flow.counts.map((_, i) => own.filter((row) => status[row] === i).length)
@@ -69,14 +77,14 @@ describe('JobTable', () => {
       fc.record({ id, kind: fc.constantFrom(...UPDATE_KINDS), amount: fc.nat(60) })
     )
     const commands = fc.array(fc.array(step, { maxLength: 4 }), { minLength: 40, maxLength: 80 })
-    const property = fc.property(commands, (steps) => {
+    const property = fc.property(commands, fc.nat(90), (steps, upgradeAt) => {
       const table = new JobTable()
       let restored = new JobTable()
       for (const [i, changes] of steps.entries()) {
         const items = changes.map((one) =>
           'kind' in one ? update(table, one.id, one.kind, one.amount) : submission(one.id, one.type, one.key, one.delay)
         )
-        const command = { time: 20 * i, limits, items }
+        const command = { time: 20 * i, limits: i < upgradeAt ? limits : { ...limits, progressBytes: 2_000 }, items }
         const before = rowsOf(table).filter((row) => !table.isFinished(row)).length
         const results = table.apply(command, i + 1)
         assert.deepEqual(restored.apply(command, i + 1), results)

@@ -28,7 +28,7 @@ import { protectedOneWay, replayWindow } from './protected.ts'
 import { lonePublish, overlayPublish, publish } from './publish.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
 import { releaseCases } from './release.ts'
-import { replicatedBacklog, replicatedJobs } from './replicated-jobs.ts'
+import { replicatedBacklog, replicatedJobs, replicatedWaiters } from './replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { requests } from './requests.ts'
 import { spilling } from './spill.ts'
@@ -89,6 +89,7 @@ export const cases: readonly Case[] = [
   ...consensus,
   replicatedJobs,
   ...replicatedBacklog,
+  replicatedWaiters,
   replicatedTopics,
   ...largeMeshes,
   ...erlang,

@@ -61,3 +61,15 @@ export const replicatedBacklog: readonly Case[] = [
   figure('1m-catch-up', LARGE, 'µs each', catchUp, LINEAR),
   figure('1m-replace', LARGE, 's', ({ extra }) => extra!['catch-up s']!, ALONE)
 ]
+
+const beside = (size: number): Job =>
+  job({ contender: 'waiters', pattern: 'replicated-backlog', size, messages: 300, warmUp: 0, inFlight: IN_FLIGHT })
+
+export const replicatedWaiters: Case = {
+  name: 'replicated-waiters',
+  unit: 'ms',
+  measure: (it) => measureSolo(it, LONG),
+  value: ({ extra }) => extra!['median ms']!,
+  ours: beside(100_000),
+  against: [{ name: 'one-waiter', job: beside(1), atMost: 2 }]
+}

@@ -12,7 +12,7 @@ import {
   encodeReply
 } from '../../../protocols/paged-groups/codec.ts'
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
-import { JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
+import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import { type Batch, type Section, UPDATE_KINDS } from '../../../protocols/replicated-jobs/messages.ts'
@@ -73,14 +73,25 @@ function checkTicks(bytes: Uint8Array): void {
 }
 
 const command = encodeCommand(1, limits, sections)
+const evicting = encodeCommand(1, { ...limits, finishedBytes: 0, progressBytes: 9 }, sections)
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
 export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch)] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
-  target({ name: 'job command', read: snapshotAfter, inputs: [command] }),
+  target({ name: 'job command', read: snapshotAfter, inputs: [command, evicting] }),
+  target({
+    name: 'job waits',
+    read: decodeWaits,
+    inputs: [encodeWaits([{ ...address, after: 1, seen: 'running', caller: 'x' }])]
+  }),
   target({ name: 'page checksums', read: decodeChecksums, inputs: [encodeChecksums(new Map([[7, -1]]))] }),
-  target({ name: 'job snapshot', read: decodeTable, inputs: [snapshotAfter(command)], codes: ['ERR_CORRUPT'] }),
+  target({
+    name: 'job snapshot',
+    read: decodeTable,
+    inputs: [command, evicting].map(snapshotAfter),
+    codes: ['ERR_CORRUPT']
+  }),
   target({
     name: 'job report',
     read: decodeRuns,

@@ -12,7 +12,7 @@ export const fullDisks: readonly Mutant[] = [
     name: 'the leader takes work until the disks are full',
     soon: true,
     file: 'src/consensus/paged/proposer.ts',
-    find: 'return this.disks.refusal(state, this.#pendingBytes + bytes)',
+    find: 'return this.disks.refusal(state, bytes, this.#pendingBytes, owned)',
     replace: 'return undefined'
   },
   {

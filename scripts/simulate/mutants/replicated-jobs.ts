@@ -72,7 +72,7 @@ const disorder: readonly Mutant[] = [
     ...JOBS,
     name: 'progress that is reported again is stored again',
     file: 'src/jobs/core/job-table.ts',
-    find: 'attempt === progress.attempt && amount < progress.next',
+    find: 'skipped < 0',
     replace: 'false'
   },
   {

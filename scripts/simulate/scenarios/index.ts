@@ -36,7 +36,7 @@ import { publishSubscribe } from './publish-subscribe.ts'
 import { queueGroups } from './queue-groups.ts'
 import { raft } from './raft/raft.ts'
 import { rateLimits } from './rate-limits.ts'
-import { replicatedJobs } from './replicated-jobs/replicated-jobs.ts'
+import { crowdedJobs, replicatedJobs } from './replicated-jobs/replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { revocations } from './revocations.ts'
@@ -88,6 +88,7 @@ const claims: readonly Scenario[] = [
   lostPayloads,
   fullDisks,
   replicatedJobs,
+  crowdedJobs,
   replicatedTopics
 ]
 

@@ -32,6 +32,11 @@ export class JobProposer extends Proposer<Section> {
     return { ...this.#limits, finishedBytes: Math.min(this.#limits.finishedBytes, charged) }
   }
 
+  /** Moves the group to version 2, if all its members read that. */
+  upgrade(): void {
+    this.#isUpgraded ||= this.version > 1
+  }
+
   add(change: Change): number {
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
     return this.addSection(
@@ -55,8 +60,7 @@ export class JobProposer extends Proposer<Section> {
     const isAdmitted = sections.some((section) => section.kind === 'batch' && section.tick === undefined)
     const within = (bytes: number): number =>
       isAdmitted ? limits.backlogBytes : Math.max(0, Math.min(limits.backlogBytes, bytes))
-    this.#isUpgraded ||=
-      this.version > 1 && (this.#state.version > 1 || room < added || this.#isNearLimit(limits, added))
+    if (this.#state.version > 1 || room < added || this.#isNearLimit(limits, added)) this.upgrade()
     if (!this.#isUpgraded) {
       const allowed = within(backlogBytes + Math.min(room, EXCESS_FACTOR * room))
       return encodeCommand(time, { ...limits, backlogBytes: allowed }, sections, size)

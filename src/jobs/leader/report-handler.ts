@@ -91,7 +91,7 @@ export class ReportHandler {
 
   #apply(known: JobSend, peer: string, run: RunReport, header: ReportHeader, position: number): number {
     const { ephemeral, blocked, stateful } = header
-    const { proposer, dispatcher, roster } = this.#components
+    const { state, proposer, dispatcher, roster } = this.#components
     const { agent, id, attempt, phase, firstPart, parts, outcome } = run
     if (known.time !== run.time) return Verdict.done
     if (known.gone) return Verdict.drop
@@ -109,6 +109,9 @@ export class ReportHandler {
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') dispatcher.running(send)
     const { sequence } = send
+    const stored = state.table.progress.get(send.row)
+    // Version 1 cannot record that the worker has dropped parts.
+    if (parts.length > 0 && firstPart > (stored?.attempt === attempt ? stored.next : 0)) proposer.upgrade()
     for (const [i, { code, data }] of parts.entries()) {
       const amount = firstPart + i
       proposer.add({

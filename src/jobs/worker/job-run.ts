@@ -253,8 +253,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
       this.dropPart(this.firstPart + parts.length, error)
     }
     // The voters are away or slower than the handler, and would not keep more than this anyway.
-    if (this.#openBytes + PART_OVERHEAD * parts.length > MAX_PROGRESS_BYTES)
-      this.releaseParts(this.firstPart + Math.min(parts.length - 1, Math.ceil(parts.length / 8)))
+    if (this.#openBytes + PART_OVERHEAD * parts.length > MAX_PROGRESS_BYTES && parts.length > 1) {
+      const count = Math.ceil(parts.length / 8)
+      this.releaseParts(this.firstPart + count)
+      const message = `The oldest ${count} parts of progress were dropped before the voters had stored them.`
+      this.#host.resultDropped(this, toRemoteShape(new MeshError('ERR_LIMIT', message)))
+    }
     this.#host.changed(this, true)
   }
 

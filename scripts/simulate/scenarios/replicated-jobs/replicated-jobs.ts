@@ -4,11 +4,11 @@ import { FAULTS, type Fault, Nemesis } from './nemesis.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
 
 /** Applies one or two of the faults in `nemesis.ts` to replicated jobs. `checker.ts` has the guarantees. */
-export const replicatedJobs: Scenario = {
-  name: 'replicated-jobs',
+const scenario = (name: string, isCrowded: boolean): Scenario => ({
+  name,
   async play(sim) {
     const { chance } = sim
-    const cluster = new SimulatedCluster(sim)
+    const cluster = new SimulatedCluster(sim, isCrowded)
     const nemesis = new Nemesis(cluster)
     const faults = Array.from({ length: chance.pick([1, 1, 1, 2]) }, () => chance.pick(Object.keys(FAULTS) as Fault[]))
     try {
@@ -23,4 +23,8 @@ export const replicatedJobs: Scenario = {
       sim.include({ messages, faults: nemesis.faults, elapsed: time.now, trace: trace.lines })
     }
   }
-}
+})
+
+export const replicatedJobs = scenario('replicated-jobs', false)
+/** The same guarantees hold beside an agent whose jobs are evicted. */
+export const crowdedJobs = scenario('crowded-jobs', true)

@@ -13,6 +13,10 @@ import { startBrokenWorker, Worker } from './worker.ts'
 
 const CALL_TIMEOUT_MS = 4_000
 const LOAD = { maxBytes: 600, interval: 200 }
+/** More than twice what the checked jobs take. */
+const FINISHED_BYTES = 3 * 2 ** 20
+const HEAVY = { parts: 2, bytes: 24_000, interval: 150 }
+
 interface Applications {
   client?: Client
   worker?: Worker
@@ -22,11 +26,14 @@ export class SimulatedCluster extends SimulatedHosts<Applications> implements Cl
   readonly #sim: SimulationRun
   readonly #history: HistoryEntry[] = []
   readonly #hasBrokenWorker: boolean
+  readonly #isCrowded: boolean
   #isLoaded = false
 
-  constructor(sim: SimulationRun) {
+  /** With `isCrowded`, another agent keeps exceeding the limit of the finished jobs. */
+  constructor(sim: SimulationRun, isCrowded: boolean) {
     const hasBrokenWorker = sim.chance.happens(0.5)
-    super(sim, { group: JOBS_GROUP, hasDisk })
+    super(sim, { group: JOBS_GROUP, hasDisk, ...(isCrowded && { limits: { finishedJobBytes: FINISHED_BYTES } }) })
+    this.#isCrowded = isCrowded
     this.#sim = sim
     this.#hasBrokenWorker = hasBrokenWorker
   }
@@ -62,8 +69,24 @@ export class SimulatedCluster extends SimulatedHosts<Applications> implements Cl
       return
     }
     if (this.#hasBrokenWorker) await startBrokenWorker(node)
+    if (this.#isCrowded) await this.#startHeavyAgent(running)
     running.client = await Client.start(node, environment, CALL_TIMEOUT_MS)
     if (this.#isLoaded) this.#load(running.client)
+  }
+
+  async #startHeavyAgent({ node, slot }: RunningHost<Applications>): Promise<void> {
+    const part = new Uint8Array(HEAVY.bytes)
+    const agent = await node.agent('heavy', {
+      receive: (_, ctx) => {
+        for (let i = 0; i < HEAVY.parts; i++) ctx.progress(part)
+        return part
+      }
+    })
+    const submit = async (): Promise<void> => {
+      if (this.#isLoaded) await agent.send('heavy', part, { durable: 'replicated' }).catch(() => {})
+      slot.clock.after(HEAVY.interval, () => void submit())
+    }
+    void submit()
   }
 
   #load(client: Client): void {
