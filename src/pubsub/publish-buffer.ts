@@ -1,6 +1,7 @@
 /** Buffers publications that are blocked by backpressure. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { Shares } from '../base/core/fair-share.ts'
 
 export interface BufferedPublish {
   topic: string
@@ -13,11 +14,11 @@ export interface BufferedPublish {
   cancelled: boolean
 }
 
-/** Each topic has an independent FIFO queue. All share one byte limit. */
+/** Each topic has an independent FIFO queue. All share one byte limit, with a reserve for the topics that use little. */
 export class PublishBuffer {
   readonly #limit: number
   readonly #topics = new Map<string, BufferedPublish[]>()
-  #bytes = 0
+  #bytes = new Shares()
 
   constructor(limit: number) {
     this.#limit = limit
@@ -33,13 +34,13 @@ export class PublishBuffer {
 
   /** Throws `ERR_QUEUE_FULL` at the limit. An empty buffer accepts any size. */
   enter(waiting: BufferedPublish): void {
-    if (this.#bytes > 0 && this.#bytes + waiting.size > this.#limit) {
+    if (this.#bytes.total > 0 && !this.#bytes.fits(this.#limit, waiting.topic, waiting.size)) {
       throw new MeshError(
         'ERR_QUEUE_FULL',
-        `${this.#bytes} bytes of publications are already waiting for slow subscribers. Await publish() before publishing more.`
+        `${this.#bytes.total} bytes of publications are already waiting for slow subscribers. Await publish() before publishing more.`
       )
     }
-    this.#bytes += waiting.size
+    this.#bytes.add(waiting.topic, waiting.size)
     const list = this.#topics.get(waiting.topic)
     if (list === undefined) this.#topics.set(waiting.topic, [waiting])
     else list.push(waiting)
@@ -49,7 +50,7 @@ export class PublishBuffer {
   cancel(waiting: BufferedPublish): void {
     if (waiting.cancelled) return
     waiting.cancelled = true
-    this.#bytes -= waiting.size
+    this.#bytes.add(waiting.topic, -waiting.size)
   }
 
   /** Dispatches the publications of unblocked topics. */
@@ -59,8 +60,7 @@ export class PublishBuffer {
       for (const waiting of list) {
         if (!waiting.cancelled) {
           if (!waiting.canResume()) break
-          this.#bytes -= waiting.size
-          waiting.cancelled = true
+          this.cancel(waiting)
           waiting.resume()
         }
         gone++
@@ -73,6 +73,6 @@ export class PublishBuffer {
   stop(error: unknown): void {
     for (const list of this.#topics.values()) for (const waiting of list) if (!waiting.cancelled) waiting.fail(error)
     this.#topics.clear()
-    this.#bytes = 0
+    this.#bytes = new Shares()
   }
 }

@@ -1,5 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { fitsShare } from '../base/core/fair-share.ts'
 import { isOAuthName } from '../base/core/oauth-name.ts'
 import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'
@@ -44,7 +45,8 @@ export class Subscriptions {
     validatePattern(pattern)
     const limits = checkSubscribe(options)
     const { subscriptions: limit } = this.#c.limits
-    if (this.#open.size >= limit) {
+    const { size } = this.#open
+    if (size >= limit && !fitsShare(limit, size, [...this.#open.keys()].filter((one) => one.owner === owner).length)) {
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${limit} subscriptions. Close unused ones.`)
     }
     const { subscription, announce, failed } = ways[kindOf(options)].subscribe({

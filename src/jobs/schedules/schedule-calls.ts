@@ -15,6 +15,7 @@ import type { Intake } from '../leader/intake.ts'
 import type { JobProposer } from '../leader/proposer.ts'
 import type { ScheduleRecord } from '../types.ts'
 import { checkScheduleName, firstTick } from './declaration.ts'
+import { ScheduleBudget } from './schedule-budget.ts'
 import { attributesOf, checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
@@ -42,9 +43,18 @@ export interface SchedulesReply {
 
 export class ScheduleCalls {
   readonly #components: ScheduleCallsComponents
+  #account: ScheduleBudget | undefined
 
   constructor(components: ScheduleCallsComponents) {
     this.#components = components
+  }
+
+  /** Read it only after `confirm`, when the table has all that earlier leaders committed. */
+  get #budget(): ScheduleBudget {
+    if (this.#account !== undefined) return this.#account
+    this.#account = new ScheduleBudget()
+    for (const { definition } of this.#components.schedules.values()) this.#account.add(definition)
+    return this.#account
   }
 
   async declare(peer: string, call: CallOf<'schedule'>, body: Uint8Array): Promise<ScheduleRecord> {
@@ -66,7 +76,7 @@ export class ScheduleCalls {
     if (keepsTicks && before.overlap === overlap && isSameJob(decodeScheduledJob(before.job), job))
       return recordOf(known!)
     const nextAt = keepsTicks ? known!.nextAt : firstTick(cron, timezone, this.#startOf(known))
-    if (!schedules.hasRoomFor(name, definition)) throw tooManySchedules(name)
+    if (!this.#budget.fits(definition, before)) throw tooManySchedules(name)
     await this.#commit(name, known, definition, nextAt)
     if (before !== undefined) emit({ kind: 'schedule-replaced', name, peer, cron, previousCron: before.cron })
     return recordOf({ name, definition, nextAt, last: known?.last })
@@ -112,7 +122,9 @@ export class ScheduleCalls {
   ): Promise<void> {
     const { proposer, changed } = this.#components
     const index = proposer.add({ kind: 'schedule', name, revision: known?.revision ?? 0, definition, nextAt })
+    this.#budget.add(definition)
     const result = (await proposer.committed).results[index]
+    this.#budget.add(result === ScheduleResult.changed ? known?.definition : definition, -1)
     if (result === ScheduleResult.full) throw tooManySchedules(name)
     // The client repeats the call, which is then compared with the other change.
     if (result === ScheduleResult.stale)
@@ -145,5 +157,6 @@ function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>
 
 function tooManySchedules(name: string): MeshError {
   const limit = `The control plane keeps at most ${MAX_SCHEDULES} schedules, with ${MAX_SCHEDULE_TABLE_BYTES} bytes in all.`
-  return new MeshError('ERR_LIMIT', `Schedule "${name}" does not fit. ${limit} Delete some with jobs.unschedule().`)
+  const remedy = 'The last 5 % are for owners and agents with few. Delete some with jobs.unschedule().'
+  return new MeshError('ERR_LIMIT', `Schedule "${name}" does not fit. ${limit} ${remedy}`)
 }

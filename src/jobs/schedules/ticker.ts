@@ -11,11 +11,15 @@ import type { JobDispatcher } from '../leader/job-dispatcher.ts'
 import type { JobProposer } from '../leader/proposer.ts'
 import type { WorkerRoster } from '../leader/worker-roster.ts'
 import type { JobState } from '../replica/job-state.ts'
+import { payersOf } from './schedule-budget.ts'
 import { decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 import { Ticks } from './ticks.ts'
 
 /** Timers follow the monotonic clock, so this bounds the delay after the system time has been set. */
 const MAX_SLEEP_MS = 5_000
+
+/** A round ends after this time, so that a tick that has become due waits no longer behind others. */
+const MAX_ROUND_MS = 100
 
 type SkipReason = Extract<JobEvent, { kind: 'schedule-skipped' }>['reason']
 
@@ -83,7 +87,8 @@ export class Ticker {
   async #fireAll(due: readonly Schedule[]): Promise<void> {
     const { clock, proposer } = this.#components
     this.#firing = true
-    for (const schedule of due) {
+    const end = clock.monotonic() + MAX_ROUND_MS
+    for (const schedule of lightestFirst(due)) {
       // An unreadable job stays, and the tick reports the overlap.
       await this.#cancelOutdated(schedule).catch(() => {})
       if (this.#stopped) return
@@ -96,6 +101,7 @@ export class Ticker {
       }
       // Counting missed ticks takes time, which must not add up and delay heartbeats.
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      if (clock.monotonic() > end) break
     }
     await proposer.committed
     this.#firing = false
@@ -152,4 +158,15 @@ export class Ticker {
       () => {}
     )
   }
+}
+
+/** Orders by how many due schedules the owner and the agent have, and then by the time of the tick. */
+function lightestFirst(due: readonly Schedule[]): Schedule[] {
+  const entries = due.map((schedule) => ({ schedule, payers: payersOf(schedule.definition), load: 0 }))
+  for (const side of [0, 1])
+    for (const group of Map.groupBy(entries, ({ payers }) => payers[side]).values())
+      for (const entry of group) entry.load += group.length
+  return entries
+    .sort((a, b) => a.load - b.load || a.schedule.nextAt - b.schedule.nextAt)
+    .map(({ schedule }) => schedule)
 }

@@ -33,7 +33,7 @@ export interface PubSubLimits {
   retention: number
   /** The size of the per-topic caches. */
   topics: number
-  /** Maximum open subscriptions on this node (`ERR_LIMIT`). Default 10,000. */
+  /** Maximum open subscriptions on this node (`ERR_LIMIT`), plus a reserve for agents with few. Default 10,000. */
   subscriptions: number
   /** The maximum number of publishers with tracked streams. */
   publishers: number
