@@ -139,17 +139,15 @@ export interface Limits {
   /** Maximum caller-supplied ids remembered. The busiest senders lose their oldest. Default 1,000,000, about 32 MB. */
   sentIds: number
   /**
-   * Maximum unfinished replicated jobs. Beyond it, new ones are refused (`ERR_QUEUE_FULL`). This limit and the next
-   * three are set on the voters, and the leader's apply. Default 2,000,000.
+   * Maximum unfinished replicated jobs. Beyond it, only agents with few jobs get more, from a reserve of a
+   * quarter. This limit and the next three are set on the voters, and the leader's apply. Default 2,000,000.
    */
   jobBacklog: number
-  /**
-   * Maximum size of the unfinished replicated jobs. Each job and part of progress counts 1 KiB extra. Default 8 GiB.
-   */
+  /** Maximum size of the unfinished replicated jobs, with the same reserve. Each counts 1 KiB extra. Default 8 GiB. */
   jobBacklogBytes: number
   /** How long the record of a finished replicated job is kept. Default 604,800,000 ms (7 days). */
   jobRetention: number
-  /** Maximum size of the finished replicated jobs, counted in the same way. The oldest are evicted. Default 1 GiB. */
+  /** Maximum size of the finished replicated jobs. Those of the agent with the most are evicted. Default 1 GiB. */
   finishedJobBytes: number
   /** How long the control plane keeps a replicated publication. Default 604,800,000 ms (7 days). */
   topicRetention: number

@@ -53,7 +53,7 @@ needs('git', 'tar').describe('the budgets of replicated jobs during an upgrade [
       const options = { ...local, controlPlane: { expect: 3 }, limits: { finishedJobBytes: 65_536 } }
       voters[i] = await create({ ...options, dataDir: join(root.path, String(i)), bootstrap: client.multiaddrs })
     }
-    const appliedOf = (voter: Node) => voter.controlPlane().groups.find(({ name }) => name === 'jobs')?.applied ?? 0
+    const appliedOf = (voter: Node) => voter.controlPlane().groups.find(({ group }) => group === 'jobs')?.applied ?? 0
     const inStep = () =>
       until(
         'the voters agree',
