@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { WaitQueue } from '../../src/routing/core/wait-queue.ts'
 import { createMesh } from '../../src/testing/index.ts'
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, n) => n)
@@ -46,20 +47,18 @@ describe("a heavy user of a node's budgets", () => {
     })
   }
 
-  it("does not keep a light caller's request behind its own", async () => {
-    await using mesh = await createMesh({ nodes: 2, seed: 5 })
-    const work = () => mesh.sleep(200)
-    await mesh.nodes[0]!.agent('worker', { handle: { work: [work, { concurrency: 16 }] } })
-    const [heavy, light] = [await mesh.nodes[1]!.agent('heavy'), await mesh.nodes[1]!.agent('light')]
-    let isFlooding = true
-    const flood = async (): Promise<void> => {
-      while (isFlooding) await heavy.request('worker', 0, { type: 'work', timeout: 60_000 })
-    }
-    const floods = range(800).map(() => flood().catch(() => {}))
-    await mesh.advance(15_000)
-    for (const _ of range(5)) await light.request('worker', 0, { type: 'work' })
-    isFlooding = false
-    await Promise.all(floods)
+  it("does not keep a light caller's requests behind its own", () => {
+    const queue = new WaitQueue()
+    const woken: string[] = []
+    const wait = (sender: string, n: number) => queue.wait(n, () => woken.push(`${sender} ${n}`), true, sender)
+    const heavy = range(1_000).map((n) => wait('heavy', n))
+    for (const n of range(2)) wait('light', n)
+    wait('gone', 0).leave()
+    heavy[1]!.leave()
+    for (const _ of range(6)) queue.wake(0)
+    assert.deepEqual(woken, ['heavy 0', 'light 0', 'heavy 2', 'light 1', 'heavy 3', 'heavy 4'])
+    for (const waiter of heavy) waiter.leave()
+    assert.deepEqual([queue.length, queue.first], [0, Number.POSITIVE_INFINITY])
   })
 
   it("lets another key wait for a rate limit's tokens", async () => {
