@@ -31,7 +31,14 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
     letters: { after: isCount, queue: optional(isString), id: optional(isString) },
     settle: { letter: isCount, replay: isFlag },
     locate: { time: optional(isCount), sequence: optional(isCount), owed: optional(isFlag) },
-    fetch: { pattern: isText, after: isCount, run: isCount, messages: isCount, bytes: isCount },
+    fetch: {
+      pattern: isText,
+      after: isCount,
+      run: isCount,
+      since: optional(isCount),
+      messages: isCount,
+      bytes: isCount
+    },
     watch: {},
     hold: { ...SUBSCRIPTION, generation: optional(isCount) },
     save: SUBSCRIPTION,
@@ -39,6 +46,7 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
       ...QUEUE_MEMBER,
       after: optional(isCount),
       run: optional(isCount),
+      since: optional(isCount),
       durable: isFlag,
       acknowledges: isFlag,
       session: isCount,
@@ -46,7 +54,7 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
     },
     report: QUEUE_MEMBER,
     positions: { after: optional(isString) },
-    declare: { ...CONSUMER, after: optional(isCount) },
+    declare: { ...CONSUMER, after: optional(isCount), since: optional(isCount) },
     delete: CONSUMER,
     skipped: { ...CONSUMER, after: isCount },
     release: { ...SUBSCRIPTION, queue: optional(isQueue), forget: isFlag }

@@ -15,11 +15,14 @@ import {
 } from './fields.ts'
 import type { Command, Section } from './messages.ts'
 
-const KINDS = ['batch', 'attach', 'detach', 'save', 'progress'] as const
+const KINDS = ['batch', 'attach', 'detach', 'save', 'progress', 'evict', 'forget'] as const
+/** The tags from this one on need version 2. */
+const FIRST_NEW_TAG = 5
 
 /** `size` is an estimate of the result's length. */
 export function encodeCommand({ time, run, retention, sections }: Command, size = 256): Uint8Array {
-  const out = new ByteWriter(size).number(COMMAND_VERSION).number(time).number(run)
+  const version = sections.some(({ kind }) => KINDS.indexOf(kind) >= FIRST_NEW_TAG) ? COMMAND_VERSION : 1
+  const out = new ByteWriter(size).number(version).number(time).number(run)
   out.number(retention.age).number(retention.bytes)
   writeList(out, sections, (section) => writeSection(out.number(KINDS.indexOf(section.kind)), section))
   return out.view()
@@ -30,6 +33,16 @@ function writeSection(out: ByteWriter, section: Section): void {
     writeSpans(out.text(section.publisher).number(section.session).number(section.serial), section.spans)
     writeList(out, section.fingerprints, ([index, fingerprint]) => writeFingerprint(out.number(index), fingerprint))
     out.bytes(section.batch)
+    return
+  }
+  if (section.kind === 'evict') {
+    writeSpans(out.number(section.first).text(section.publisher), section.spans)
+    writeList(out, section.indexes, (index) => out.number(index))
+    out.bytes(section.batch)
+    return
+  }
+  if (section.kind === 'forget') {
+    writeList(out, section.fingerprints, (fingerprint) => writeFingerprint(out, fingerprint))
     return
   }
   out.text(section.consumer)
@@ -55,19 +68,19 @@ function writeSection(out: ByteWriter, section: Section): void {
 /** A batch is a view of `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const input = new ByteReader(bytes)
-  input.number(COMMAND_VERSION, COMMAND_VERSION)
+  const tags = input.number(COMMAND_VERSION, 1) === 1 ? FIRST_NEW_TAG : KINDS.length
   const command = {
     time: input.number(),
     run: input.number(),
     retention: { age: input.number(), bytes: input.number() },
-    sections: readList(input, () => readSection(input))
+    sections: readList(input, () => readSection(input, tags))
   }
   input.end()
   return command
 }
 
-function readSection(input: ByteReader): Section {
-  const kind = KINDS[input.number(KINDS.length - 1)]!
+function readSection(input: ByteReader, tags: number): Section {
+  const kind = KINDS[input.number(tags - 1)]!
   const text = (): string => readText(input)
   const flag = (): boolean => input.number(1) === 1
   switch (kind) {
@@ -81,6 +94,12 @@ function readSection(input: ByteReader): Section {
         fingerprints: readList(input, () => [input.number(), readFingerprint(input)] as const),
         batch: input.bytes(input.left)
       }
+    case 'evict': {
+      const fields = { kind, first: input.number(), publisher: text(), spans: readSpans(input) }
+      return { ...fields, indexes: readList(input, () => input.number()), batch: input.bytes(input.left) }
+    }
+    case 'forget':
+      return { kind, fingerprints: readList(input, () => readFingerprint(input)) }
     case 'attach':
       return {
         kind,

@@ -11,7 +11,8 @@ export const REPLICATED_LOG = 'control-plane/topics'
 /** The membership entry of a node whose acknowledged subscriptions read the group's log. */
 export const READER_KEY = 'replicated-topics'
 
-export const COMMAND_VERSION = 1
+/** Only a command with an `evict` or `forget` section has this version. The others have version 1. */
+export const COMMAND_VERSION = 2
 
 /** Publications in one call or one reply, and sequence numbers in one report. */
 export const MAX_ITEMS = 4_096
@@ -34,7 +35,7 @@ export const TOPIC_OVERHEAD = 128
 
 export const FINGERPRINT_BYTES = 16
 
-/** A publication with the caller's own id is a duplicate for this long, or until this many have followed. */
+/** A publication with the caller's own id is a duplicate for this long, or until its agent has the most of this many. */
 export const DUPLICATE_WINDOW_MS = 600_000
 export const MAX_FINGERPRINTS = 100_000
 

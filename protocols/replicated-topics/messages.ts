@@ -7,6 +7,8 @@ import type { PagesCall } from '../paged-groups/messages.ts'
 export interface Cursor {
   readonly after: number
   readonly run: number
+  /** The log's count of evictions when `locate` gave the reader its start. Earlier evictions are no gap. */
+  readonly since?: number | undefined
 }
 
 /** A position that the group keeps: a queue group's if `queue` is set, otherwise that of `agent`'s subscription. */
@@ -56,6 +58,7 @@ export type Call =
       readonly op: 'pull'
       readonly after?: number | undefined
       readonly run?: number | undefined
+      readonly since?: number | undefined
       readonly durable: boolean
       readonly acknowledges: boolean
       /** The `session` and `serial` of the last reply. */
@@ -68,7 +71,11 @@ export type Call =
   /** `after` is the `next` of the previous page. */
   | { readonly op: 'positions'; readonly after?: string | undefined }
   /** Creates a durable consumer without members, by default at the end of the log. */
-  | ({ readonly op: 'declare'; readonly after?: number | undefined } & ConsumerName)
+  | ({
+      readonly op: 'declare'
+      readonly after?: number | undefined
+      readonly since?: number | undefined
+    } & ConsumerName)
   | ({ readonly op: 'delete' } & ConsumerName)
   /** Counts the consumer's retained publications up to `after`. */
   | ({ readonly op: 'skipped'; readonly after: number } & ConsumerName)
@@ -80,6 +87,8 @@ export interface PublishReply {
   readonly exceptions: readonly (readonly [index: number, outcome: number | RemoteErrorShape])[]
   /** The queue groups that read some of these publications from the log. */
   readonly queues: readonly (readonly [queue: string, pattern: string])[]
+  /** The refused publications that would fit in a call without the others. */
+  readonly again?: readonly number[]
 }
 
 /** `letters` are dead letter records, oldest first. `last` is the number of the newest match, or 0. */
@@ -233,9 +242,19 @@ export interface BatchSection {
   readonly batch: Uint8Array
 }
 
+/** Replaces the stored batch that begins at `first` by the publications in `batch`, which may be none. */
+export interface EvictSection extends Pick<BatchSection, 'publisher' | 'spans' | 'batch'> {
+  readonly kind: 'evict'
+  readonly first: number
+  /** Their positions in the original batch. */
+  readonly indexes: readonly number[]
+}
+
 /** `consumer` is a consumer's key, and `member` the peer ID, a space and the member's number. */
 export type Section =
   | BatchSection
+  | EvictSection
+  | { readonly kind: 'forget'; readonly fingerprints: readonly string[] }
   | {
       readonly kind: 'attach'
       readonly consumer: string

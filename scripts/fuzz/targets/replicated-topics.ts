@@ -48,6 +48,17 @@ const command: Command = {
   ]
 }
 
+/** Version 2 makes holes in the log. */
+const evicting: Command = {
+  ...command,
+  sections: [
+    ...command.sections,
+    { kind: 'evict', first: 1, publisher: 'p', spans: spans.slice(1), indexes: [1], batch: bytes },
+    { kind: 'forget', fingerprints: ['f'.repeat(16)] }
+  ]
+}
+const commands = [command, evicting]
+
 function tableAfter(applied: Command): TopicTable {
   const table = new TopicTable()
   table.apply(applied, 1)
@@ -61,16 +72,16 @@ const letter = { id: 'one', agent: 'workers', code: 'ERR_POISON', reason: 'why',
 const draft = Draft.of(outgoing)
 
 export const replicatedTopics: readonly Target[] = [
-  target({ name: 'topic command', read: decodeCommand, write: encodeCommand, values: [command] }),
+  target({ name: 'topic command', read: decodeCommand, write: encodeCommand, values: commands }),
   target({
     name: 'topic command applied',
     read: (input) => encodeTable({ table: tableAfter(decodeCommand(input)), fragments: [] }),
-    inputs: [encodeCommand(command)]
+    inputs: commands.map((one) => encodeCommand(one))
   }),
   target({
     name: 'topic snapshot',
     read: decodeTable,
-    inputs: [encodeTable({ table: tableAfter(command), fragments: [bytes] })],
+    inputs: commands.map((one) => encodeTable({ table: tableAfter(one), fragments: [bytes] })),
     codes: ['ERR_CORRUPT']
   }),
   target({
@@ -112,7 +123,12 @@ export const replicatedTopics: readonly Target[] = [
   target({
     name: 'topic dead letter',
     read: (input) => decodeDeadLetter(input, new StandaloneDecoder()).head,
-    inputs: [encodeDeadLetter({ ...letter, number: 9, at: 9, attempts: 1, topic: 'orders.eu', pattern: '>' }, draft)],
+    inputs: [
+      encodeDeadLetter(
+        { ...letter, number: 9, at: 9, attempts: 1, topic: 'orders.eu', pattern: '>', owners: ['a'] },
+        draft
+      )
+    ],
     codes: ['ERR_MALFORMED', 'ERR_CORRUPT', 'ERR_MESSAGE_TOO_LARGE']
   }),
   target({ name: 'topic entries', read: decodeEntries, write: encodeEntries, values: [changes] }),

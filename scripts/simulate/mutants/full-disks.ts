@@ -60,16 +60,16 @@ export const fullDisks: readonly Mutant[] = [
   {
     ...DISKS,
     name: 'read publications keep their space on full disks',
-    file: 'src/pubsub/replicated/leader/topic-replica.ts',
-    find: 'if (kept === undefined) return this.#retention',
-    replace: 'return this.#retention'
+    file: 'src/pubsub/replicated/leader/evictor.ts',
+    find: 'this.#proposer.disks.kept(state)',
+    replace: 'undefined'
   },
   {
     ...DISKS,
     name: 'unread publications are evicted to make room',
-    file: 'src/pubsub/replicated/leader/topic-replica.ts',
-    find: 'timeKeeping(state.pinnedBytes + kept)',
-    replace: 'timeKeeping(kept)'
+    file: 'src/pubsub/replicated/leader/evictor.ts',
+    find: '(isOver ? table.log.bytes : sumOf(read))',
+    replace: '(isOver ? table.log.bytes : table.log.diskBytes)'
   },
   {
     ...DISKS,

@@ -45,14 +45,14 @@ export const lostPayloads: readonly Mutant[] = [
     ...PAYLOADS,
     name: 'a subscription skips a lost publication without a gap',
     file: 'src/pubsub/replicated/leader/log-reads.ts',
-    find: 'if (lost === undefined) return reply',
+    find: 'if (gap === undefined) return reply',
     replace: 'return reply'
   },
   {
     ...PAYLOADS,
     name: 'a queue group skips a lost publication without a gap',
     file: 'src/pubsub/replicated/leader/queue-window.ts',
-    find: ' + (read.lost ?? 0)',
+    find: ' + (read.gap?.messages ?? 0)',
     replace: ''
   },
   {

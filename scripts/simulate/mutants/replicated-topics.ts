@@ -55,8 +55,22 @@ const readers: readonly Mutant[] = [
     ...TOPICS,
     name: 'the eviction of another topic is a gap',
     file: 'src/pubsub/replicated/core/topic-log.ts',
-    find: 'last > after && wants(key))\n',
-    replace: 'last > after)\n'
+    find: 'at >= since && wants(key))',
+    replace: 'at >= since)'
+  },
+  {
+    ...TOPICS,
+    name: 'a reader passes a hole in the log without a gap',
+    file: 'src/pubsub/replicated/leader/topic-state.ts',
+    find: 'gap === undefined && passed < end',
+    replace: 'false && passed < end'
+  },
+  {
+    ...TOPICS,
+    name: 'a moved publication gets another sequence number',
+    file: 'src/pubsub/replicated/leader/evictor.ts',
+    find: 'indexes.push(index)',
+    replace: 'indexes.push(indexes.length)'
   },
   {
     ...TOPICS,

@@ -104,7 +104,7 @@ describe('dead letters of replicated publications', () => {
     )
   })
 
-  it("take a small share of the voters' disks, and are not replayed while those are full", async () => {
+  it("take a small share of the voters' disks, and are not replayed while their topic fills those", async () => {
     await using kit = await start()
     const { mesh, client } = kit
     for (const i of [0, 1, 2]) mesh.disk(i).capacity = 2 ** 21
@@ -112,9 +112,9 @@ describe('dead letters of replicated publications', () => {
     await kit.fail(range(0, 6).map(() => randomBytes(34_000).toString('hex')))
     const letters = await lettersOf(client)
     assert.deepEqual([letters.length, kit.kinds('dead-letter-dropped').length], [3, 3])
-    await client.positions.declare({ queue: 'idle', pattern: 'unread' })
+    await client.positions.declare({ queue: 'idle', pattern: 'orders.eu' })
     const fill = async (): Promise<never> => {
-      for (;;) await kit.publish([new Uint8Array(30_000)], 'unread')
+      for (;;) await kit.publish([new Uint8Array(30_000)])
     }
     await assert.rejects(fill, { code: 'ERR_QUEUE_FULL' })
     await assert.rejects(client.deadLetters.replay(letters[0]!.id), { code: 'ERR_QUEUE_FULL', message: /disks/ })

@@ -60,7 +60,9 @@ function checkLog({ log, publications }: History, byId: ReadonlyMap<number, Stor
 }
 
 /** One subscription follows the log, and skips only evicted publications, after a gap. */
-function checkOrder({ log }: History, { position, pattern, deliveries, gaps }: Reading, got: readonly Stored[]): void {
+function checkOrder({ log }: History, reading: Reading, got: readonly Stored[]): void {
+  const { position, pattern, options, readyAt, deliveries, gaps } = reading
+  const isOwed = (one: Stored): boolean => isFor(pattern, one) && (options.from !== 'start' || one.evictedAt > readyAt)
   for (const [index, stored] of got.entries()) {
     const { sequence = stored.sequence, at } = deliveries[index]!
     const previous = got[index - 1]
@@ -68,7 +70,7 @@ function checkOrder({ log }: History, { position, pattern, deliveries, gaps }: R
     must(sequence === stored.sequence, 'all readers agree on sequence numbers', { ...details, sequence })
     if (previous === undefined) continue
     must(previous.sequence < sequence, 'a subscription follows the order of the log', details)
-    const skipped = log.slice(previous.sequence, sequence - 1).filter((one) => isFor(pattern, one))
+    const skipped = log.slice(previous.sequence, sequence - 1).filter(isOwed)
     const isReported = gaps.some((gap) => gap.index === index) && skipped.every(({ evictedAt }) => evictedAt <= at)
     must(skipped.length === 0 || isReported, 'a subscription skips nothing silently', { ...details, skipped })
   }

@@ -19,6 +19,8 @@ export class ReplicaObserver {
   readonly #now: () => number
   /** By log index. */
   readonly #digests = new Map<number, string>()
+  /** The size of each stored batch, by its first sequence number. */
+  readonly #counts = new Map<number, number>()
   #evicted = 0
 
   constructor(history: History, now: () => number) {
@@ -52,7 +54,8 @@ export class ReplicaObserver {
 
   #record({ log }: TopicTable, { sections }: Command, before: number): void {
     const { log: stored, problems } = this.#history
-    for (const { item, first, spans } of log.batchesAfter(before)) {
+    for (const { item, first, count, spans } of log.batchesAfter(before)) {
+      this.#counts.set(first, count)
       const isReplay = spans[0]!.key.includes(' ')
       let sequence = first
       readBatch((sections[item] as BatchSection).batch, (topic, bytes) => {
@@ -62,7 +65,16 @@ export class ReplicaObserver {
         sequence++
       })
     }
-    while (this.#evicted < log.first - 1) stored[this.#evicted++]!.evictedAt = this.#now()
+    for (const section of sections) {
+      if (section.kind !== 'evict') continue
+      const kept = new Set(section.indexes)
+      for (let index = 0; index < this.#counts.get(section.first)!; index++) {
+        const one = stored[section.first + index - 1]!
+        if (!kept.has(index)) one.evictedAt = Math.min(one.evictedAt, this.#now())
+      }
+    }
+    for (; this.#evicted < log.first - 1; this.#evicted++)
+      stored[this.#evicted]!.evictedAt = Math.min(stored[this.#evicted]!.evictedAt, this.#now())
   }
 
   #compare(table: TopicTable, index: number, host: number): void {
@@ -79,7 +91,7 @@ export class ReplicaObserver {
 
 /** Everything that is replicated, including fields that are added later. */
 export function contentsOf({ log, consumers, letters, entryBytes }: TopicTable): unknown {
-  const { onReleased: _, addedBytes, ...fields } = log
+  const { onReleased: _, thinnings: __, addedBytes, ...fields } = log
   const batches = Array.from(log.batchesAfter(0), (batch) => ({ ...batch, offset: addedBytes - batch.offset }))
   return { ...fields, batches, consumers, letters, entryBytes }
 }

@@ -51,6 +51,8 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   readonly #cursorWriter: WriteBehind | undefined
   /** Where the next fetch starts. */
   #cursor: Cursor = { after: 0, run: 0 }
+  /** See `Cursor.since`. It is stored in place of the cursor's checksum. */
+  #since = 0
   #progress: CompletionCursor | undefined
   /** Counts the replaced logs. Publications of an earlier log no longer move the cursor. */
   #resets = 0
@@ -76,22 +78,24 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
     const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
     try {
       const known = stored && (await stored.cursors.load(REPLICATED_LOG))
-      if (known !== undefined) return this.#begin({ after: known.position, run: known.mark?.index ?? 0 })
+      if (known !== undefined)
+        return this.#begin({ after: known.position, run: known.mark?.index ?? 0, since: known.mark?.checksum })
       const { from = this.#c.from, created = subscription.created } = (stored && (await stored.record.load())) ?? {}
       const located = locateFrom(from, locate)
       const since = Math.min(created, subscription.created)
       // A subscription with a replicated position may have waited long for the group before this feed began.
       const isOwed = since < subscription.created || clock.now() - since >= READY_TIMEOUT_MS
       const age = (): number | undefined => (this.#isLate || isOwed ? clock.now() - since : undefined)
-      const { after, run } = await (located ?? locateEnd(locate, age))
-      this.#begin({ after: located === undefined ? Math.min(after, own.after) : after, run })
+      const start = await (located ?? locateEnd(locate, age))
+      this.#begin(located === undefined ? { after: Math.min(start.after, own.after), run: start.run } : start)
       if (consumer !== undefined) client.countSkipped(consumer, this.#cursor.after, subscription.signal)
     } finally {
       own.stop()
     }
   }
 
-  #begin({ after, run }: Cursor): void {
+  #begin({ after, run, since = 0 }: Cursor): void {
+    this.#since = since
     this.#cursor = { after, run }
     this.#progress = new CompletionCursor(after + 1)
     this.#cursorWriter?.changed(REPLICATED_LOG)
@@ -105,7 +109,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
         await this.#awaitCapacity()
         continue
       }
-      const call = { op: 'fetch', pattern, ...this.#cursor, ...subscription.room } as const
+      const call = { op: 'fetch', pattern, ...this.#cursor, since: this.#since, ...subscription.room } as const
       const reply = await client.insist<FetchReply>(call, { wait: FETCH_POLL_MS, signal })
       if (signal.aborted) return
       this.#deliver(reply)
@@ -183,7 +187,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
 
   async #write(cursors: OrderedCursors): Promise<void> {
     if (this.#progress === undefined) return
-    const mark = { sequence: '', index: this.#cursor.run, checksum: 0 }
+    const mark = { sequence: '', index: this.#cursor.run, checksum: this.#since }
     await cursors.write([[REPLICATED_LOG, this.#progress.position, mark]])
   }
 

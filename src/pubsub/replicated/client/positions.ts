@@ -29,7 +29,10 @@ export function positionsOf(client: () => TopicClient): Positions {
       const wait = waitOf(options, 'from')
       const name = consumerNameOf(position, options.from)
       const start = await locateFrom(logStartOf(options.from), (call) => client().call(call, wait))
-      const reply = await client().call<DeclareReply>({ op: 'declare', ...name, after: start?.after }, wait)
+      const reply = await client().call<DeclareReply>(
+        { op: 'declare', ...name, after: start?.after, since: start?.since },
+        wait
+      )
       client().reportSkipped(name, reply.skipped)
       return reply
     },

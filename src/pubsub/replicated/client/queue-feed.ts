@@ -87,11 +87,12 @@ export class QueueFeed {
 
   async #pull(): Promise<void> {
     const { subscription, caller, durable } = this.#c
-    const known = { session: this.#session, serial: this.#serial, after: this.#start?.after, run: this.#start?.run }
+    const start = { after: this.#start?.after, run: this.#start?.run, since: this.#start?.since }
+    const known = { session: this.#session, serial: this.#serial, ...start }
     const call = { op: 'pull', ...caller, durable, acknowledges: subscription.throwsOnGap, ...known } as const
-    const { session, serial, after, run, assignments, gap, start } = await this.#call<PullReply>(call, POLL_MS)
+    const { session, serial, after, run, assignments, gap, start: created } = await this.#call<PullReply>(call, POLL_MS)
     if (subscription.signal.aborted) return
-    if (start !== undefined) this.#c.client.countSkipped(caller, start, subscription.signal)
+    if (created !== undefined) this.#c.client.countSkipped(caller, created, subscription.signal)
     this.#hasCalled = true
     this.#serial = serial
     this.#start = subscription.throwsOnGap ? { after, run } : undefined

@@ -54,6 +54,8 @@ export class Submitter {
   #queue: Submission[] = []
   #head = 0
   #call: readonly Submission[] | undefined
+  /** The most submissions in the next call. */
+  #maxItems = MAX_ITEMS
   #session: number | undefined
   #serial = 0
   #pendingBytes = 0
@@ -99,7 +101,7 @@ export class Submitter {
     const body = this.#batch.finish()
     this.#batch.clear()
     const call: Call = { op: 'publish', session: (this.#session ??= this.#newSession()), serial: ++this.#serial }
-    for (let failures = 1; taken.some(({ state }) => state !== 'settled'); failures++) {
+    for (let failures = 1; taken.some(({ state }) => state === 'sent'); failures++) {
       try {
         this.#settle(taken, (await leader.attempt(call, body)) as PublishReply)
       } catch (error) {
@@ -115,7 +117,7 @@ export class Submitter {
   #take(): Submission[] {
     const [queue, batch] = [this.#queue, this.#batch]
     const taken: Submission[] = []
-    for (; this.#head < queue.length && taken.length < MAX_ITEMS; this.#head++) {
+    for (; this.#head < queue.length && taken.length < this.#maxItems; this.#head++) {
       const submission = queue[this.#head]!
       const { publication, hasOwnId, state } = submission
       const { topic, bytes } = publication
@@ -125,6 +127,7 @@ export class Submitter {
       submission.state = 'sent'
       taken.push(submission)
     }
+    this.#maxItems = MAX_ITEMS
     if (2 * this.#head >= queue.length) {
       this.#queue = queue.slice(this.#head)
       this.#head = 0
@@ -132,13 +135,21 @@ export class Submitter {
     return taken
   }
 
-  #settle(taken: readonly Submission[], { first, exceptions, queues }: PublishReply): void {
+  #settle(taken: readonly Submission[], { first, exceptions, queues, again = [] }: PublishReply): void {
+    // They were refused only together with another topic's publications, so they get a call of their own.
+    const retried = again.map((index) => taken[index]!).filter(({ state }) => state === 'sent')
+    for (const submission of retried) submission.state = 'queued'
+    if (retried.length > 0) {
+      this.#queue.splice(this.#head, 0, ...retried)
+      this.#maxItems = retried.length
+    }
     const outcomes = new Map(exceptions)
     let next = first
     this.#answeredAt = this.#clock.monotonic()
     for (const listener of this.listeners) listener(first)
     for (const [index, submission] of taken.entries()) {
       const outcome = outcomes.get(index) ?? next++
+      if (submission.state === 'queued') continue
       if (typeof outcome !== 'number') this.fail(submission, meshErrorOf(outcome.code, outcome.message))
       else if (this.#end(submission)) submission.stored({ sequence: outcome, isDuplicate: outcomes.has(index), queues })
     }

@@ -13,6 +13,7 @@ import type {
   BatchSection,
   Cursor,
   Gap,
+  Section,
   TopicRetention,
   TopicSpan
 } from '../../../../protocols/replicated-topics/messages.ts'
@@ -24,40 +25,59 @@ export interface StoredBatch {
   readonly page: number
   readonly item: number
   readonly first: number
+  /** Its sequence numbers, including those of evicted publications. */
   readonly count: number
   readonly time: number
   /** What it is charged against the retention. */
   readonly size: number
-  /** The log's `addedBytes` before this batch. */
-  readonly offset: number
+  /** The log's `addedBytes` minus the disk space of this batch and all later ones. */
+  offset: number
   readonly spans: readonly TopicSpan[]
 }
 
 /** What a batch takes on disk beyond its bytes. Its charged size also counts memory. */
 const PAGE_OVERHEAD = 256
 
+/** In version 2 a leader limits the fingerprints that it has added. The table has room for those of this many leaders. */
+const MAX_INHERITED = 3
+
+/** The last evicted publication of some topics, and the log's count of evictions before their last one. */
+export interface Loss {
+  readonly last: number
+  readonly at: number
+}
+
 /** Whether a reader wants the publications with this `TopicSpan.key`. */
-export type Selector = (key: string) => boolean
+export interface Selector {
+  (key: string): boolean
+  /** Every wanted key starts with it. */
+  readonly prefix?: string
+  /** See `Cursor.since`. */
+  readonly since?: number
+}
 
 /** A replayed dead letter is selected only for its own queue group. */
-export function selectorOf(pattern: string, queue?: string): Selector {
+export function selectorOf(pattern: string, queue?: string, since = 0): Selector {
   let last = ''
   let wanted = false
-  return (key) => {
+  const wants = (key: string): boolean => {
     if (key === last) return wanted
     const space = key.indexOf(' ')
     last = key
     wanted = space < 0 ? matches(pattern, key) : key.slice(space + 1) === queue && matches(pattern, key.slice(0, space))
     return wanted
   }
+  return Object.assign(wants, { prefix: pattern.split(/[*>]/, 1)[0]!, since })
 }
 
 /**
- * Publications are numbered from 1 across all topics, and evicted oldest first.
+ * Publications are numbered from 1 across all topics. Version 1 evicts the oldest first. In version 2 the log has holes.
  *
- * Invariant: the batches cover `[first, head]` without a hole, and their times and pages never decrease.
+ * Invariant: the sequence numbers and times of the batches never decrease. In version 1, nor do their pages.
  */
 export class TopicLog {
+  /** The highest version of the commands that it has applied. */
+  version = 1
   head = 0
   /** The charged size of the batches. */
   bytes = 0
@@ -69,8 +89,15 @@ export class TopicLog {
   evictedAt = 0
   /** Any topic may have had an evicted publication up to this one, because `evicted` has overflowed. */
   evictedFloor = 0
-  /** The last evicted publication of each topic. */
-  readonly evicted = new Map<string, number>()
+  /** The last evicted publication. */
+  evictedTo = 0
+  /** The batches that were evicted or moved in version 2. */
+  evictions = 0
+  /** The commands that have made holes. Not replicated. */
+  thinnings = 0
+  readonly evicted = new Map<string, Loss>()
+  /** What has overflowed from `evicted`, by the topic up to its first digit. */
+  readonly floors = new Map<string, Loss>()
   /** The last call of each publishing process, and the sequence number that it began at. */
   readonly producers = new BoundedMap<string, { readonly serial: number; readonly first: number }>(MAX_PRODUCERS)
   readonly fingerprints = new Map<string, { readonly sequence: number; readonly time: number }>()
@@ -82,6 +109,10 @@ export class TopicLog {
   /** The batches before `#start` are evicted. */
   #batches: StoredBatch[] = []
   #start = 0
+  /** Set while `#batches` has emptied batches and outdated offsets. */
+  #isThinned = false
+  /** The number of batches in each page. */
+  readonly #pages = new Map<number, number>()
 
   /** The oldest retained sequence number, or `head + 1`. */
   get first(): number {
@@ -99,7 +130,7 @@ export class TopicLog {
 
   /** Returns the stored batch, or undefined if the call was stored before or has no publications. */
   append(section: BatchSection, page: number, item: number, run: number): StoredBatch | undefined {
-    const { publisher, session, serial, spans, fingerprints, batch } = section
+    const { publisher, session, serial, spans, fingerprints } = section
     const producer = producerKey(publisher, session)
     if (serial <= (this.producers.get(producer)?.serial ?? 0)) return undefined
     const { time } = this
@@ -110,8 +141,7 @@ export class TopicLog {
       this.fingerprints.delete(fingerprint)
       this.fingerprints.set(fingerprint, { sequence: first + index, time })
     }
-    const size = spans.reduce((sum, { key }) => sum + key.length + TOPIC_OVERHEAD, batch.length + BATCH_OVERHEAD)
-    const stored = this.add({ page, item, time, size, spans })
+    const stored = this.add({ page, item, time, size: sizeOf(section), spans })
     this.runs.set((this.run = run), this.head)
     return stored
   }
@@ -122,30 +152,68 @@ export class TopicLog {
     return stored !== undefined && now - stored.time < DUPLICATE_WINDOW_MS ? stored.sequence : undefined
   }
 
-  /** Indexes the next batch. */
-  add({ page, item, time, size, spans }: Omit<StoredBatch, 'first' | 'count' | 'offset'>): StoredBatch {
-    const count = spans.reduce((sum, span) => sum + span.count, 0)
+  /** Indexes the next batch. `count` is given if some of its publications are evicted. */
+  add(
+    { page, item, time, size, spans }: Omit<StoredBatch, 'first' | 'count' | 'offset'>,
+    count: number = countOf(spans)
+  ): StoredBatch {
     const stored = { page, item, first: this.head + 1, count, time, size, offset: this.addedBytes, spans }
     this.#batches.push(stored)
     this.head += count
-    this.bytes += size
-    this.addedBytes += size - BATCH_OVERHEAD - spans.length * TOPIC_OVERHEAD + PAGE_OVERHEAD
+    this.addedBytes += diskSizeOf(stored)
+    this.#charge(stored, 1)
     return stored
   }
 
-  /** The newest batch is never evicted for its size, so that any accepted publication can be read. */
+  #charge({ page, size }: StoredBatch, sign: 1 | -1): void {
+    const batches = (this.#pages.get(page) ?? 0) + sign
+    this.bytes += sign * size
+    if (batches > 0) this.#pages.set(page, batches)
+    else if (this.#pages.delete(page)) this.onReleased(page)
+  }
+
+  /** Applies a section of version 2, which is section `item` of `page`. Call `evict` before the log is read again. */
+  thin(section: Extract<Section, { kind: 'evict' | 'forget' }>, page: number, item: number): undefined {
+    this.version = 2
+    if (section.kind === 'forget') {
+      for (const fingerprint of section.fingerprints) this.fingerprints.delete(fingerprint)
+      return
+    }
+    const at = this.#search(({ first }) => first >= section.first)
+    const old = this.#batches[at]
+    // It has reached its age meanwhile.
+    if (old?.first !== section.first || old.spans.length === 0) return
+    const { spans } = section
+    const moved = (this.#batches[at] = { ...old, page, item, spans, size: sizeOf(section) })
+    if (spans.length > 0) this.#charge(moved, 1)
+    this.#remove(old, spans)
+    this.#isThinned = true
+  }
+
+  /** Notes the loss of the batch's publications, except for those in `kept`. */
+  #remove(batch: StoredBatch, kept: readonly TopicSpan[] = []): void {
+    const keys = new Set(kept.map(({ key }) => key))
+    for (const { key, last } of batch.spans) {
+      if (keys.has(key)) continue
+      mark(this.evicted, key, { last: batch.first + last, at: this.evictions })
+      this.evictedTo = Math.max(this.evictedTo, batch.first + last)
+      this.evictedAt = Math.max(this.evictedAt, batch.time)
+    }
+    if (this.version > 1) this.evictions++
+    this.#charge(batch, -1)
+  }
+
+  /**
+   * Evicts the oldest batches. In version 2 only their age counts, because the leader evicts for size. The newest batch is
+   * never evicted for its size, so that any accepted publication can be read.
+   */
   evict({ age, bytes }: TopicRetention): void {
+    if (this.#isThinned) this.#compact()
     for (let oldest = this.#batches[this.#start]; oldest !== undefined; oldest = this.#batches[this.#start]) {
-      const next = this.#batches[this.#start + 1]
-      if (this.time - oldest.time < age && (this.bytes <= bytes || next === undefined)) break
+      const fits = this.bytes <= bytes || this.version > 1 || this.#start + 1 === this.#batches.length
+      if (this.time - oldest.time < age && fits) break
       this.#start++
-      this.bytes -= oldest.size
-      this.evictedAt = oldest.time
-      for (const { key, last } of oldest.spans) {
-        this.evicted.delete(key)
-        this.evicted.set(key, oldest.first + last)
-      }
-      if (next?.page !== oldest.page) this.onReleased(oldest.page)
+      this.#remove(oldest)
     }
     if (this.#start > 0 && 8 * this.#start >= this.#batches.length) {
       this.#batches = this.#batches.slice(this.#start)
@@ -154,17 +222,28 @@ export class TopicLog {
     this.#trimMaps()
   }
 
+  #compact(): void {
+    this.#batches = this.#batches.filter(({ spans }, at) => at >= this.#start && spans.length > 0)
+    this.#start = 0
+    this.#isThinned = false
+    this.thinnings++
+    this.#batches.reduceRight((end, batch) => (batch.offset = end - diskSizeOf(batch)), this.addedBytes)
+  }
+
   /** Finding a `Map`'s first entry is slow after many deletions, so they are trimmed once for each command. */
   #trimMaps(): void {
-    const { fingerprints, evicted } = this
+    const { fingerprints, evicted, floors, version } = this
+    const most = version === 1 ? MAX_FINGERPRINTS : MAX_INHERITED * MAX_FINGERPRINTS
     for (const [fingerprint, { time }] of fingerprints) {
-      if (this.time - time < DUPLICATE_WINDOW_MS && fingerprints.size <= MAX_FINGERPRINTS) break
+      if (this.time - time < DUPLICATE_WINDOW_MS && fingerprints.size <= most) break
       fingerprints.delete(fingerprint)
     }
-    for (const [key, last] of evicted.size > MAX_EVICTED_TOPICS ? evicted : []) {
+    for (const [key, loss] of evicted.size > MAX_EVICTED_TOPICS ? evicted : []) {
       if (evicted.size <= MAX_EVICTED_TOPICS) break
       evicted.delete(key)
-      this.evictedFloor = Math.max(this.evictedFloor, last)
+      const prefix = /^[^\d ]*\d?/.exec(key)![0]
+      if (version > 1 && (floors.size < MAX_EVICTED_TOPICS || floors.has(prefix))) mark(floors, prefix, loss)
+      else this.evictedFloor = Math.max(this.evictedFloor, loss.last)
     }
   }
 
@@ -176,12 +255,19 @@ export class TopicLog {
   }
 
   hasPage(page: number): boolean {
-    return this.#batches[this.#search((batch) => batch.page >= page)]?.page === page
+    return this.#pages.has(page)
   }
 
   /** The sequence number before the first retained publication that was stored at or after `time`. */
   before(time: number): number {
     return (this.#batches[this.#search((batch) => batch.time >= time)]?.first ?? this.head + 1) - 1
+  }
+
+  /** Like `before`, but the evicted publications that may have been stored at or after `time` follow the result. */
+  owedAfter(time: number): number {
+    const at = this.#search((batch) => batch.time >= time)
+    const older = at > this.#start ? this.#batches[at - 1] : undefined
+    return time > this.evictedAt ? this.before(time) : older ? older.first + older.count - 1 : 0
   }
 
   /** The time of the oldest batch among the last `bytes` on disk, or else of the newest. The log must not be empty. */
@@ -216,14 +302,59 @@ export class TopicLog {
     return { after: Math.max(shared, this.first - 1), gap: { reason: 'replaced', messages: cursor.after - shared } }
   }
 
-  /** There is a gap only if a topic that the reader wants has lost publications. */
+  /** Passes the evicted start of the log. If the reader has also lost later publications, `TopicState.read` does it. */
   skipEvicted(after: number, wants: Selector): { after: number; gap: Gap | undefined } {
     const start = this.first - 1
-    if (after >= start) return { after, gap: undefined }
-    const isMissed =
-      after < this.evictedFloor || this.evicted.entries().some(([key, last]) => last > after && wants(key))
-    return { after: start, gap: isMissed ? { reason: 'evicted', messages: start - after } : undefined }
+    const last = after < start ? this.lastEvicted(after, wants) : Number.POSITIVE_INFINITY
+    if (last > start) return { after, gap: undefined }
+    return { after: start, gap: last > after ? { reason: 'evicted', messages: start - after } : undefined }
   }
+
+  /** The last publication that a reader may have lost, or `after` if it has lost none above that. */
+  lastEvicted(after: number, wants: Selector): number {
+    if (after >= this.evictedTo) return after
+    const { prefix = '', since = 0 } = wants
+    let to = Math.max(after, this.evictedFloor)
+    for (const [key, { last, at }] of this.evicted) if (last > to && at >= since && wants(key)) to = last
+    for (const [key, { last, at }] of this.floors)
+      if (last > to && at >= since && (key.startsWith(prefix) || prefix.startsWith(key))) to = last
+    return to
+  }
+
+  /** The evicted publications in `(after, to]`. It may be too high if the range has only a part of a thinned batch. */
+  countEvicted(after: number, to: number): number {
+    let evicted = to - after
+    for (const { first, count, spans } of evicted > 0 ? this.batchesAfter(after) : []) {
+      if (first > to) break
+      const overlap = Math.min(to, first + count - 1) - Math.max(after, first - 1)
+      evicted -= Math.max(0, overlap - (count - countOf(spans)))
+    }
+    return Math.max(0, evicted)
+  }
+}
+
+function mark(losses: Map<string, Loss>, key: string, loss: Loss): void {
+  const { last, at } = losses.get(key) ?? loss
+  losses.delete(key)
+  losses.set(key, { last: Math.max(last, loss.last), at: Math.max(at, loss.at) })
+}
+
+function countOf(spans: readonly TopicSpan[]): number {
+  return spans.reduce((sum, span) => sum + span.count, 0)
+}
+
+function sizeOf({ spans, batch }: Pick<BatchSection, 'spans' | 'batch'>): number {
+  return spans.reduce((sum, { key }) => sum + key.length + TOPIC_OVERHEAD, batch.length + BATCH_OVERHEAD)
+}
+
+export function diskSizeOf({ size, spans }: StoredBatch): number {
+  return size - BATCH_OVERHEAD - spans.length * TOPIC_OVERHEAD + PAGE_OVERHEAD
+}
+
+/** Splits a `TopicSpan.key`. The queue group is empty unless the publication is a replayed dead letter. */
+export function splitKey(key: string): [topic: string, queue: string] {
+  const space = key.indexOf(' ')
+  return space < 0 ? [key, ''] : [key.slice(0, space), key.slice(space + 1)]
 }
 
 export function producerKey(publisher: string, session: number): string {

@@ -77,14 +77,19 @@ export class TopicTable {
     const batches: StoredBatch[] = []
     log.time = Math.max(log.time, time)
     for (const [item, section] of sections.entries()) {
-      const stored = section.kind === 'batch' ? log.append(section, index, item, run) : this.#change(section, index)
+      const stored =
+        section.kind === 'batch'
+          ? log.append(section, index, item, run)
+          : 'consumer' in section
+            ? this.#change(section, index)
+            : log.thin(section, index, item)
       if (stored !== undefined) batches.push(stored)
     }
     log.evict(retention)
     if (batches.length > 0) this.onStored?.(batches)
   }
 
-  #change(section: Exclude<Section, { kind: 'batch' }>, index: number): undefined {
+  #change(section: Extract<Section, { consumer: string }>, index: number): undefined {
     const known = section.consumer === LETTERS ? this.letters : this.consumers.get(section.consumer)
     const consumer = known ?? (section.kind === 'attach' && this.#create(section))
     if (consumer === false) return

@@ -3,7 +3,7 @@
 import { MAX_CONSUMERS } from '../../../../protocols/replicated-topics/constants.ts'
 import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
-import { type Selector, selectorOf } from './topic-log.ts'
+import { type Selector, selectorOf, splitKey } from './topic-log.ts'
 import type { Consumer, TopicTable } from './topic-table.ts'
 
 /** `since` is the time of the oldest publication, or Infinity. */
@@ -38,11 +38,12 @@ const MIN_SEGMENT = 16
  */
 export class UnreadCounter {
   readonly #table: TopicTable
-  readonly #patterns = new PatternTrie<Matches>()
+  #patterns = new PatternTrie<Matches>()
   readonly #scans = new BoundedMap<string, Unread>(2 * MAX_CONSUMERS)
   #indexed = new Set<string>()
   #revision = -1
   #head = 0
+  #thinnings = 0
 
   constructor(table: TopicTable) {
     this.#table = table
@@ -90,6 +91,14 @@ export class UnreadCounter {
 
   #update(): void {
     const { log, consumers, revision } = this.#table
+    if (this.#thinnings !== log.thinnings) {
+      // The sums include publications that are now holes.
+      this.#thinnings = log.thinnings
+      this.#patterns = new PatternTrie()
+      this.#revision = -1
+      this.#indexed.clear()
+      this.#scans.clear()
+    }
     if (this.#head < log.head) this.#index(this.#patterns, this.#head)
     this.#head = log.head
     if (this.#revision === revision) return
@@ -111,9 +120,8 @@ export class UnreadCounter {
     for (const batch of patterns.size > 0 ? log.batchesAfter(after) : []) {
       const { first, time } = batch
       for (const { key, last, count } of batch.spans) {
-        const space = key.indexOf(' ')
-        const queue = space < 0 ? '' : key.slice(space + 1)
-        const matching = patterns.match(space < 0 ? key : key.slice(0, space), [])
+        const [topic, queue] = splitKey(key)
+        const matching = patterns.match(topic, [])
         for (const matches of matching) {
           const sums = matches.get(queue) ?? matches.set(queue, { total: 0, segments: [] }).get(queue)!
           const { segments } = sums

@@ -22,6 +22,7 @@ import type {
 } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedSet } from '../../../base/core/bounded-map.ts'
 import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
+import { fitsShare } from '../../../base/core/fair-share.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-types.ts'
@@ -30,9 +31,9 @@ import { type Consumer, consumerKey, entrySize } from '../core/topic-table.ts'
 import { cursorKey, encodeCursor } from '../cursors.ts'
 import { HeldCalls } from './held-calls.ts'
 import { MemberLeases, peerOf } from './member-leases.ts'
-import { OWNERS, type Ownership, ownerSections } from './position-owners.ts'
+import { OWNERS, type Ownership, ownerEntries, ownershipOf, payerOf } from './position-owners.ts'
 import { PositionReports } from './position-reports.ts'
-import { agentOf, lastUseOf, USED_KEY } from './positions.ts'
+import { agentOf, lastUseOf, SINCE_KEY, USED_KEY } from './positions.ts'
 import { absenceSection } from './queue-holds.ts'
 import { SharedQueue } from './shared-queue.ts'
 import type { Term } from './types.ts'
@@ -44,6 +45,9 @@ interface Caller {
   readonly key: string
   readonly member: string
 }
+
+/** Where a new queue group starts, by default at the end of the log. */
+type Start = Pick<CallOf<'declare'>, 'after' | 'since'>
 
 /** The closed subscriptions that are remembered, so that a delayed call does not attach one again. */
 const MAX_RELEASED = 16_384
@@ -139,10 +143,15 @@ export class Consumers {
   }
 
   /** Checks the owner again, because another node may have created the consumer while the call waited for its turn. */
-  #join(peer: string, caller: Caller, call: ConsumerName, durable: boolean, after?: number): Promise<unknown> {
+  #join(peer: string, caller: Caller, call: ConsumerName, durable: boolean, start: Start = {}): Promise<unknown> {
     this.#checkOwner(peer, caller.key)
     const ownership = this.#term.owners.joined(peer, call.agent, this.#consumers.get(caller.key), durable)
-    return this.#attach(caller, call, durable, after, ownership)
+    return this.#attach(caller, call, durable, start, ownership)
+  }
+
+  /** What the payer's positions take of a budget. */
+  #usedBy(payer: string, sizeOf: (consumer: Consumer) => number): number {
+    return this.#consumers.values().reduce((sum, one) => sum + (payerOfConsumer(one) === payer ? sizeOf(one) : 0), 0)
   }
 
   /** Throws at once if the member is refused. */
@@ -150,14 +159,16 @@ export class Consumers {
     { key, member }: Caller,
     call: ConsumerName,
     durable: boolean,
-    after?: number,
-    ownership?: Ownership
+    { after, since }: Start,
+    ownership: Ownership | undefined
   ): Promise<unknown> {
     const { name, pattern, queue = '' } = call
     const consumer = this.#consumers.get(key)
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     if (consumer !== undefined && consumer.pattern !== pattern) throw otherPattern(consumer.pattern)
-    if (consumer === undefined && this.#consumers.size >= MAX_CONSUMERS) {
+    const { size } = this.#consumers
+    const own = (): number => this.#usedBy(payerOf(ownership?.names, queue ? '' : call.agent, pattern), () => 1)
+    if (consumer === undefined && size >= MAX_CONSUMERS && !fitsShare(MAX_CONSUMERS, size, own())) {
       const problem = `The control plane already keeps ${MAX_CONSUMERS} subscriptions and queue groups.`
       const advice = 'Find unused ones with "phoenix positions list", and remove them with "phoenix positions delete".'
       throw new MeshError('ERR_OVERLOADED', `${problem} ${advice}`)
@@ -169,10 +180,13 @@ export class Consumers {
     if (namesake) throw otherPattern(namesake.pattern)
     // The other members of a group that had none may still be starting.
     const absence = consumer?.members.size === 0 ? this.#absence(key, member) : []
+    const changes = ownerEntries(ownership)
+    if (since && queue && consumer === undefined)
+      changes.push({ key: SINCE_KEY, value: encodeCursor(since, undefined) })
     return this.#term.commit(
       { kind: 'attach', consumer: key, member, name, pattern, queue, durable, after },
       ...absence,
-      ...ownerSections(key, member, ownership)
+      ...(changes.length > 0 ? [{ kind: 'save', consumer: key, member, changes } as const] : [])
     )
   }
 
@@ -236,14 +250,17 @@ export class Consumers {
       throw new MeshError('ERR_FORBIDDEN', "Only the leader writes a queue group's entries.")
     if (!this.#isAttached(caller)) return this.#fenced(call)
     const changes = decodeEntries(body).filter(({ key }) => key !== OWNERS)
-    const { entries, entryBytes } = this.#consumers.get(caller.key)!
+    const consumer = this.#consumers.get(caller.key)!
+    const { entries, entryBytes } = consumer
     // A key that is repeated in the call counts each time.
     const growth = changes.reduce(
       (sum, { key, value }) => sum + Math.max(0, entrySize(key, value) - entrySize(key, entries.get(key))),
       0
     )
     const total = this.#term.state.table.entryBytes
-    if (growth > 0 && (entryBytes + growth > MAX_ENTRY_BYTES || total + growth > MAX_TOTAL_ENTRY_BYTES))
+    const isOver = growth > 0 && total + growth > MAX_TOTAL_ENTRY_BYTES
+    const own = isOver ? this.#usedBy(payerOfConsumer(consumer), (one) => one.entryBytes) : 0
+    if (growth > 0 && (entryBytes + growth > MAX_ENTRY_BYTES || !fitsShare(MAX_TOTAL_ENTRY_BYTES, total, own, growth)))
       throw new MeshError('ERR_OVERLOADED', `The control plane has no room for more positions of "${call.name}".`)
     await this.#term.commit({ kind: 'save', consumer: caller.key, member: caller.member, changes })
     if (!this.#isAttached(caller)) return this.#fenced(call)
@@ -253,12 +270,12 @@ export class Consumers {
     const caller = this.#identify(peer, call)
     const { key, member } = caller
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
-    const { after, gap } = await this.#startOf(key, call)
+    const { gap, ...start } = await this.#startOf(key, call)
     let isNew = false
     if (!this.#isAttached(caller) || this.#changing.has(key)) {
       await this.#change(key, async () => {
         isNew = !this.#consumers.has(key) && call.session === 0
-        if (!this.#isAttached(caller)) await this.#join(peer, caller, call, call.durable, after)
+        if (!this.#isAttached(caller)) await this.#join(peer, caller, call, call.durable, start)
         this.#leases.renew(member, isWanted)
       })
     }
@@ -275,12 +292,12 @@ export class Consumers {
   /** Where the group starts if it is new. There is a gap if the member's cursor belongs to a log that was replaced. */
   async #startOf(
     key: string,
-    { after, run = 0, session }: CallOf<'pull'>
-  ): Promise<{ after?: number; gap?: Gap | undefined }> {
+    { after, run = 0, since, session }: CallOf<'pull'>
+  ): Promise<Start & { gap?: Gap | undefined }> {
     const { state, confirm } = this.#term
     const { log } = state.table
     if (after === undefined || (session === 0 && this.#consumers.has(key))) return {}
-    if (log.continues({ after, run })) return { after }
+    if (log.continues({ after, run })) return { after, since }
     // A leader that has been replaced does not know the later runs.
     await confirm()
     return log.resume({ after, run }, () => false)
@@ -315,7 +332,7 @@ export class Consumers {
       if (consumer === undefined) return
       // A member that attached before the rules or the upgrade is not recorded yet.
       const joined = this.#isAttached(caller) ? owners.joined(peer, call.agent, consumer, false) : undefined
-      if (joined !== undefined) await commit(...ownerSections(key, member, joined))
+      if (joined !== undefined) await commit({ kind: 'save', consumer: key, member, changes: ownerEntries(joined) })
       const forget = call.forget && owners.mayDelete(peer, consumer)
       if (forget) await this.#detachLapsed(key)
       if (this.#isAttached(caller) || forget) await this.#detach(caller, false, forget)
@@ -340,9 +357,9 @@ export class Consumers {
       const { head, run } = state.table.log
       if (consumer === undefined) start = Math.min(call.after ?? head, head)
       const ownership = consumer ? undefined : owners.declared(peer, call.agent, call.pattern)
-      const commits = [this.#attach({ key, member }, call, true, start, ownership)]
+      const commits = [this.#attach({ key, member }, call, true, { after: start, since: call.since }, ownership)]
       if (call.queue === undefined) {
-        const value = encodeCursor(start!, { sequence: '', index: run, checksum: 0 })
+        const value = encodeCursor(start!, { sequence: '', index: run, checksum: call.since ?? 0 })
         const changes = [{ key: cursorKey(call.agent, call.name, REPLICATED_LOG), value }]
         commits.push(commit({ kind: 'save', consumer: key, member, changes }))
       }
@@ -440,6 +457,10 @@ export class Consumers {
     this.#held.stop()
     for (const key of [...this.#queues.keys()]) this.#closeQueue(key)
   }
+}
+
+function payerOfConsumer(consumer: Consumer): string {
+  return payerOf(ownershipOf(consumer).names, agentOf(consumer), consumer.pattern)
 }
 
 function otherPattern(pattern: string): MeshError {

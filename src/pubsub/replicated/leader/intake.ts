@@ -4,18 +4,20 @@ import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../../protocols/errors.ts'
 import { malformed } from '../../../../protocols/paged-groups/fields.ts'
 import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
-import { MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
+import { MAX_FINGERPRINTS, MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
   BatchSection,
   PublishReply,
   Section,
   TopicSpan
 } from '../../../../protocols/replicated-topics/messages.ts'
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
 import { canonicalData } from '../../../delivery/sender/canonical-data.ts'
 import { digestOf } from '../../../delivery/sender/digest.ts'
 import { agentOf, isForeign, originOf } from '../../../messaging/source.ts'
+import { fairCuts } from '../core/fair-cuts.ts'
 import { producerKey } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Term } from './types.ts'
@@ -24,6 +26,8 @@ interface Offered {
   readonly topic: string
   readonly bytes: Uint8Array
   fingerprint: string | undefined
+  /** The agent that pays for the fingerprint. */
+  author?: string
   refusal: RemoteErrorShape | undefined
   isCopy: boolean
   /** The stored publication that it repeats. The table may forget that while the call is committed. */
@@ -35,6 +39,9 @@ type Origin = Pick<BatchSection, 'publisher' | 'session' | 'serial'> & { readonl
 
 const LOST = 'An equal publication was being stored, and that has failed. Publish it again.'
 
+/** Ids are forgotten once there are this many, so that a pass over all of them is rare. */
+const FORGET_AT = MAX_FINGERPRINTS + MAX_FINGERPRINTS / 16
+
 /** The table drops a repeated call. A repeated publication in another call is dropped here, before it is proposed. */
 export class Intake {
   readonly #term: Term
@@ -42,6 +49,8 @@ export class Intake {
   readonly #proposed = new Set<string>()
   /** The serial of each producer's call that is proposed but not applied. */
   readonly #serials = new Map<string, number>()
+  /** The author of each fingerprint that this leader has added, oldest first. Inherited ones expire by their age. */
+  readonly #authors = new BoundedMap<string, string>(2 * MAX_FINGERPRINTS)
   #queues = { revision: -1, patterns: new PatternTrie<Consumer[]>() }
 
   constructor(term: Term) {
@@ -54,15 +63,22 @@ export class Intake {
     const { log } = this.#term.state.table
     const producer = producerKey(origin.publisher, origin.session)
     const isRepeated = origin.serial === (this.#serials.get(producer) ?? log.producers.get(producer)?.serial)
-    const refusal = isRepeated ? undefined : this.#term.refusal(body.length)
+    let refusal = isRepeated ? undefined : this.#term.refusal(body.length)
+    const again = refusal === undefined ? [] : this.#spared(offered)
+    if (again.length === offered.length) refusal = undefined
     if (refusal !== undefined) await this.#refuse(offered, refusal)
     // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
     if (refusal !== undefined || offered.every((one) => one.refusal !== undefined))
-      return { first: log.head + 1, exceptions: this.#exceptions(offered, log.head + 1), queues: [] }
+      return {
+        first: log.head + 1,
+        exceptions: this.#exceptions(offered, log.head + 1),
+        queues: [],
+        again: refusal ? again : []
+      }
     const section = this.#sectionOf(origin, offered, body)
     this.#serials.set(producer, origin.serial)
     try {
-      await this.#term.commit(section, ...alongside())
+      await this.#term.commit(section, ...this.#forgotten(), ...alongside())
     } finally {
       if (this.#serials.get(producer) === origin.serial) this.#serials.delete(producer)
       for (const [, fingerprint] of section.fingerprints) this.#proposed.delete(fingerprint)
@@ -71,6 +87,35 @@ export class Intake {
     if (serial !== origin.serial || first === undefined)
       throw new MeshError('ERR_ABORTED', 'A later call of this publisher has overtaken this one.')
     return { first, exceptions: this.#exceptions(offered, first), queues: this.#queuesOf(offered, first) }
+  }
+
+  /** The positions of the publications that may use the reserve of full disks. Their topics have not filled them. */
+  #spared(offered: readonly Offered[]): number[] {
+    const { state, reserve, refusal } = this.#term
+    const { size, left } = reserve()
+    const light = [...offered.keys()].filter((at) => state.usage.chargeOf(offered[at]!.topic) <= left)
+    const bytes = light.reduce((sum, at) => sum + offered[at]!.bytes.length, 0)
+    return light.length > 0 && refusal(bytes - size) === undefined ? light : []
+  }
+
+  /** Beyond the limit, the agents with the most ids lose their oldest. In version 1 the table drops the oldest of all. */
+  #forgotten(): Section[] {
+    const [authors, { log }] = [this.#authors, this.#term.state.table]
+    if (authors.size < FORGET_AT || log.version === 1) return []
+    const counts = new Map<string, number>()
+    for (const [fingerprint, author] of authors) {
+      if (!log.fingerprints.has(fingerprint) && !this.#proposed.has(fingerprint)) authors.delete(fingerprint)
+      else counts.set(author, (counts.get(author) ?? 0) + 1)
+    }
+    const cuts = fairCuts([...counts], authors.size - MAX_FINGERPRINTS)
+    const fingerprints: string[] = []
+    for (const [fingerprint, author] of authors) {
+      if (!cuts.get(author) || this.#proposed.has(fingerprint)) continue
+      cuts.set(author, cuts.get(author)! - 1)
+      authors.delete(fingerprint)
+      fingerprints.push(fingerprint)
+    }
+    return [{ kind: 'forget', fingerprints }]
   }
 
   /** Refuses all but the repeats of stored publications. Only the current leader knows that a call is not stored. */
@@ -86,12 +131,17 @@ export class Intake {
   #read({ publisher, queue }: Origin, body: Uint8Array): Offered[] {
     const offered: Offered[] = []
     readBatch(body, (topic, bytes, stamp) => {
-      if (topic !== offered.at(-1)?.topic) validateTopic(topic)
+      if (topic !== offered.at(-1)?.topic) {
+        validateTopic(topic)
+        this.#term.state.usage.samples.set(topic, bytes.length)
+      }
       const one: Offered = { topic, bytes, fingerprint: undefined, refusal: undefined, isCopy: false }
       if (offered.push(one) > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} publications`)
       try {
         const message = this.#check(publisher, topic, bytes, queue !== undefined)
-        if (stamp.length > 0 && queue === undefined) one.fingerprint = fingerprintOf(topic, message)
+        if (stamp.length === 0 || queue !== undefined) return
+        one.fingerprint = fingerprintOf(topic, message)
+        one.author = agentOf(message.source)
       } catch (error) {
         one.refusal = toRemoteShape(error)
       }
@@ -133,6 +183,7 @@ export class Intake {
       spans.set(key, { key, last: index, count: (spans.get(key)?.count ?? 0) + 1 })
       if (fingerprint === undefined) continue
       this.#proposed.add(fingerprint)
+      this.#authors.touch(fingerprint, one.author!)
       fingerprints.push([index, fingerprint])
     }
     const batch = taken.length === offered.length ? body : batchOf(taken)

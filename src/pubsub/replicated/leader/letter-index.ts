@@ -1,6 +1,7 @@
 /** Names the dead letters of the queue groups, and chooses which to evict. */
 
 import type { DeadLetterHeader } from '../../../delivery/sender/dead-letter-record.ts'
+import { payerOf } from './position-owners.ts'
 
 const NUMBERS_PER_MS = 256
 
@@ -11,11 +12,12 @@ interface Usage {
 
 /** The letters of one queue group with their sizes, oldest first. */
 interface Share {
+  readonly payer: string
   readonly sizes: Map<DeadLetterHeader, number>
   bytes: number
 }
 
-/** Beyond a limit, the group that has the largest share of it loses its oldest letter. */
+/** Beyond a limit, the largest group of the payer that uses the most loses its oldest letter. */
 export class LetterIndex {
   readonly #limits: Usage
   readonly #byNumber = new Map<number, DeadLetterHeader>()
@@ -40,7 +42,11 @@ export class LetterIndex {
   }
 
   add(head: DeadLetterHeader, size: number): void {
-    const share = this.#shares.get(groupOf(head)) ?? { sizes: new Map(), bytes: 0 }
+    const share = this.#shares.get(groupOf(head)) ?? {
+      payer: payerOf(head.owners, '', head.pattern ?? ''),
+      sizes: new Map(),
+      bytes: 0
+    }
     this.#shares.set(groupOf(head), share)
     share.sizes.set(head, size)
     share.bytes += size
@@ -66,7 +72,14 @@ export class LetterIndex {
     const evicted: DeadLetterHeader[] = []
     while (this.#bytes > maxBytes || this.#byNumber.size > Math.max(1, this.#limits.letters)) {
       const usage = ({ bytes, sizes }: Share): number => (this.#bytes > maxBytes ? bytes : sizes.size)
-      const largest = this.#shares.values().reduce((a, b) => (usage(b) > usage(a) ? b : a))
+      const total = (shares: Share[]): number => shares.reduce((sum, share) => sum + usage(share), 0)
+      const payers = Array.from(Map.groupBy(this.#shares.values(), ({ payer }) => payer).values(), (shares) => ({
+        shares,
+        used: total(shares)
+      }))
+      const largest = payers
+        .reduce((a, b) => (b.used > a.used ? b : a))
+        .shares.reduce((a, b) => (usage(b) > usage(a) ? b : a))
       evicted.push(largest.sizes.keys().next().value!)
       this.delete(evicted.at(-1)!)
     }

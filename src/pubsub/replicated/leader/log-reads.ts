@@ -9,6 +9,7 @@ import type {
   LocateReply,
   WatchReply
 } from '../../../../protocols/replicated-topics/messages.ts'
+import { fitsShare } from '../../../base/core/fair-share.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, type StoredBatch, selectorOf } from '../core/topic-log.ts'
 import { HeldCalls } from './held-calls.ts'
@@ -36,15 +37,16 @@ export class LogReads {
     const { log } = state.table
     let after = log.head
     if (sequence !== undefined) after = Math.min(Math.max(log.first, sequence) - 1, after)
-    else if (time !== undefined) after = owed && time <= log.evictedAt ? 0 : log.before(time)
+    else if (time !== undefined) after = owed ? log.owedAfter(time) : log.before(time)
+    const since = log.evictions
     await confirm()
-    return { after, run: log.run, time: logTime() }
+    return { after, run: log.run, since, time: logTime() }
   }
 
   async fetch(peer: string, call: Extract<Call, { op: 'fetch' }>): Promise<FetchReply> {
     const { state, confirm, checkReader, checkLeading } = this.#term
     checkReader(peer, call.pattern)
-    const wants = selectorOf(call.pattern)
+    const wants = selectorOf(call.pattern, undefined, call.since)
     const limit = { messages: clamp(call.messages, MAX_ITEMS), bytes: clamp(call.bytes, MAX_REPLY_BYTES) }
     // A leader that has been replaced does not know the later runs.
     if (!state.table.log.continues(call)) await confirm()
@@ -62,13 +64,11 @@ export class LogReads {
       checkLeading()
       const { log } = state.table
       const start = log.resume(cursor, wants)
-      const { to, publications, lost } = await state.read(start.after, wants, limit)
+      const { to, publications, gap } = await state.read(start.after, wants, limit)
       const reply = { ...start, run: log.run, to, head: log.head, publications: encodePublications(publications) }
-      if (lost === undefined) return reply
+      if (gap === undefined) return reply
       // A reply has one gap, so the loss follows in the next.
-      return start.gap
-        ? { ...reply, to: start.after }
-        : { ...reply, after: to, gap: { reason: 'lost', messages: lost } }
+      return start.gap ? { ...reply, to: start.after } : { ...reply, after: to, gap }
     })
   }
 
@@ -77,7 +77,9 @@ export class LogReads {
     const watch = this.#parse(peer, body)
     const reply = watch.scan(this.#term.state.table.log)
     if (reply.due.length > 0 || reply.after < this.#term.state.table.log.head) return reply
-    return this.#watchedTokens + watch.tokens <= MAX_WATCHED_TOKENS ? this.#hold(watch) : this.#poll(peer, body)
+    return fitsShare(MAX_WATCHED_TOKENS, this.#watchedTokens, watch.tokens, watch.tokens)
+      ? this.#hold(watch)
+      : this.#poll(peer, body)
   }
 
   #parse(peer: string, body: Uint8Array): PatternWatch {

@@ -3,7 +3,7 @@
 /** `scarce` allows only a little more, so that groups with stalled members do not starve the others. */
 export type Room = 'ample' | 'scarce' | 'none'
 
-/** What a share may hold while the budget is spent. */
+/** While the budget is spent, a share may still hold this much, or a quarter of an equal part if that is more. */
 export const SCARCE_BYTES = 32_768
 
 export interface MemoryShare {
@@ -19,6 +19,7 @@ export interface MemoryShare {
 export class MemoryBudget {
   readonly #limit: number
   #total = 0
+  #shares = 0
 
   constructor(limit: number) {
     this.#limit = limit
@@ -26,6 +27,7 @@ export class MemoryBudget {
 
   share(): MemoryShare {
     const roomOf = (bytes: number): Room => this.#roomOf(bytes)
+    this.#shares++
     let bytes = 0
     let isClosed = false
     const add = (more: number): void => {
@@ -43,6 +45,7 @@ export class MemoryBudget {
       add,
       close: () => {
         add(-bytes)
+        if (!isClosed) this.#shares--
         isClosed = true
       }
     }
@@ -51,6 +54,6 @@ export class MemoryBudget {
   #roomOf(bytes: number): Room {
     if (bytes >= this.#limit / 2 || this.#total >= 2 * this.#limit) return 'none'
     if (this.#total < this.#limit) return 'ample'
-    return bytes < SCARCE_BYTES ? 'scarce' : 'none'
+    return bytes < Math.max(SCARCE_BYTES, this.#limit / (4 * this.#shares)) ? 'scarce' : 'none'
   }
 }

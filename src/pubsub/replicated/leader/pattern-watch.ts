@@ -34,7 +34,7 @@ export class PatternWatch {
   scan(log: TopicLog): WatchReply {
     const patterns = this.#patterns
     const isSound = (cursor: WatchedPattern): boolean =>
-      log.continues(cursor) && cursor.after >= log.first - 1 && patterns.get(cursor.pattern) !== undefined
+      log.continues(cursor) && cursor.after >= log.evictedTo && patterns.get(cursor.pattern) !== undefined
     let after = this.#watched.reduce((min, cursor) => (isSound(cursor) ? Math.min(min, cursor.after) : min), log.head)
     let steps = 0
     for (const { first, count, spans } of log.batchesAfter(after)) {

@@ -1,6 +1,6 @@
 /** Decides which nodes may use a position, among those that may subscribe to its pattern. */
 
-import type { Section } from '../../../../protocols/replicated-topics/messages.ts'
+import type { EntryChange } from '../../../../protocols/replicated-topics/messages.ts'
 import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { Consumer } from '../core/topic-table.ts'
@@ -86,8 +86,11 @@ export class PositionOwners {
   }
 }
 
-/** The table accepts the section only while `member` is attached. */
-export function ownerSections(consumer: string, member: string, ownership: Ownership | undefined): Section[] {
-  if (ownership === undefined) return []
-  return [{ kind: 'save', consumer, member, changes: [{ key: OWNERS, value: Buffer.from(JSON.stringify(ownership)) }] }]
+export function ownerEntries(ownership: Ownership | undefined): EntryChange[] {
+  return ownership === undefined ? [] : [{ key: OWNERS, value: Buffer.from(JSON.stringify(ownership)) }]
+}
+
+/** Who pays for a position and its dead letters: its owner, else its agent, else the first token of its pattern. */
+export function payerOf(owners: readonly string[] | undefined, agent: string, pattern: string): string {
+  return owners?.[0] ?? (agent || pattern.split('.', 1)[0]!)
 }

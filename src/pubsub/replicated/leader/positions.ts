@@ -12,6 +12,13 @@ export function lastUseOf(consumer: Consumer): number {
   return Math.max(consumer.changedAt, numberAt(consumer, USED_KEY) ?? 0)
 }
 
+/** The entry of a queue group with the `Cursor.since` of its start. */
+export const SINCE_KEY = 'since'
+
+export function sinceOf(consumer: Consumer): number {
+  return numberAt(consumer, SINCE_KEY) ?? 0
+}
+
 /** Empty for a queue group. */
 export function agentOf({ key, queue }: Consumer): string {
   return queue === '' ? (JSON.parse(key) as string[])[1]! : ''

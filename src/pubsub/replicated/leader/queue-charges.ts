@@ -3,12 +3,12 @@
 import { MAX_TOTAL_ENTRY_BYTES } from '../../../../protocols/replicated-topics/constants.ts'
 import { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Consumer } from '../core/topic-table.ts'
-import { OWNERS } from './position-owners.ts'
-import { ABSENCE } from './queue-holds.ts'
 import type { Term } from './types.ts'
 
 /** Keeps a group's entries well below `MAX_ENTRY_BYTES`. Further publications are counted in memory only. */
 const MAX_CHARGED = 16_384
+/** A group stores this many counts even if other groups have filled the table. */
+const MIN_CHARGED = 64
 
 /** The counts are entries of the consumer, which voters of every release store without reading them. */
 export class QueueCharges {
@@ -22,8 +22,8 @@ export class QueueCharges {
     this.#term = term
     this.#key = key
     for (const [entry, value] of entries) {
-      if (entry === ABSENCE || entry === OWNERS) continue
       const sequence = Number(entry)
+      if (Number.isNaN(sequence)) continue
       // A leader of an older release finishes publications without deleting their entries.
       if (value.length === 8 && (open.has(sequence) || sequence > read)) this.#counts.set(sequence, value)
       else this.#changed.add(entry)
@@ -38,7 +38,8 @@ export class QueueCharges {
   }
 
   set(sequence: number, retries: number, crashes: number): void {
-    const isFull = this.#counts.size >= MAX_CHARGED || this.#term.state.table.entryBytes >= MAX_TOTAL_ENTRY_BYTES / 2
+    const isCrowded = this.#term.state.table.entryBytes >= MAX_TOTAL_ENTRY_BYTES / 2
+    const isFull = this.#counts.size >= (isCrowded ? MIN_CHARGED : MAX_CHARGED)
     if (!this.#counts.has(sequence) && (isFull || retries + crashes === 0)) return
     const view = new DataView(new ArrayBuffer(8))
     view.setUint32(0, retries)

@@ -4,6 +4,7 @@ import type { Section, StoredPublication } from '../../../../protocols/replicate
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
+import { sinceOf } from './positions.ts'
 import { QueueHolds } from './queue-holds.ts'
 import type { ReadResult } from './topic-state.ts'
 import type { Term } from './types.ts'
@@ -48,11 +49,12 @@ export class QueueWindow {
   /** Why `missed` has last grown. It is not replicated. */
   gapReason: 'evicted' | 'lost' = 'evicted'
 
-  constructor(term: Term, { key, pattern, queue, read, open, early, missed }: Consumer) {
+  constructor(term: Term, consumer: Consumer) {
+    const { key, pattern, queue, read, open, early, missed } = consumer
     this.#term = term
     this.#key = key
     this.holds = new QueueHolds(term.budgets.holds.share())
-    this.#wants = selectorOf(pattern, queue)
+    this.#wants = selectorOf(pattern, queue, sinceOf(consumer))
     this.#unfinished = new Set(open)
     this.#reread = [...open].sort((a, b) => b - a)
     this.#early = new Set(early)
@@ -101,7 +103,7 @@ export class QueueWindow {
     this.#read = read.to
     for (const sequence of this.#early) if (sequence <= read.to) this.#early.delete(sequence)
     this.hasProgress ||= publications.length < read.publications.length
-    return this.#miss(read, publications, (gap?.messages ?? 0) + (read.lost ?? 0))
+    return this.#miss(read, publications, (gap?.messages ?? 0) + (read.gap?.messages ?? 0))
   }
 
   async #readAgain(limit: FetchCapacity): Promise<WindowRead> {
@@ -117,8 +119,8 @@ export class QueueWindow {
     return this.#miss(read, publications, [...due].filter((sequence) => this.finish(sequence)).length)
   }
 
-  #miss({ lost }: ReadResult, publications: readonly StoredPublication[], evicted: number): WindowRead {
-    if (evicted > 0) this.gapReason = lost === undefined ? 'evicted' : 'lost'
+  #miss({ gap }: ReadResult, publications: readonly StoredPublication[], evicted: number): WindowRead {
+    if (evicted > 0) this.gapReason = gap?.reason === 'lost' ? 'lost' : 'evicted'
     this.missed += evicted
     return { publications, evicted }
   }

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
+import { COMMAND_VERSION } from '../../../../protocols/replicated-topics/constants.ts'
 import {
   readChanges,
   readFingerprint,
@@ -11,10 +12,8 @@ import {
   writeFingerprint,
   writeList
 } from '../../../../protocols/replicated-topics/fields.ts'
-import type { TopicLog } from '../core/topic-log.ts'
+import type { Loss, TopicLog } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
-
-const VERSION = 1
 
 /** `fragments` are the entries of a command that is not complete yet. */
 export interface TableSnapshot {
@@ -22,19 +21,27 @@ export interface TableSnapshot {
   readonly fragments: readonly Uint8Array[]
 }
 
-/** Layout, in varints: version, fragments, the log's counters, its maps, its batches and the consumers. */
+/**
+ * Layout, in varints: version, fragments, the log's counters, its maps, its batches and the consumers. Version 2 adds
+ * what describes the holes.
+ */
 export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   const { log } = table
-  const out = new ByteWriter(65_536).number(VERSION)
+  const out = new ByteWriter(65_536).number(log.version)
   writeList(out, fragments, (fragment) => out.bytes(fragment))
   for (const value of [log.first - 1, log.time, log.run, log.evictedAt, log.evictedFloor]) out.number(value)
-  writeList(out, log.evicted, ([key, last]) => out.text(key).number(last))
+  for (const losses of log.version === 1 ? [log.evicted] : [log.evicted, log.floors])
+    writeList(out, losses, ([key, { last, at }]) => {
+      out.text(key).number(last)
+      if (log.version > 1) out.number(at)
+    })
   writeList(out, log.producers, ([key, { serial, first }]) => out.text(key).number(serial).number(first))
   writeList(out, log.fingerprints, ([key, { sequence, time }]) =>
     writeFingerprint(out, key).number(sequence).number(time)
   )
   writeList(out, log.runs, ([run, end]) => out.number(run).number(end))
   writeBatches(out, log)
+  if (log.version > 1) out.number(log.head).number(log.evictedTo).number(log.evictions)
   writeList(out, [...table.consumers.values(), ...(table.letters ? [table.letters] : [])], (consumer) => {
     out.text(consumer.key).text(consumer.name).text(consumer.pattern).text(consumer.queue)
     out.number(Number(consumer.durable)).number(consumer.start).number(consumer.read)
@@ -50,12 +57,15 @@ export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   return out.view()
 }
 
-/** Pages and times are differences. A topic is its position among the topics so far, and then its name if it is new. */
+/**
+ * Times are differences, and so are pages in version 1. Version 2 has the size of the hole before each batch, and its
+ * count. A topic is its position among the topics so far, and then its name if it is new.
+ */
 function writeBatches(out: ByteWriter, log: TopicLog): void {
   const topics = new Map<string, number>()
-  let previous = { page: 0, time: 0 }
+  let previous = { page: 0, time: 0, first: log.first, count: 0 }
   writeList(out, log.batchesAfter(0), (batch) => {
-    out.number(batch.page - previous.page).number(batch.time - previous.time)
+    out.number(batch.page - (log.version === 1 ? previous.page : 0)).number(batch.time - previous.time)
     out.number(batch.item).number(batch.size)
     writeList(out, batch.spans, ({ key, last, count }) => {
       const known = topics.get(key)
@@ -63,6 +73,7 @@ function writeBatches(out: ByteWriter, log: TopicLog): void {
       else out.number(known)
       out.number(last).number(count)
     })
+    if (log.version > 1) out.number(batch.first - previous.first - previous.count).number(batch.count)
     previous = batch
   })
 }
@@ -82,24 +93,35 @@ function readTable(input: ByteReader): TableSnapshot {
   const { log } = table
   const text = (): string => readText(input)
   const number = (): number => input.number()
-  input.number(VERSION, VERSION)
+  log.version = input.number(COMMAND_VERSION, 1)
+  const hasHoles = log.version > 1
+  const loss = (): Loss => ({ last: number(), at: hasHoles ? number() : 0 })
   const fragments = readList(input, () => new Uint8Array(input.bytes(input.left)))
   Object.assign(log, { head: number(), time: number(), run: number(), evictedAt: number(), evictedFloor: number() })
-  readList(input, () => log.evicted.set(text(), number()))
+  log.evictedTo = log.head
+  for (const losses of hasHoles ? [log.evicted, log.floors] : [log.evicted])
+    readList(input, () => losses.set(text(), loss()))
   readList(input, () => log.producers.set(text(), { serial: number(), first: number() }))
   readList(input, () => log.fingerprints.set(readFingerprint(input), { sequence: number(), time: number() }))
   readList(input, () => log.runs.set(number(), number()))
   const topics: string[] = []
   let previous = { page: 0, time: 0 }
   readList(input, () => {
-    const fields = { page: previous.page + number(), time: previous.time + number(), item: number(), size: number() }
+    const fields = {
+      page: (hasHoles ? 0 : previous.page) + number(),
+      time: previous.time + number(),
+      item: number(),
+      size: number()
+    }
     const spans = readList(input, () => ({
       key: (topics[input.number(topics.length)] ??= text()),
       last: number(),
       count: number()
     }))
-    previous = log.add({ ...fields, spans })
+    if (hasHoles) log.head += number()
+    previous = log.add({ ...fields, spans }, hasHoles ? number() : undefined)
   })
+  if (hasHoles) Object.assign(log, { head: number(), evictedTo: number(), evictions: number() })
   readList(input, () => {
     const names = { key: text(), name: text(), pattern: text(), queue: text(), durable: input.number(1) === 1 }
     const consumer = table.addConsumer({

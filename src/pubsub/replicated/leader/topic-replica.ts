@@ -12,6 +12,7 @@ import { Proposer, type ProposerComponents } from '../../../consensus/paged/prop
 import type { Replica } from '../../../consensus/replica/replica.ts'
 import { randomId } from '../../common/random-id.ts'
 import { Consumers } from './consumers.ts'
+import { Evictor } from './evictor.ts'
 import { GroupLetters } from './group-letters.ts'
 import { Intake } from './intake.ts'
 import { LogClock } from './log-clock.ts'
@@ -58,14 +59,17 @@ class TopicProposer extends Proposer<readonly Section[]> {
     this.#run = run
     this.#retention = retention
     this.#state = state
+    state.usableVersion = () => this.version
   }
 
   /**
-   * The configured retention, or less if the voters' disks need the room. A lower size would evict unread publications
-   * once the commands in flight are applied, so this lowers the age.
+   * In version 2 the `Evictor` enforces the size. In version 1 this is the configured retention, or less if the voters'
+   * disks need the room. A lower size would evict unread publications once the commands in flight are applied, so this
+   * lowers the age.
    */
   retentionAt(time: number): TopicRetention {
     const state = this.#state
+    if (this.version > 1) return { ...this.#retention, bytes: Number.MAX_SAFE_INTEGER }
     const kept = this.logTime && this.disks.kept(state)
     if (kept === undefined) return this.#retention
     const age = time - state.table.log.timeKeeping(state.pinnedBytes + kept) + 1
@@ -88,6 +92,8 @@ class TopicProposer extends Proposer<readonly Section[]> {
 function sizeOf(section: Section): number {
   if (section.kind === 'batch')
     return section.batch.length + 64 * section.spans.length + 20 * section.fingerprints.length
+  if (section.kind === 'evict') return 8 + section.batch.length + 64 * section.spans.length + 2 * section.indexes.length
+  if (section.kind === 'forget') return 16 * section.fingerprints.length
   if (section.kind === 'progress')
     return 256 + 2 * (section.opened.length + section.closed.length + section.early.length)
   const changes = section.kind === 'save' ? section.changes : []
@@ -102,6 +108,7 @@ class Leadership implements Leader<Call> {
   readonly #proposer: TopicProposer
   readonly #intake: Intake
   readonly #reads: LogReads
+  readonly #evictor: Evictor
   #timer: Timer | undefined
   /** Monotonic ms. */
   #evictAt = 0
@@ -128,6 +135,10 @@ class Leadership implements Leader<Call> {
       checkLeading,
       logTime: proposer.logTime,
       refusal: (bytes) => proposer.refusal(state, bytes),
+      reserve: () => {
+        const size = proposer.disks.maxInTable / 2
+        return { size, left: size + Math.min(0, proposer.disks.room(state)) }
+      },
       letterRoom: () => proposer.disks.maxInTable,
       commit: (...sections) => proposer.commit(sections),
       addLetter: (...letter) => this.letters.add(...letter),
@@ -148,17 +159,24 @@ class Leadership implements Leader<Call> {
     this.#intake = new Intake(term)
     this.letters = new GroupLetters(term, this.#intake)
     this.#reads = new LogReads(term)
+    this.#evictor = new Evictor(term, proposer)
     this.consumers = new Consumers(term)
     state.table.onStored = (batches) => {
       this.#reads.stored(batches)
       // The page is added after the table has changed.
-      queueMicrotask(() => this.consumers.stored())
+      queueMicrotask(() => {
+        this.consumers.stored()
+        this.#evictor.check()
+      })
     }
     this.#tick()
   }
 
   async serve(peer: string, call: Call, body: Uint8Array, isWanted: () => boolean): Promise<unknown> {
-    if ((call.op === 'publish' || call.op === 'save') && this.#proposer.full)
+    if (
+      ((call.op === 'publish' || call.op === 'save') && this.#proposer.full) ||
+      (call.op === 'publish' && this.#evictor.isBehind)
+    )
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated topics has too many uncommitted changes.')
     switch (call.op) {
       case 'publish':
@@ -208,6 +226,7 @@ class Leadership implements Leader<Call> {
     const { clock, state, logTime } = this.#term
     const time = logTime()
     this.consumers.tick()
+    this.#evictor.check()
     if (
       time - state.table.log.oldestTime >= this.#proposer.retentionAt(time).age &&
       clock.monotonic() >= this.#evictAt

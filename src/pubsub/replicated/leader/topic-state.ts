@@ -4,14 +4,15 @@ import { EMPTY } from '../../../../protocols/paged-groups/fields.ts'
 import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
 import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { decodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
-import type { BatchSection, Command, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import { COMMAND_VERSION } from '../../../../protocols/replicated-topics/constants.ts'
+import type { Command, EvictSection, Gap, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
 import type { PageFormat } from '../../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { hasWanted, type Selector, type StoredBatch } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
+import { LogUsage } from './log-usage.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
-import { UnreadBytes } from './unread-bytes.ts'
 
 /** The estimated memory of a decoded section. */
 const SECTION_BYTES = 512
@@ -31,15 +32,17 @@ const FORMAT: PageFormat<Command> = {
 export interface ReadResult {
   readonly to: number
   readonly publications: StoredPublication[]
-  /** If set, there are no publications, and about this many wanted ones up to `to` are lost on every voter. */
-  readonly lost?: number
+  /** If set, there are no publications, and wanted ones up to `to` are evicted or lost on every voter. */
+  readonly gap?: Gap
 }
 
 /** Applies commands to the topic table, and reads publications from their pages. */
 export class TopicState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new TopicTable()
-  readonly #unread = new UnreadBytes()
+  usage: LogUsage = new LogUsage()
+  /** The highest version that a command may have. A leader replaces it. */
+  usableVersion = (): number => COMMAND_VERSION
 
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
@@ -52,8 +55,13 @@ export class TopicState extends PagedState<Command> {
     return this.table.log.diskBytes
   }
 
+  /** Version 1 evicts only the oldest, so an unread publication pins all later ones. */
   get pinnedBytes(): number {
-    return this.#unread.measure(this.table)
+    return this.usableVersion() > 1 ? this.usage.unread(this.table) : this.usage.tail(this.table)
+  }
+
+  override get version(): number {
+    return this.table.log.version
   }
 
   protected execute(command: Command, index: number): Uint8Array {
@@ -81,16 +89,35 @@ export class TopicState extends PagedState<Command> {
     const { table, fragments } = decodeTable(bytes)
     table.log.onReleased = this.#release
     this.table = table
+    this.usage = new LogUsage()
     return fragments
   }
 
   /**
-   * Reads from `after`, which must not be evicted. It stops early at a batch that is evicted meanwhile. Rejects with
+   * Reads up to the next hole that may have had a wanted publication, or passes that hole with a gap. Rejects with
    * `ERR_STORAGE` if no reachable member has the first page, unless it is lost.
    */
   async read(after: number, wants: Selector, limit: FetchCapacity): Promise<ReadResult> {
     const { log } = this.table
-    const { batches, end } = this.#select(after, wants, limit)
+    const { evictions } = log
+    let end = log.lastEvicted(after, wants)
+    const read = await this.#read(after, wants, limit, end > after ? 1 : MAX_READ)
+    if (log.evictions !== evictions) end = log.lastEvicted(after, wants)
+    const { publications, to, gap } = read
+    for (let at = 0, passed = after; gap === undefined && passed < end && at <= publications.length; at++) {
+      const next = publications[at]?.sequence ?? to + 1
+      const messages = log.countEvicted(passed, Math.min(next - 1, end))
+      if (messages > 0 && at > 0) return { to: passed, publications: publications.slice(0, at) }
+      if (messages > 0) return { to: next - 1, publications: [], gap: { reason: 'evicted', messages } }
+      passed = next
+    }
+    return read
+  }
+
+  /** Reads the retained publications. It stops early at a batch that is evicted or moved meanwhile. */
+  async #read(after: number, wants: Selector, limit: FetchCapacity, maxBatches: number): Promise<ReadResult> {
+    const { log } = this.table
+    const { batches, end } = this.#select(after, wants, limit, maxBatches)
     const publications: StoredPublication[] = []
     let bytes = 0
     for (const { page, item, first, time, spans } of batches) {
@@ -98,15 +125,17 @@ export class TopicState extends PagedState<Command> {
       try {
         command ??= await this.pages.read(page)
       } catch (error) {
-        if (publications.length > 0 || first < log.first) return { to: Math.max(after, first - 1), publications }
+        if (publications.length > 0 || !log.hasPage(page)) return { to: Math.max(after, first - 1), publications }
         if (!this.pages.lost.has(page)) throw error
         return this.#skipLost(Math.max(after, first - 1), wants)
       }
-      const { publisher, batch } = command.sections[item] as BatchSection
+      const { publisher, batch, indexes } = command.sections[item] as EvictSection
       const isFull = (): boolean => publications.length >= limit.messages || bytes >= limit.bytes
-      let sequence = first - 1
+      let at = -1
       readBatch(batch, (topic, message) => {
-        if (++sequence <= after || isFull() || !(spans.length === 1 || wants(topic))) return
+        at++
+        const sequence = first + (indexes?.[at] ?? at)
+        if (sequence <= after || isFull() || !(spans.length === 1 || wants(topic))) return
         publications.push({ sequence, time, publisher, topic, bytes: message })
         bytes += message.length
       })
@@ -124,11 +153,16 @@ export class TopicState extends PagedState<Command> {
       to = batch.first + batch.count - 1
       for (const { key, count } of batch.spans) if (wants(key)) lost += count
     }
-    return { to, publications: [], lost }
+    return { to, publications: [], gap: { reason: 'lost', messages: lost } }
   }
 
   /** Returns the next batches with wanted publications, and the sequence number up to which there are no others. */
-  #select(after: number, wants: Selector, limit: FetchCapacity): { batches: StoredBatch[]; end: number } {
+  #select(
+    after: number,
+    wants: Selector,
+    limit: FetchCapacity,
+    maxBatches: number
+  ): { batches: StoredBatch[]; end: number } {
     const batches: StoredBatch[] = []
     let [end, scanned, size] = [after, 0, 0]
     for (const batch of this.table.log.batchesAfter(after)) {
@@ -137,8 +171,8 @@ export class TopicState extends PagedState<Command> {
         batches.push(batch)
         size += batch.size
       }
-      if (++scanned >= MAX_SCANNED || batches.length >= MAX_READ || size >= 4 * limit.bytes) break
+      if (++scanned >= MAX_SCANNED || batches.length >= maxBatches || size >= 4 * limit.bytes) return { batches, end }
     }
-    return { batches, end }
+    return { batches, end: Math.max(end, this.table.log.head) }
   }
 }

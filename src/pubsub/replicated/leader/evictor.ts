@@ -1,0 +1,128 @@
+/** Chooses the publications that are evicted for size. It needs version 2 of the commands. */
+
+import { EMPTY } from '../../../../protocols/paged-groups/fields.ts'
+import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
+import { MAX_FINGERPRINTS } from '../../../../protocols/replicated-topics/constants.ts'
+import type { Command, EvictSection, TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Proposer } from '../../../consensus/paged/proposer.ts'
+import { fairCuts, sumOf } from '../core/fair-cuts.ts'
+import { diskSizeOf, type StoredBatch } from '../core/topic-log.ts'
+import type { Term } from './types.ts'
+
+/** A pass visits the whole index, so it frees this share of the budget beyond the excess. */
+const SLACK = 1 / 32
+/** Read publications keep this share, because subscriptions without a position may still be fetching them. */
+const MIN_READ = 1 / 32
+/** The group moves to version 2 when a budget is this full. A voter that is away later cannot prevent it then. */
+const UPGRADE_AT = 3 / 4
+/** The rewritten bytes that are uncommitted at a time. */
+const MAX_MOVING = 2 ** 20
+/** Intake waits while the log exceeds its retention by this much. */
+const MAX_EXCESS = 64 * 2 ** 20
+
+/** The spans that are left of each batch that loses some. */
+type Plan = Map<StoredBatch, TopicSpan[]>
+
+/**
+ * Read publications go first, then unread ones. Within each kind, the largest topics lose their oldest.
+ *
+ * Invariant: a page that loses a publication is released. Its other publications move into the evicting command, so a
+ * quiet topic never keeps a busy one's bytes on disk.
+ */
+export class Evictor {
+  readonly #term: Term
+  readonly #proposer: Pick<Proposer<unknown>, 'version' | 'disks'>
+  #isRunning = false
+
+  constructor(term: Term, proposer: Pick<Proposer<unknown>, 'version' | 'disks'>) {
+    this.#term = term
+    this.#proposer = proposer
+  }
+
+  get isBehind(): boolean {
+    return this.#isRunning && this.#term.state.table.log.bytes > this.#term.limits.retention.bytes + MAX_EXCESS
+  }
+
+  /** Starts a pass if one is due. A failed commit ends the leadership. */
+  check(): void {
+    if (this.#isRunning || this.#proposer.version < 2) return
+    const { state, limits, commit } = this.#term
+    const { bytes, fingerprints, version } = state.table.log
+    const isNear = Math.max(bytes / limits.retention.bytes, fingerprints.size / MAX_FINGERPRINTS) > UPGRADE_AT
+    const plan = this.#plan()
+    if (plan === undefined && (version > 1 || !isNear)) return
+    this.#isRunning = true
+    const run = async (): Promise<void> => {
+      if (version === 1) await commit({ kind: 'forget', fingerprints: [] })
+      if (plan !== undefined) await this.#evict(plan)
+    }
+    void run()
+      .catch(() => {})
+      .then(() => (this.#isRunning = false))
+  }
+
+  /** The voters' disks never cost an unread publication. `Intake` refuses new ones instead. */
+  #plan(): Plan | undefined {
+    const { state, limits } = this.#term
+    const { table, usage } = state
+    const isOver = table.log.bytes > limits.retention.bytes
+    const budget = isOver ? limits.retention.bytes : this.#proposer.disks.kept(state)
+    if (budget === undefined) return undefined
+    const sizeOf = isOver ? ({ size }: StoredBatch): number => size : diskSizeOf
+    const { read, unread } = usage.census(table, sizeOf)
+    const excess = Math.ceil((isOver ? table.log.bytes : sumOf(read)) - (1 - SLACK) * budget)
+    const ofRead = Math.min(excess, Math.max(0, sumOf(read) - Math.floor(MIN_READ * budget)))
+    const cuts = fairCuts([...unread], excess - ofRead, fairCuts([...read], ofRead))
+    const plan: Plan = new Map()
+    for (const batch of table.log.batchesAfter(0)) {
+      // The newest batch stays, so that any accepted publication can be read.
+      if (batch.first + batch.count > table.log.head) break
+      if (!batch.spans.some(({ key }) => cuts.get(key)! > 0)) continue
+      const sizes = usage.divide(batch, sizeOf(batch))
+      const stays = ({ key }: TopicSpan, index: number): boolean =>
+        !(cuts.get(key)! > 0 && cuts.set(key, cuts.get(key)! - sizes[index]!))
+      plan.set(batch, batch.spans.filter(stays))
+    }
+    return plan.size > 0 ? plan : undefined
+  }
+
+  async #evict(plan: Plan): Promise<void> {
+    const { state, commit } = this.#term
+    const { pages } = state
+    const touched = new Set(plan.keys().map(({ page }) => page))
+    const batches = state.table.log.batchesAfter(0).filter(({ page }) => touched.has(page))
+    let moving = 0
+    for (const [page, ofPage] of Map.groupBy(batches, (batch) => batch.page)) {
+      const isNeeded = !pages.lost.has(page) && ofPage.some((batch) => plan.get(batch)?.length !== 0)
+      const command = isNeeded && !pages.missing.has(page) ? await pages.read(page).catch(() => undefined) : undefined
+      if (isNeeded && command === undefined) continue
+      const sections = ofPage.map((batch) => sectionOf(batch, plan.get(batch) ?? batch.spans, command))
+      commit(...sections).catch(() => {})
+      for (const { batch } of sections) moving += batch.length
+      if (moving < Math.min(MAX_MOVING, this.#proposer.disks.maxPending / 4)) continue
+      await commit()
+      moving = 0
+    }
+    await commit()
+  }
+}
+
+/** Keeps `spans` of the batch, which is in `page`. */
+function sectionOf(stored: StoredBatch, spans: readonly TopicSpan[], page: Command | undefined): EvictSection {
+  const nothing = { kind: 'evict', first: stored.first, publisher: '', spans: [], indexes: [], batch: EMPTY } as const
+  if (page === undefined || spans.length === 0) return nothing
+  const source = page.sections[stored.item] as EvictSection
+  const kept = new Set(spans.map(({ key }) => key))
+  const batch = new BatchWriter({ compact: true })
+  const indexes: number[] = []
+  let at = 0
+  readBatch(source.batch, (topic, bytes) => {
+    const index = source.indexes?.[at] ?? at
+    at++
+    // The key of a replayed dead letter is not its topic, but its batch has no other.
+    if (stored.spans.length > 1 && !kept.has(topic)) return
+    batch.add(topic, bytes)
+    indexes.push(index)
+  })
+  return { ...nothing, publisher: source.publisher, spans, indexes, batch: batch.finish() }
+}

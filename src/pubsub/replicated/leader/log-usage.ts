@@ -1,0 +1,117 @@
+/** Measures how much of the log each topic takes, and how much of that positions still need. */
+
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { PatternTrie } from '../../../base/core/pattern-trie.ts'
+import { MAX_COMPARED, sumOf } from '../core/fair-cuts.ts'
+import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey } from '../core/topic-log.ts'
+import type { Consumer, TopicTable } from '../core/topic-table.ts'
+import { positionOf } from './positions.ts'
+
+/** The bytes of each `TopicSpan.key`. A publication is `read` if no position needs it. */
+export type Census = Readonly<Record<'read' | 'unread', Map<string, number>>>
+
+const MAX_SAMPLES = 16_384
+/** The size of a publication whose topic has no sample. A busy topic has one. */
+const DEFAULT_SAMPLE = 256
+/** A census is repeated once calls and time have paid for it, at this many spans for each call and each ms. */
+const SPANS_PER_CALL = 256
+const SPANS_PER_MS = 50
+
+export class LogUsage {
+  /** The size of each topic's last publication. The index has only the size of a whole batch. */
+  readonly samples: Map<string, number> = new BoundedMap(MAX_SAMPLES)
+  /** Invariant: no position in `#seen` needs a publication up to `#read`, so `tail` passes each batch only once. */
+  readonly #seen = new WeakMap<Consumer, number>()
+  #read = 0
+  /** The unread disk space of each key at the last census, and the log's counters at that time. */
+  #unread = new Map<string, number>()
+  /** The same for each family of many topics. It is computed on demand. */
+  #families: Map<string, number> | undefined
+  #counted = { bytes: 0, addedBytes: 0, time: 0, revision: -1 }
+  #debt = 0
+
+  /** The disk space of the log from the oldest batch that a position has yet to read. */
+  tail({ log, consumers }: TopicTable): number {
+    const readers = Array.from(consumers.values(), (consumer) => {
+      const after = positionOf(consumer)
+      if (after < (this.#seen.get(consumer) ?? Infinity)) this.#read = Math.min(this.#read, after)
+      this.#seen.set(consumer, after)
+      return { after, wants: selectorOf(consumer.pattern, consumer.queue) }
+    })
+    for (const batch of log.batchesAfter(this.#read)) {
+      if (readers.some(({ after, wants }) => hasWanted(batch, after, wants))) return log.addedBytes - batch.offset
+      this.#read = batch.first + batch.count - 1
+    }
+    return 0
+  }
+
+  /** The disk space of the unread publications. What was stored since the last census counts as unread. */
+  unread(table: TopicTable): number {
+    const { addedBytes, time } = table.log
+    const { revision } = table
+    const [tail, last] = [this.tail(table), this.#counted]
+    const isPaid = (this.#debt -= SPANS_PER_CALL) <= SPANS_PER_MS * (time - last.time)
+    if (isPaid || revision !== last.revision || Math.abs(addedBytes - last.addedBytes) > table.log.diskBytes / 64) {
+      this.#debt = 0
+      const { unread } = this.census(table, diskSizeOf, this.#read)
+      this.#unread = unread
+      this.#families = undefined
+      this.#counted = { bytes: sumOf(unread), addedBytes, time, revision }
+    }
+    return Math.min(tail, this.#counted.bytes + addedBytes - this.#counted.addedBytes)
+  }
+
+  /** The unread disk space that the topic pays for: that of its family if it is one of many, or else its own. */
+  chargeOf(topic: string): number {
+    this.#families ??= new Map(
+      Map.groupBy(this.#unread, ([key]) => familyOf(key))
+        .entries()
+        .filter(([, topics]) => topics.length > MAX_COMPARED)
+        .map(([family, topics]) => [family, sumOf(topics)])
+    )
+    return this.#families.get(familyOf(topic)) ?? this.#unread.get(topic) ?? 0
+  }
+
+  /** Visits every batch above `after`. */
+  census({ log, consumers }: TopicTable, sizeOf: (batch: StoredBatch) => number, after = 0): Census {
+    // The lowest position of each pattern, by queue group. That of all its consumers is under ''.
+    const patterns = new PatternTrie<Map<string, number>>()
+    for (const consumer of consumers.values()) {
+      const lowest = patterns.get(consumer.pattern) ?? new Map<string, number>()
+      patterns.set(consumer.pattern, lowest)
+      for (const queue of ['', consumer.queue])
+        lowest.set(queue, Math.min(positionOf(consumer), lowest.get(queue) ?? Infinity))
+    }
+    const positions = new Map<string, number>()
+    const census: Census = { read: new Map(), unread: new Map() }
+    for (const batch of log.batchesAfter(after)) {
+      const sizes = this.divide(batch, sizeOf(batch))
+      this.#debt += sizes.length
+      for (const [index, { key, last }] of batch.spans.entries()) {
+        if (!positions.has(key)) {
+          const [topic, queue] = splitKey(key)
+          positions.set(key, Math.min(...patterns.match(topic, []).map((lowest) => lowest.get(queue) ?? Infinity)))
+        }
+        const sums = batch.first + last > positions.get(key)! ? census.unread : census.read
+        sums.set(key, (sums.get(key) ?? 0) + sizes[index]!)
+      }
+    }
+    return census
+  }
+
+  /** Estimates the part of a batch's size that each of its spans takes, in whole bytes. */
+  divide({ spans }: StoredBatch, size: number): number[] {
+    if (spans.length === 1) return [size]
+    const weights = spans.map(({ key, count }) => count * (this.samples.get(key) ?? DEFAULT_SAMPLE))
+    const total = weights.reduce((sum, weight) => sum + weight)
+    return weights.map((weight) => Math.ceil((size * weight) / total))
+  }
+}
+
+/** Topics that differ only in tokens with digits, which are usually ids, are one family. */
+function familyOf(topic: string): string {
+  return topic
+    .split('.')
+    .map((token) => (/\d/.test(token) ? '*' : token))
+    .join('.')
+}
