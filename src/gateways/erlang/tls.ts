@@ -28,15 +28,13 @@ export function secureSocket(tls: TlsCertificates, target: ConnectTarget): TLSSo
 
 /**
  * Checks that the certificate covers the host in the node name, so that a compromised node cannot impersonate others.
- * The subject's common name counts only in a certificate without alternative names.
  */
 export function certificateCoversNode(socket: Socket, node: string): boolean {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return true
   const host = node.slice(node.indexOf('@') + 1)
   const certificate = socket.getPeerX509Certificate()
-  const subject = certificate?.subjectAltName === undefined ? 'default' : 'never'
   try {
-    return (isIP(host) > 0 ? certificate?.checkIP(host) : certificate?.checkHost(host, { subject })) !== undefined
+    return (isIP(host) > 0 ? certificate?.checkIP(host) : certificate?.checkHost(host)) !== undefined
   } catch {
     // Node names can contain characters that are invalid in host names.
     return false

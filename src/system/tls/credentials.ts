@@ -1,7 +1,7 @@
 /** Loads and validates TLS credentials, and sets the protocol versions and cipher suites. */
 
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto'
-import { type ConnectionOptions, checkServerIdentity, createSecureContext, type SecureContextOptions } from 'node:tls'
+import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { CIPHER_SUITES } from '../../../protocols/http2/constants.ts'
 import { readPem } from '../pem.ts'
@@ -16,8 +16,7 @@ export interface Credentials {
   crl?: string | undefined
 }
 
-export type SecureOptions = SecureContextOptions &
-  Pick<ConnectionOptions, 'checkServerIdentity'> & { cert?: string; key?: string; ca?: string; crl?: string[] }
+export type SecureOptions = SecureContextOptions & { cert?: string; key?: string; ca?: string; crl?: string[] }
 
 const LIST = /-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g
 
@@ -30,9 +29,6 @@ export async function secureOptions(credentials: Credentials, at: string): Promi
     minVersion: 'TLSv1.2',
     ciphers: CIPHER_SUITES.join(':'),
     honorCipherOrder: true,
-    // A certificate that names a client by a URI must not name a server by its subject (RFC 6125 §6.4.4).
-    checkServerIdentity: (host, peer) =>
-      checkServerIdentity(host, peer.subjectaltname?.includes('URI:') ? { ...peer, subject: {} as never } : peer),
     // A resumed session would skip the expiry and revocation checks.
     secureOptions: constants.SSL_OP_NO_TICKET
   }

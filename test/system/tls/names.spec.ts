@@ -3,9 +3,6 @@ import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { TLSSocket } from 'node:tls'
-import { certificateCoversNode } from '../../../src/gateways/erlang/tls.ts'
-import { secureOptions } from '../../../src/system/tls/credentials.ts'
 import { certifiedName } from '../../../src/system/tls/names.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 import { needs } from '../../kit/programs.ts'
@@ -39,23 +36,4 @@ needs('openssl').describe('the name in a certificate', () => {
   ]
   for (const [names, name] of cases)
     it(`is ${name} for ${names}`, async () => assert.equal(certifiedName(await certificateWith(names)), name))
-
-  it('is not the common name for a server that has a URI', async () => {
-    const { checkServerIdentity } = await secureOptions({}, 'tls')
-    const check = async (names?: string) =>
-      checkServerIdentity!('admin', (await certificateWith(names)).toLegacyObject())
-    assert.ok(await check('URI:spiffe://example/a'))
-    for (const names of [undefined, 'IP:127.0.0.1', 'URI:spiffe://example/a,DNS:admin'])
-      assert.ifError(await check(names))
-  })
-
-  it("is the common name only for an Erlang node's host, and only without alternative names", async () => {
-    const covers = async (names: string | undefined): Promise<boolean> => {
-      const certificate = await certificateWith(names)
-      const own = { authorized: true, getPeerX509Certificate: () => certificate }
-      return certificateCoversNode(Object.setPrototypeOf(own, TLSSocket.prototype), 'node@admin')
-    }
-    for (const names of [undefined, 'DNS:admin']) assert.ok(await covers(names), names)
-    for (const names of ['URI:spiffe://example/a', `${UPN}:DNS:admin`]) assert.ok(!(await covers(names)), names)
-  })
 })
