@@ -38,10 +38,10 @@ function tableWith(limits = {}) {
   return {
     submit,
     report,
-    run(agent, id, { data = 0, parts = 0, result = 0, end = 'succeeded' }) {
+    run(agent, id, { data = 0, parts = 0, result = 0, end = 'succeeded', setbacks }) {
       submit(agent, id, data)
       report(agent, id, parts, 5)
-      apply([update(agent, id, end, result)])
+      apply([{ ...update(agent, id, end, result), setbacks }])
     },
     /** What is left of a job. */
     left(agent, id) {
@@ -120,6 +120,23 @@ describe('the budgets of replicated jobs', () => {
       assert.ok(kit.table.finished.bytes <= 256 * KIB)
     }
     assert.deepEqual([...stages], ['all', 'record', 'id', 'nothing'])
+  })
+
+  it('charge a failed job for its history', () => {
+    const kit = tableWith({ finishedBytes: 64 * KIB })
+    for (const id of 'abcd') kit.run('heavy', id, { end: 'failed', setbacks: { history: 'x'.repeat(20 * KIB) } })
+    assert.deepEqual([kit.left('heavy', 'a'), kit.left('heavy', 'b')], ['id', 'all'])
+  })
+
+  it("keep room in a submitter's queue for other agents", async () => {
+    await using kit = await jobsMesh({ limits: { outboxMessages: 16 } })
+    const send = (agent) =>
+      kit.front.send(agent, 0, REPLICATED).then(
+        ({ status }) => status,
+        ({ code }) => code
+      )
+    const outcomes = await Promise.all([...Array(17).fill('heavy'), 'light'].map(send))
+    assert.deepEqual(outcomes.slice(15), ['stored', 'ERR_QUEUE_FULL', 'stored'])
   })
 
   it('let one result exceed the limit without evicting the jobs of other agents', () => {

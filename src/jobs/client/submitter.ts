@@ -16,6 +16,7 @@ import type {
   SubmitReply,
   WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -84,7 +85,8 @@ export class Submitter {
   readonly #calls = new Set<readonly PendingJob[]>()
   readonly #equalSends = new Map<string, EqualSends>()
   #keyedCall: readonly PendingJob[] | undefined
-  #pending = 0
+  /** By target agent. */
+  readonly #pending = new Shares()
   #scheduled = false
   #timer: Timer | undefined
   /** When the leader last answered, in monotonic ms. */
@@ -97,25 +99,26 @@ export class Submitter {
 
   /** The jobs that are not stored yet. */
   get pending(): number {
-    return this.#pending
+    return this.#pending.total
   }
 
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt> {
     const { clock, limits } = this.#components
+    const agent = template.attributes.routing!.target!
     if (this.#stopped) throw stoppedError()
-    if (this.#pending >= limits.outboxMessages) {
-      const summary = `${this.#pending} replicated jobs are still on their way to the control plane.`
+    if (!this.#pending.fits(limits.outboxMessages, agent)) {
+      const summary = `${this.pending} replicated jobs are still on their way to the control plane.`
       throw new MeshError('ERR_QUEUE_FULL', `${summary} Await each send, or raise limits.outboxMessages.`)
     }
     const job = this.#compose(template, data, overrides, when)
     const { promise, resolve, reject } = Promise.withResolvers<Receipt>()
     const since = overrides?.timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY
     const { attributes } = template
-    const equal = overrides?.id === undefined ? undefined : this.#addSend(attributes.routing!.target!, job)
+    const equal = overrides?.id === undefined ? undefined : this.#addSend(agent, job)
     const rerun = overrides?.rerun === true
     const pending = { attributes, job, equal, rerun, resolve, reject, since, sends: 0, settled: false }
     this.#queue.push(pending)
-    this.#pending++
+    this.#pending.add(agent, 1)
     this.#schedule()
     this.#timer ??= clock.after(STALL_CHECK_MS, () => this.#checkStall())
     if (overrides?.timeout === undefined && overrides?.signal === undefined) return promise
@@ -297,7 +300,7 @@ export class Submitter {
   #markSettled(pending: PendingJob): void {
     const { equal } = pending
     pending.settled = true
-    this.#pending--
+    this.#pending.add(pending.attributes.routing!.target!, -1)
     if (equal !== undefined && --equal.unsettled === 0) this.#equalSends.delete(equal.key)
   }
 
@@ -322,7 +325,7 @@ export class Submitter {
       for (const pending of this.#unsettled())
         if (pending.since <= limit) this.#fail(pending, this.#unavailable(pending, (cause ??= client.unavailable())))
     }
-    this.#timer = this.#pending === 0 ? undefined : clock.after(STALL_CHECK_MS, () => this.#checkStall())
+    this.#timer = this.pending === 0 ? undefined : clock.after(STALL_CHECK_MS, () => this.#checkStall())
   }
 
   stop(): void {

@@ -325,7 +325,10 @@ export class JobTable {
       this.#unlink(row)
       this.#delay(row, time + update.amount, Status.retrying)
     } else if (kind === 'requeued') this.#requeue(row, time + update.amount)
-    else this.#finish(row, Status[kind], time, update.data.length)
+    else {
+      const { history = '', error } = (this.version > 1 && update.setbacks) || {}
+      this.#finish(row, Status[kind], time, update.data.length + history.length + (error?.message.length ?? 0))
+    }
     return true
   }
 
