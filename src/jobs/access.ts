@@ -139,9 +139,7 @@ export class JobAccess {
       return isAdmin ? READS_ALL : (owner, job) => owner === own && (job === undefined || isOfCaller(job, caller))
     }
     const refusal =
-      peer === self
-        ? authority.checkOwn('admin', CONTROL_PLANE)
-        : authority.checkHost('admin', peer, CONTROL_PLANE, isOAuthName)
+      peer === self ? authority.checkOwn('admin', CONTROL_PLANE) : authority.checkHost('admin', peer, CONTROL_PLANE)
     if (refusal === undefined && !noAdmin) return READS_ALL
     const known = new Map<string, boolean>()
     const role = authority.roles?.roleOf(peer)

@@ -112,6 +112,12 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     await assert.rejects(call({ op: 'get', agent: 'worker', id: 'a', data: true, caller: 'shop' }), FORBIDDEN)
   })
 
+  it('ignores a request to resynchronize from a peer that may not vote', async () => {
+    const before = voter.counters().forbidden
+    await call({ op: 'resync', epoch: 1_000_000 })
+    assert.equal(voter.counters().forbidden, before + 1)
+  })
+
   it('ignores outcomes from a peer that may not host the agent', async () => {
     const header = { op: 'report', complete: false, ephemeral: true } as const
     const { epoch } = (await call({ ...header, epoch: 0, serial: 1 }, encodeRuns([]))) as ReportReply

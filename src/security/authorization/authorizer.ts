@@ -1,6 +1,8 @@
 /** Applies a node's current access rules, delegations and revocations, and reports denials. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { CONTROL_PLANE } from '../../base/core/control-plane.ts'
+import { isOAuthName } from '../../base/core/oauth-name.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { WatchedFile } from '../../system/watched-file.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
@@ -203,9 +205,11 @@ export class Authorizer implements Authority {
   }
 
   /** Like `refusalOfHost`, without reporting. */
-  checkHost(action: Action, peer: string, to: string, except?: NameTest): MeshError | undefined {
+  checkHost(action: Action, peer: string, to: string): MeshError | undefined {
     if (this.open || peer === this.#components.self) return undefined
     const from = { peer, zone: this.zoneOf(peer) }
+    // No call for an OAuth user relies on its gateway's `admin` permission for the control plane.
+    const except = action === 'admin' && to === CONTROL_PLANE ? isOAuthName : undefined
     const { allowed, rule } = this.#policy.decideForHost(action, from, to, except)
     if (this.isRevoked(peer)) return revoked(action, from, to)
     return allowed ? undefined : forbidden({ action, from, to, type: undefined, rule })
