@@ -97,6 +97,19 @@ describe('the budgets of replicated topics', () => {
       await kit.losesNothing()
     })
 
+    it('stays nearly full if each publication has its own topic', async () => {
+      await using kit = await start({ topicBytes: BUDGET / 4 })
+      await kit.positions.declare({ ...AUDIT, name: 'all', pattern: '>' })
+      let most = 0
+      for (const id of range(0, 140)) {
+        await kit.publish([id], `sensor.${id}`)
+        const lag = await kit.lagOf('all')
+        most = Math.max(most, lag)
+        assert.ok(lag >= 0.9 * most, `${lag} of ${most} publications are left`)
+      }
+      assert.ok(most < 140)
+    })
+
     it('cuts exactly the excess, and nothing from a name below its equal share', () => {
       for (const seed of range(0, 50)) {
         const chance = new SeededRandom(`cuts/${seed}`)

@@ -10,7 +10,7 @@ export function sumOf(usages: Iterable<Usage>): number {
 }
 
 /**
- * Max-min fairness: the largest names are cut to one level until `excess` is covered. The cuts are added to `cuts`.
+ * Max-min fairness: the largest names are cut to one level until `excess` is covered. Returns the cut of each.
  *
  * Many names are first grouped by the character after their common prefix, and each group counts as one name. A user
  * with thousands of small topics is therefore cut before a user with one that is larger than each of them.
@@ -22,7 +22,7 @@ export function fairCuts(
 ): Map<string, number> {
   if (excess <= 0 || usages.length === 0) return cuts
   const [name, size] = usages[0]!
-  if (usages.length === 1) return cuts.set(name, (cuts.get(name) ?? 0) + Math.min(size, excess))
+  if (usages.length === 1) return cuts.set(name, Math.min(size, excess))
   let prefix = name
   for (const [other] of usages) while (!other.startsWith(prefix)) prefix = prefix.slice(0, -1)
   const groups = Map.groupBy(usages, ([one]) => (usages.length > MAX_COMPARED ? one[prefix.length] : one))

@@ -69,19 +69,24 @@ export class Evictor {
     const budget = isOver ? limits.retention.bytes : this.#proposer.disks.kept(state)
     if (budget === undefined) return undefined
     const sizeOf = isOver ? ({ size }: StoredBatch): number => size : diskSizeOf
-    const { read, unread } = usage.census(table, sizeOf)
-    const excess = Math.ceil((isOver ? table.log.bytes : sumOf(read)) - (1 - SLACK) * budget)
+    const { read, unread, classify } = usage.census(table, sizeOf)
+    let excess = Math.ceil((isOver ? table.log.bytes : sumOf(read)) - (1 - SLACK) * budget)
     const ofRead = Math.min(excess, Math.max(0, sumOf(read) - Math.floor(MIN_READ * budget)))
-    const cuts = fairCuts([...unread], excess - ofRead, fairCuts([...read], ofRead))
+    const cuts = { read: fairCuts([...read], ofRead), unread: fairCuts([...unread], excess - ofRead) }
     const plan: Plan = new Map()
     for (const batch of table.log.batchesAfter(0)) {
       // The newest batch stays, so that any accepted publication can be read.
-      if (batch.first + batch.count > table.log.head) break
-      if (!batch.spans.some(({ key }) => cuts.get(key)! > 0)) continue
+      if (excess <= 0 || batch.first + batch.count > table.log.head) break
       const sizes = usage.divide(batch, sizeOf(batch))
-      const stays = ({ key }: TopicSpan, index: number): boolean =>
-        !(cuts.get(key)! > 0 && cuts.set(key, cuts.get(key)! - sizes[index]!))
-      plan.set(batch, batch.spans.filter(stays))
+      const kept = batch.spans.filter((span, index) => {
+        const [kind, name] = classify(batch, span)
+        const cut = cuts[kind].get(name) ?? 0
+        if (cut <= 0) return true
+        cuts[kind].set(name, cut - sizes[index]!)
+        excess -= sizes[index]!
+        return false
+      })
+      if (kept.length < batch.spans.length) plan.set(batch, kept)
     }
     return plan.size > 0 ? plan : undefined
   }

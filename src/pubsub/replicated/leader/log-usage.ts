@@ -1,5 +1,6 @@
 /** Measures how much of the log each topic takes, and how much of that positions still need. */
 
+import type { TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { MAX_COMPARED, sumOf } from '../core/fair-cuts.ts'
@@ -7,15 +8,19 @@ import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey } from '.
 import type { Consumer, TopicTable } from '../core/topic-table.ts'
 import { positionOf } from './positions.ts'
 
-/** The bytes of each `TopicSpan.key`. A publication is `read` if no position needs it. */
-export type Census = Readonly<Record<'read' | 'unread', Map<string, number>>>
+/** The bytes under each name. A publication is `read` if no position needs it. */
+export interface Census extends Readonly<Record<'read' | 'unread', Map<string, number>>> {
+  classify(batch: StoredBatch, span: TopicSpan): [kind: 'read' | 'unread', name: string]
+}
 
+/** A census names this many keys. It counts further ones under their family, so that it stays fast. */
+const MAX_NAMED = 4_096
 const MAX_SAMPLES = 16_384
 /** The size of a publication whose topic has no sample. A busy topic has one. */
 const DEFAULT_SAMPLE = 256
 /** A census is repeated once calls and time have paid for it, at this many spans for each call and each ms. */
 const SPANS_PER_CALL = 256
-const SPANS_PER_MS = 50
+const SPANS_PER_MS = 20
 
 export class LogUsage {
   /** The size of each topic's last publication. The index has only the size of a whole batch. */
@@ -66,7 +71,7 @@ export class LogUsage {
     this.#families ??= new Map(
       Map.groupBy(this.#unread, ([key]) => familyOf(key))
         .entries()
-        .filter(([, topics]) => topics.length > MAX_COMPARED)
+        .filter(([family, topics]) => topics.length > MAX_COMPARED || this.#unread.has(family))
         .map(([family, topics]) => [family, sumOf(topics)])
     )
     return this.#families.get(familyOf(topic)) ?? this.#unread.get(topic) ?? 0
@@ -83,17 +88,22 @@ export class LogUsage {
         lowest.set(queue, Math.min(positionOf(consumer), lowest.get(queue) ?? Infinity))
     }
     const positions = new Map<string, number>()
-    const census: Census = { read: new Map(), unread: new Map() }
+    const classify: Census['classify'] = ({ first }, { key, last }) => {
+      let position = positions.get(key)
+      if (position === undefined) {
+        const [topic, queue] = splitKey(key)
+        position = Math.min(...patterns.match(topic, []).map((lowest) => lowest.get(queue) ?? Infinity))
+        if (positions.size < MAX_NAMED) positions.set(key, position)
+      }
+      return [first + last > position ? 'unread' : 'read', positions.has(key) ? key : familyOf(key)]
+    }
+    const census: Census = { read: new Map(), unread: new Map(), classify }
     for (const batch of log.batchesAfter(after)) {
       const sizes = this.divide(batch, sizeOf(batch))
       this.#debt += sizes.length
-      for (const [index, { key, last }] of batch.spans.entries()) {
-        if (!positions.has(key)) {
-          const [topic, queue] = splitKey(key)
-          positions.set(key, Math.min(...patterns.match(topic, []).map((lowest) => lowest.get(queue) ?? Infinity)))
-        }
-        const sums = batch.first + last > positions.get(key)! ? census.unread : census.read
-        sums.set(key, (sums.get(key) ?? 0) + sizes[index]!)
+      for (const [index, span] of batch.spans.entries()) {
+        const [kind, name] = classify(batch, span)
+        census[kind].set(name, (census[kind].get(name) ?? 0) + sizes[index]!)
       }
     }
     return census
@@ -108,10 +118,7 @@ export class LogUsage {
   }
 }
 
-/** Topics that differ only in tokens with digits, which are usually ids, are one family. */
+/** Topics that differ only from the first digit of a token on, which usually starts an id, are one family. */
 function familyOf(topic: string): string {
-  return topic
-    .split('.')
-    .map((token) => (/\d/.test(token) ? '*' : token))
-    .join('.')
+  return topic.replace(/\d[^.]*/g, '*')
 }
