@@ -38,7 +38,7 @@ const IO_ALLOWED = [
   'datagram/packet-cipher',
   'consensus/replica/',
   'delivery/sender/digest',
-  'contracts/summaries', // only a hash
+  '(base/interner|contracts/summaries)', // only a hash
   'gateways/',
   'dashboard/assets',
   'cli/(checks/|settings/|identity|payload)'

@@ -6,7 +6,7 @@ import type { Consumer } from '../core/topic-table.ts'
 import type { MemoryShare } from './memory-budget.ts'
 
 /** The entry of a queue group with the log's time at which a member was last missing, in decimal. */
-export const ABSENCE = 'absence'
+const ABSENCE = 'absence'
 
 /** The estimated memory of a held publication, here and in the table. */
 const HOLD_BYTES = 128
