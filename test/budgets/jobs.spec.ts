@@ -195,6 +195,18 @@ describe('the budgets of replicated jobs', () => {
     assert.deepEqual([runs.filter((id) => id === '0').length, runs.filter((id) => id === 'bad').length], [1, 2])
   })
 
+  it('protect a light agent while a voter is away', async () => {
+    await using kit = await jobsMesh({ limits: { finishedJobBytes: 32 * KIB } })
+    const { mesh, front } = kit
+    for (const name of ['light', 'heavy']) await mesh.nodes[4]!.agent(name, { receive: () => new Uint8Array(4 * KIB) })
+    await mesh.crash(((await kit.leader()) + 1) % 3)
+    await mesh.advance(60_000)
+    const run = (agent, id) => front.send(agent, 0, { ...REPLICATED, id }).then(({ settled }) => settled)
+    await run('light', 'order')
+    for (let i = 0; i < 12; i++) await run('heavy', `${i}`)
+    assert.equal((await kit.jobs.result('light', 'order')).length, 4 * KIB)
+  })
+
   it('tell a watcher how many parts were dropped, and never fail a job for its progress', async () => {
     await using kit = await jobsMesh({ limits: { finishedJobBytes: 64 * KIB, messageBytes: 64 * KIB } })
     const { mesh, front, jobs, events } = kit

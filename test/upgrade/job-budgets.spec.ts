@@ -49,8 +49,8 @@ needs('git', 'tar').describe('the budgets of replicated jobs during an upgrade [
     await using client = await createReleased(local)
     const voters: Node[] = []
     await using _ = { [Symbol.asyncDispose]: async () => void (await Promise.all(voters.map((one) => one.stop()))) }
-    const start = async (i: number, create = createNode): Promise<void> => {
-      const options = { ...local, controlPlane: { expect: 3 }, limits: { finishedJobBytes: 65_536 } }
+    const start = async (i: number, create = createNode, replaceAfter = 600_000): Promise<void> => {
+      const options = { ...local, controlPlane: { expect: 3, replaceAfter }, limits: { finishedJobBytes: 65_536 } }
       voters[i] = await create({ ...options, dataDir: join(root.path, String(i)), bootstrap: client.multiaddrs })
     }
     const appliedOf = (voter: Node) => voter.controlPlane().groups.find(({ group }) => group === 'jobs')?.applied ?? 0
@@ -81,9 +81,18 @@ needs('git', 'tar').describe('the budgets of replicated jobs during an upgrade [
     await inStep()
     assert.equal(await crowd('upgraded'), 'duplicate')
     await Promise.all(voters.map((one) => one.stop()))
-    for (const i of [0, 1, 2]) await start(i)
+    for (const i of [0, 1, 2]) await start(i, createNode, 3_000)
     assert.equal((await send('heavy', 'upgraded 0')).status, 'duplicate')
     await assert.rejects(client.jobs.result('heavy', 'upgraded 0'), { code: 'ERR_NO_JOB' })
     assert.equal((await client.jobs.result('light', 'upgraded')).length, 8_192)
+
+    // The released standby has waited longest, but could not read the group.
+    await start(3, createReleased)
+    await until('it stands by', () => voters[0]!.controlPlane().standbys.length === 1, 60_000)
+    await start(4)
+    await voters[2]!.stop()
+    const ids = () => voters[0]!.controlPlane().voters
+    await until('the voter is replaced', () => !ids().includes(String(voters[2]!.peerId)), 60_000)
+    assert.ok(ids().includes(String(voters[4]!.peerId)))
   })
 })

@@ -7,6 +7,7 @@ import {
   parseAnnouncement
 } from '../../../protocols/consensus/announcement.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Member } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import { groupEntry } from '../total-order/sequences.ts'
@@ -28,11 +29,14 @@ export interface AnnouncementsComponents {
 }
 
 const GROUP_KEY = groupEntry(CONTROL_PLANE)
+const MAX_VERSIONS = 256
 
 /** Holds the announcements of the live members and of this node. Only those of nodes that may vote are returned. */
 export class Announcements {
   readonly #components: AnnouncementsComponents
   readonly #nodes = new Map<string, AnnouncedNode>()
+  /** The version that each member last announced. It outlasts the member, so that an outage delays no upgrade. */
+  readonly versions = new BoundedMap<string, number>(MAX_VERSIONS)
   /** This node's announcement in MessagePack. */
   published: Uint8Array | undefined
   readonly stop: () => void
@@ -95,6 +99,7 @@ export class Announcements {
   }
 
   #set(peer: string, node: AnnouncedNode | undefined): void {
+    if (node !== undefined) this.versions.touch(peer, node.version ?? 1)
     if (node !== undefined) this.#nodes.set(peer, node)
     else if (!this.#nodes.delete(peer)) return
     this.#components.changed()

@@ -124,7 +124,7 @@ export class ControlPlane {
       disks: this.disks,
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
       voters: () => this.#situation.voters,
-      versionOf: (peer) => this.#announcements.get(peer)?.version ?? 1,
+      versionOf: (peer) => this.#announcements.versions.get(peer) ?? 1,
       admits: (peer) => this.#admits(peer),
       unavailable: () => this.unavailable(name),
       onChange: (listener) => void this.#listeners.push(listener)

@@ -158,7 +158,7 @@ export class PagedReplica<
       term.leadership = this.#group.lead(replica, this.state, proposer, first.index)
   }
 
-  /** An absent member may run an earlier release. A voter of the control plane is about to become a member. */
+  /** A voter of the control plane is about to become a member. */
   #commonVersion(): number {
     if (this.state.version === COMPANION_VERSION) return COMPANION_VERSION
     const { locator } = this.#components
