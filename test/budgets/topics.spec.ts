@@ -21,7 +21,8 @@ async function start(limits: object = { topicBytes: BUDGET }) {
   const { positions } = kit.mesh.nodes[3]!
   for (const position of [AUDIT, WORKERS]) await positions.declare(position)
   const noise = (size: number): Uint8Array => NOISE.subarray(0, size)
-  const lagOf = async (name: string) => (await Array.fromAsync(positions.list())).find((one) => one.name === name)!.lag
+  const lagOf = async (name: string) =>
+    (await Array.fromAsync(positions.list())).find((one) => (one.name ?? one.queue) === name)!.lag
   const losesNothing = async (orders = ORDERS): Promise<void> => {
     assert.equal(await lagOf('audit'), orders.length)
     const readers = [await kit.subscribe(4, NAMED), await kit.subscribe(4, SHARED)]
@@ -40,6 +41,20 @@ async function start(limits: object = { topicBytes: BUDGET }) {
 
 describe('the budgets of replicated topics', () => {
   describe('retention', () => {
+    for (const change of ['a small last message', 'a restart of the voters']) {
+      it(`charges each topic for its own bytes of a shared call, after ${change}`, async () => {
+        await using kit = await start()
+        await kit.positions.declare({ queue: 'indexers', pattern: 'files.>' })
+        for (const order of ORDERS)
+          await Promise.all([kit.publish([order]), kit.publish([kit.noise(45_000)], `files.${order % 4}`)])
+        if (change.includes('restart')) await kit.restartVoters()
+        else for (const topic of range(0, 4)) await kit.publish(['end'], `files.${topic}`)
+        for (let i = 0; i < 10; i++) await kit.publish([kit.noise(45_000)], 'files.more')
+        await kit.losesNothing()
+        assert.ok((await kit.lagOf('indexers')) < 30)
+      })
+    }
+
     it('evicts a busy topic that nobody reads, also from calls that it shares with a quiet one', async () => {
       await using kit = await start()
       for (const order of ORDERS)

@@ -33,6 +33,7 @@ export class Evictor {
   readonly #term: Term
   readonly #proposer: Pick<Proposer<unknown>, 'version' | 'disks'>
   #isRunning = false
+  #hasWeighed = false
 
   constructor(term: Term, proposer: Pick<Proposer<unknown>, 'version' | 'disks'>) {
     this.#term = term
@@ -49,16 +50,33 @@ export class Evictor {
     const { state, limits, commit } = this.#term
     const { bytes, fingerprints, version } = state.table.log
     const isNear = Math.max(bytes / limits.retention.bytes, fingerprints.size / MAX_FINGERPRINTS) > UPGRADE_AT
-    const plan = this.#plan()
-    if (plan === undefined && (version > 1 || !isNear)) return
+    const { disks } = this.#proposer
+    const weighs = !this.#hasWeighed && (isNear || disks.warning !== undefined || disks.kept(state) !== undefined)
+    const plan = weighs ? undefined : this.#plan()
+    const upgrades = version === 1 && (isNear || plan !== undefined)
+    if (plan === undefined && !weighs && !upgrades) return
     this.#isRunning = true
     const run = async (): Promise<void> => {
-      if (version === 1) await commit({ kind: 'forget', fingerprints: [] })
+      if (upgrades) await commit({ kind: 'forget', fingerprints: [] })
+      if (weighs) await this.#weigh()
       if (plan !== undefined) await this.#evict(plan)
     }
     void run()
       .catch(() => {})
       .then(() => (this.#isRunning = false))
+  }
+
+  /** Reads the batches with several topics that were stored before this node led. */
+  async #weigh(): Promise<void> {
+    const { state, checkLeading } = this.#term
+    const { pages, table, usage } = state
+    const unknown = table.log.batchesAfter(0).filter(({ spans }) => spans.length > 1 && !usage.weights.has(spans))
+    for (const { page, item, spans } of [...unknown]) {
+      const command = pages.missing.has(page) ? undefined : await pages.read(page).catch(() => undefined)
+      checkLeading()
+      if (command !== undefined) usage.weigh(spans, (command.sections[item] as EvictSection).batch)
+    }
+    this.#hasWeighed = true
   }
 
   /** The voters' disks never cost an unread publication. `Intake` refuses new ones instead. */

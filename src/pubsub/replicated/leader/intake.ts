@@ -131,10 +131,7 @@ export class Intake {
   #read({ publisher, queue }: Origin, body: Uint8Array): Offered[] {
     const offered: Offered[] = []
     readBatch(body, (topic, bytes, stamp) => {
-      if (topic !== offered.at(-1)?.topic) {
-        validateTopic(topic)
-        this.#term.state.usage.samples.set(topic, bytes.length)
-      }
+      if (topic !== offered.at(-1)?.topic) validateTopic(topic)
       const one: Offered = { topic, bytes, fingerprint: undefined, refusal: undefined, isCopy: false }
       if (offered.push(one) > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} publications`)
       try {

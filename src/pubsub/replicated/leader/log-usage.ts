@@ -1,7 +1,7 @@
 /** Measures how much of the log each topic takes, and how much of that positions still need. */
 
+import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
 import type { TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { MAX_COMPARED, sumOf } from '../core/fair-cuts.ts'
 import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey } from '../core/topic-log.ts'
@@ -15,16 +15,13 @@ export interface Census extends Readonly<Record<'read' | 'unread', Map<string, n
 
 /** A census names this many keys. It counts further ones under their family, so that it stays fast. */
 const MAX_NAMED = 4_096
-const MAX_SAMPLES = 16_384
-/** The size of a publication whose topic has no sample. A busy topic has one. */
-const DEFAULT_SAMPLE = 256
 /** A census is repeated once calls and time have paid for it, at this many spans for each call and each ms. */
 const SPANS_PER_CALL = 256
 const SPANS_PER_MS = 20
 
 export class LogUsage {
-  /** The size of each topic's last publication. The index has only the size of a whole batch. */
-  readonly samples: Map<string, number> = new BoundedMap(MAX_SAMPLES)
+  /** The bytes of each span, for batches with several. The index has only the size of a whole batch. */
+  readonly weights = new WeakMap<readonly TopicSpan[], number[]>()
   /** Invariant: no position in `#seen` needs a publication up to `#read`, so `tail` passes each batch only once. */
   readonly #seen = new WeakMap<Consumer, number>()
   #read = 0
@@ -109,10 +106,20 @@ export class LogUsage {
     return census
   }
 
-  /** Estimates the part of a batch's size that each of its spans takes, in whole bytes. */
+  weigh(spans: readonly TopicSpan[], batch: Uint8Array): void {
+    if (spans.length < 2) return
+    const sizes = new Map<string, number>()
+    readBatch(batch, (topic, { length }) => void sizes.set(topic, length + (sizes.get(topic) ?? 0)))
+    this.weights.set(
+      spans,
+      spans.map(({ key }) => sizes.get(key) ?? 1)
+    )
+  }
+
+  /** The part of a batch's size that each of its spans takes, in whole bytes. It is estimated until they are weighed. */
   divide({ spans }: StoredBatch, size: number): number[] {
     if (spans.length === 1) return [size]
-    const weights = spans.map(({ key, count }) => count * (this.samples.get(key) ?? DEFAULT_SAMPLE))
+    const weights = this.weights.get(spans) ?? spans.map(({ count }) => count)
     const total = weights.reduce((sum, weight) => sum + weight)
     return weights.map((weight) => Math.ceil((size * weight) / total))
   }

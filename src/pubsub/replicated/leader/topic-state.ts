@@ -65,6 +65,8 @@ export class TopicState extends PagedState<Command> {
   }
 
   protected execute(command: Command, index: number): Uint8Array {
+    if (this.table.onStored !== undefined)
+      for (const section of command.sections) if ('spans' in section) this.usage.weigh(section.spans, section.batch)
     this.table.apply(command, index)
     return EMPTY
   }
