@@ -57,6 +57,20 @@ describe('the claims of an OAuth token', () => {
     }
   })
 
+  it('may be those of an ID token with idTokenClaims, but of no other kind', async () => {
+    await using scope = new Scope()
+    const issuer = scope.use(await MockIssuer.start())
+    const { url } = scope.use(
+      await plainNode({ oauth: { issuer: issuer.url, audience: AUDIENCE, idTokenClaims: true } })
+    )
+    for (const [name, [typ, claims]] of Object.entries(OTHER_TOKENS)) {
+      const response = await fetch(`${url}/agents`, {
+        headers: { authorization: `Bearer ${await issuer.sign(claims, typ)}` }
+      })
+      assert.equal(response.status, name.startsWith('an ID token') ? 200 : 401, `${name}: ${await response.text()}`)
+    }
+  })
+
   it("grant a short scope only for the scope's own resource", () => {
     const [own, other] = ['a', 'b'].map((digit) => `${digit.repeat(8)}-0000-0000-0000-000000000000`) as [string, string]
     const cases: [scope: string, accepted: string[], claims: object, granted: boolean][] = [

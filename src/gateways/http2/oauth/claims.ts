@@ -12,7 +12,10 @@ const OTHER_KIND = /^(?:(?:serialized-)?id|refresh|offline|logout)(?:_token)?$/i
 const GUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i
 
 /** The header or claim that shows a JWT to be something other than an access token (RFC 8725 §3.11 and §3.12). */
-export function markOfOtherKind({ protectedHeader, payload }: JWTVerifyResult): string | undefined {
+export function markOfOtherKind(
+  { protectedHeader, payload }: JWTVerifyResult,
+  idTokenClaims: boolean
+): string | undefined {
   const type = String(protectedHeader.typ ?? 'JWT')
   if (!ACCESS_TYPE.test(type) && !GENERIC_TYPE.test(type)) return `the type ${JSON.stringify(type)}`
   const claimLike = (kind: RegExp): string | undefined => KIND_CLAIMS.find((it) => kind.test(String(payload[it])))
@@ -24,7 +27,8 @@ export function markOfOtherKind({ protectedHeader, payload }: JWTVerifyResult): 
   // Some issuers copy the nonce into access tokens.
   const isScoped = 'scope' in payload || 'scp' in payload
   const mark = ['at_hash', 'c_hash', 's_hash', ...(isScoped ? [] : ['nonce'])].find((claim) => claim in payload)
-  if (mark !== undefined) return `the "${mark}" claim of an ID token`
+  if (mark !== undefined && !idTokenClaims)
+    return `the "${mark}" claim of an ID token. If the issuer's access tokens have it too, set oauth.idTokenClaims`
   // Entra ID gives both kinds the same audience, and names the client only in access tokens.
   const isFromEntra = 'uti' in payload && 'tid' in payload
   return isFromEntra && !isScoped && !payload['azp'] && !payload['appid'] ? 'no "azp" or "appid" claim' : undefined

@@ -15,6 +15,8 @@ export interface OAuthOptions {
   scopes?: readonly string[] | undefined
   /** Names the callers `@oauth-REALM.…`. Set it if the gateways of one mesh use different issuers or claims. */
   realm?: string | undefined
+  /** Accepts tokens with the claims of ID tokens, for an issuer whose access tokens have them too. Default false. */
+  idTokenClaims?: boolean | undefined
 }
 
 const SECURE_URL = 'must be an https URL, or an http URL on loopback, without credentials'
@@ -33,7 +35,8 @@ export const oauth = v.strictObject(
     jwksUrl: v.optional(secureUrl),
     claim: v.optional(v.pipe(v.string(CLAIM), v.minLength(1, CLAIM)), 'sub'),
     scopes: v.optional(v.array(v.pipe(v.string(SCOPE), v.regex(/^[!#-[\]-~]+$/, SCOPE)), 'must be a list'), []),
-    realm: v.optional(v.pipe(v.string(REALM), v.regex(/^[\w-]{1,32}$/, REALM)))
+    realm: v.optional(v.pipe(v.string(REALM), v.regex(/^[\w-]{1,32}$/, REALM))),
+    idTokenClaims: v.optional(v.boolean('must be true or false'), false)
   },
   'must be an object with issuer and audience'
 )

@@ -51,7 +51,7 @@ export class TokenVerifier {
     const accepted = [this.#config.audience].flat()
     if (!accepted.some((audience) => audiencesOf(claims).includes(audience)))
       throw invalidToken(mismatch('oauth.audience', 'aud', claims.aud))
-    const mark = markOfOtherKind(verified)
+    const mark = markOfOtherKind(verified, this.#config.idTokenClaims)
     if (mark !== undefined) throw invalidToken(`it is not an access token, because it has ${mark}`)
     for (const [method, value] of Object.entries(claims['cnf'] ?? {})) {
       if (method !== 'x5t#S256') throw invalidToken('its "cnf" claim binds it to a key, and DPoP is not supported')
