@@ -50,6 +50,8 @@ export interface Setbacks {
   readonly coordinated?: string | undefined
   /** The worker whose local state an at-least-once job has changed. */
   readonly home?: string | undefined
+  /** Set for a turn, whose parts are evicted with its record, because they are its outcome. */
+  readonly isTurn?: boolean | undefined
 }
 
 export const UPDATE_KINDS = [

@@ -188,6 +188,11 @@ export class MeshRequestHandler implements A2ARequestHandler {
       const accepted = await this.#start(request, found, session)
       if (accepted !== undefined) return accepted
     }
+    // Only this message can have taken the id of a new task.
+    if (!message.taskId)
+      throw new TaskNotFoundError(
+        'This message was already accepted, and its task has expired. To repeat it, use a new messageId.'
+      )
     throw new UnsupportedOperationError('Other messages keep changing the task. Get it, and then try again.')
   }
 

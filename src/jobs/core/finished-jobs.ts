@@ -76,7 +76,8 @@ export class FinishedJobs {
     const { rows, version } = table
     const groups = this.#groups[rows.status[row] === Status.failed ? 1 : 0]
     const agent = version === 1 ? '' : table.flowOf(row).agent
-    const progress = version === 1 ? undefined : table.progress.get(row)
+    const parts = table.progress.get(row)
+    const progress = version === 1 || parts?.isOutcome ? undefined : parts
     let group = groups.get(agent)
     if (group === undefined) groups.set(agent, (group = new Group()))
     this.size += sign

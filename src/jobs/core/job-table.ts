@@ -326,7 +326,8 @@ export class JobTable {
       this.#delay(row, time + update.amount, Status.retrying)
     } else if (kind === 'requeued') this.#requeue(row, time + update.amount)
     else {
-      const { history = '', error } = (this.version > 1 && update.setbacks) || {}
+      const { history = '', error, isTurn } = (this.version > 1 && update.setbacks) || {}
+      if (isTurn && this.progress.has(row)) this.progress.get(row)!.next = 0
       this.#finish(row, Status[kind], time, update.data.length + history.length + (error?.message.length ?? 0))
     }
     return true

@@ -10,6 +10,11 @@ export class Progress {
   /** The page, item and charged size of each part. */
   readonly parts: number[] = []
 
+  /** Whether these are the parts of a finished turn. It gets no further part, so `next` records that. */
+  get isOutcome(): boolean {
+    return this.next === 0
+  }
+
   push(page: number, item: number, bytes: number): void {
     this.parts.push(page, item, bytes)
     this.bytes += bytes

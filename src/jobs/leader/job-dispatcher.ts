@@ -303,7 +303,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Returns the update's index in its command. */
   #record(send: JobSend, kind: UpdateKind, attempt: number, { code, data } = NO_VALUE, amount = 0): number {
-    const { template, id, isAlias, sequence, worker, storedSetbacks: setbacks } = send
+    const { template, id, isAlias, sequence, worker, storedSetbacks } = send
+    const setbacks = template.attributes.guarantee!.job!.turn ? { ...storedSetbacks, isTurn: true } : storedSetbacks
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
     const update = { kind, agent, id, isAlias, sequence, attempt, worker, amount, setbacks, code, data }
