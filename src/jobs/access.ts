@@ -107,8 +107,9 @@ export class JobAccess {
   }
 
   /**
-   * A node declares a schedule as the first of its bound names that may submit the job, so its replicas share it. It uses
-   * a caller's name only to keep the rights of the source `before`, or if its replicas have no role to share.
+   * A node declares a schedule as the first of its bound names that may submit the job, so its replicas share it. Other
+   * roles may have the same name, so a new schedule belongs to the role if that may submit the job. A caller's name is used
+   * only to keep the rights of the source `before`, or if the replicas have no role to share.
    */
   scheduleSource(peer: string, { caller, callers }: Actor, attributes: AttributeSet, before = ''): string {
     if (caller !== undefined) return sourceOf(peer, caller, SCHEDULE_AGENT)
@@ -118,8 +119,10 @@ export class JobAccess {
       .namesOf({ peer, zone: authority.zoneOf(peer) })
       .filter((name) => name !== '*' && this.#isBound(name, peer) && maySubmit(name))
       .sort()
-    const own = names.find((name) => !isOAuthName(name) && !callers?.includes(name))
-    const shared = authority.roles?.roleOf(peer) === undefined ? names[0] : undefined
+    const hasRole = authority.roles?.roleOf(peer) !== undefined
+    const isNeeded = (name: string): boolean => !hasRole || !maySubmit(SCHEDULE_AGENT) || name === agentOf(before)
+    const own = names.find((name) => isNeeded(name) && !isOAuthName(name) && !callers?.includes(name))
+    const shared = hasRole ? undefined : names[0]
     const fallback = maySubmit(SCHEDULE_AGENT) ? shared : names.find((name) => name === agentOf(before))
     return sourceOf(peer, own ?? fallback ?? SCHEDULE_AGENT)
   }

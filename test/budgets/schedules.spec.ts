@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { MAX_SCHEDULE_TABLE_BYTES, MAX_SCHEDULES } from '../../protocols/replicated-jobs/constants.ts'
 import type { ScheduleChange, ScheduleDefinition } from '../../protocols/replicated-jobs/messages.ts'
@@ -75,6 +76,13 @@ describe('budgets: schedules', () => {
     await declare('light', 'second')
     for (const name of ['h0', 'h1', 'h2']) await calls.delete('heavy', { op: 'unschedule', name })
     await declare('heavy', 'more')
+  })
+
+  it('refuse the heavy owner at once', async () => {
+    await using kit = await jobsMesh({ seed: 7 })
+    const full = mock.method(ScheduleBudget.prototype, 'fits', () => false)
+    using _ = { [Symbol.dispose]: () => full.mock.restore() }
+    await assert.rejects(kit.jobs.schedule('more', { cron: '@daily', agent: 'busy' }), { code: 'ERR_LIMIT' })
   })
 
   it('fire the tick of a light owner before those of a heavy one [slow]', async () => {

@@ -32,7 +32,6 @@ const TRANSIENT = new Set([
   'ERR_OVERLOADED',
   'ERR_QUEUE_FULL',
   'ERR_BACKPRESSURE',
-  'ERR_LIMIT',
   'ERR_STOPPED'
 ])
 
