@@ -279,7 +279,7 @@ export type PositionName = Pick<PositionRecord, 'agent' | 'queue' | 'name' | 'pa
  * 0.2.0.
  */
 export interface Positions {
-  /** Yields the positions whose pattern this node may subscribe to. `timeout` applies to each page. */
+  /** Yields the positions that this node may use. `timeout` applies to each page. */
   list(options?: WaitOptions): AsyncIterableIterator<PositionRecord>
   /**
    * Creates a durable position before its first subscriber exists. An existing position is not moved.

@@ -60,17 +60,38 @@ describe('the owner of a replicated position', () => {
   })
 
   it('is a role, also if every node may host every name [slow]', async () => {
-    await using issuer = await issueRoles([...new Set(NAMES)], [...RULES, allow('host', '*', '*')])
+    await using issuer = await issueRoles(
+      [...new Set(NAMES)],
+      [...RULES, allow('host', '*', '*'), allow('publish', '*', 'orders.>')]
+    )
     const own = { dataDir: join(issuer.path, 'data'), controlPlane: { expect: 1 } }
     await using voter = await createNode({ ...issuer.as('voter'), ...own, logger: false })
     for (const role of ['billing', 'analytics', 'billing']) {
       await using node = await createNode({ ...issuer.as(role), bootstrap: voter.multiaddrs, logger: false })
       const agent = await node.agent('reader')
+      await node.positions.declare(WORKERS)
+      if (role === 'analytics') await assert.rejects(node.positions.delete(WORKERS), FORBIDDEN)
       for (const options of [SHARED, NAMED]) {
         const { ready } = agent.subscribe('orders.>', options)
         await (role === 'billing' ? ready : assert.rejects(ready, FORBIDDEN))
       }
       if (role === 'analytics') await assert.rejects(node.positions.delete(AUDIT), FORBIDDEN)
+    }
+  })
+
+  it('shares no schedule with the roles to which its name is bound [slow]', async () => {
+    const rights = ['billing', 'analytics'].flatMap((role) => [
+      allow('host', role, 'auditors'),
+      allow('send', role, `${role}.>`)
+    ])
+    await using issuer = await issueRoles([...new Set(NAMES)], [...RULES, ...rights])
+    const own = { dataDir: join(issuer.path, 'data'), controlPlane: { expect: 1 } }
+    await using voter = await createNode({ ...issuer.as('voter'), ...own, logger: false })
+    for (const role of ['billing', 'analytics', 'billing']) {
+      await using node = await createNode({ ...issuer.as(role), bootstrap: voter.multiaddrs, logger: false })
+      const declared = node.jobs.schedule('payroll', { cron: '@yearly', agent: `${role}.worker` })
+      if (role === 'billing') assert.equal((await declared).owner, 'billing')
+      else await assert.rejects(declared, FORBIDDEN)
     }
   })
 
@@ -80,10 +101,17 @@ describe('the owner of a replicated position', () => {
     await assert.rejects(kit.node(ANALYTICS).positions.delete(WORKERS), FORBIDDEN)
     const billing = await kit.subscribe(BILLING, SHARED)
     assert.equal((await kit.node(SHOP).positions.declare(WORKERS)).created, false)
-    const guest = await kit.subscribe(ANALYTICS, { queue: 'workers' })
+    await assert.rejects(kit.subscribe(ANALYTICS, { queue: 'workers' }), FORBIDDEN)
     await kit.publish(range(0, 20))
     await kit.until(() => billing.got.length === 20)
-    assert.deepEqual(guest.got, [])
+  })
+
+  it('does not keep other owners from using its name for another pattern', async () => {
+    await using kit = await teams()
+    await kit.subscribe(BILLING, SHARED)
+    const other = { ...WORKERS, pattern: 'orders.eu.>' }
+    await assert.rejects(kit.node(REPLICA).positions.declare(other), { code: 'ERR_CONFIG' })
+    assert.equal((await kit.node(ANALYTICS).positions.declare(other)).created, true)
   })
 
   it('shares a group with the roles to which its name is bound', async () => {
@@ -119,6 +147,7 @@ describe('the owner of a replicated position', () => {
     assert.deepEqual(await kit.letters(ANALYTICS), [])
     for (const settle of ['replay', 'drop'] as const)
       await assert.rejects(kit.node(ANALYTICS).deadLetters[settle](first), { code: 'ERR_NO_SUCH_LETTER' })
+    await assert.rejects(kit.node(REPLICA).deadLetters.replay(first), { code: 'ERR_NO_RESPONDERS' })
     await kit.node(REPLICA).deadLetters.drop(first)
     await kit.node(ADMIN).deadLetters.drop(second)
   })

@@ -1,10 +1,12 @@
 /** Connects one member of a queue group to the group's dispatcher on the leader. */
 
+import type { MeshError } from '../../../../protocols/errors.ts'
 import type { QueueAssignment, QueueOutcome, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
 import { encodeReport } from '../../../../protocols/publish-subscribe/queue-codec.ts'
 import { decodePublications, encodeMemberReport } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { MAX_ITEMS, POLL_MS, REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
 import type { Call, Cursor, MemberCall, PullReply } from '../../../../protocols/replicated-topics/messages.ts'
+import { NOT_OWNER } from '../../../base/core/control-plane.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { replicatedGapError } from '../../common/gaps.ts'
@@ -59,21 +61,21 @@ export class QueueFeed {
     const joined = this.#join()
     joined.then(() => this.#follow()).catch((error) => subscription.fail(error))
     if (durable) this.ready = joined
-    else
-      this.ready = this.#hasCalled
-        ? waitReady(
-            joined.catch(() => {}),
-            clock,
-            () => {}
-          )
-        : Promise.resolve()
+    else if (!this.#hasCalled) this.ready = Promise.resolve()
+    else {
+      this.ready = new Promise((resolve, reject) => {
+        const tried = joined.catch((error: MeshError) => (isForeign(error) ? reject(error) : undefined))
+        void waitReady(tried, clock, () => {}).then(resolve)
+      })
+    }
   }
 
   #call<Reply>(call: Call, wait: number): Promise<Reply> {
     const { client, subscription, durable } = this.#c
     const { signal } = subscription
     if (durable && this.#session === 0) return client.firstCall(call, signal)
-    return client.insist(call, { wait, signal })
+    // The member would otherwise take the ordinary publications of another owner's group.
+    return client.insist(call, { wait, signal }, (error) => this.#session === 0 && isForeign(error))
   }
 
   async #join(): Promise<void> {
@@ -184,4 +186,8 @@ export class QueueFeed {
     await withDeadline(leave(), clock, { timeout: LAST_CALLS_MS }).catch(() => {})
     this.#reports.abort()
   }
+}
+
+function isForeign({ code, message }: MeshError): boolean {
+  return code === 'ERR_FORBIDDEN' && message.includes(NOT_OWNER)
 }

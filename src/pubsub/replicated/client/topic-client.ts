@@ -101,8 +101,12 @@ export class TopicClient {
     }
   }
 
-  /** Like `call`, but it also outlasts refusals, and reports the first. It rejects only when the signal aborts. */
-  async insist<Reply>(call: Call, options: CallOptions & { readonly signal: AbortSignal }): Promise<Reply> {
+  /** Like `call`, but it also outlasts refusals, and reports the first. It rejects if the signal aborts or one `isFinal`. */
+  async insist<Reply>(
+    call: Call,
+    options: CallOptions & { readonly signal: AbortSignal },
+    isFinal?: (error: MeshError) => boolean
+  ): Promise<Reply> {
     const { clock, emit } = this.#components
     const { signal } = options
     for (let isReported = false; ; isReported = true) {
@@ -111,7 +115,7 @@ export class TopicClient {
         return await this.call<Reply>(call, options)
       } catch (error) {
         const { code, message } = error as MeshError
-        if (signal.aborted || code === 'ERR_STOPPED') throw error
+        if (signal.aborted || code === 'ERR_STOPPED' || isFinal?.(error as MeshError)) throw error
         if (!isReported) emit({ kind: 'replicated-log-unreadable', code, message })
         const { promise, resolve } = Promise.withResolvers<void>()
         const timer = clock.after(REFUSED_MS, resolve)

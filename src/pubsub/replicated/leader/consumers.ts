@@ -74,6 +74,7 @@ export class Consumers {
   readonly #released = new BoundedSet<string>(MAX_RELEASED)
   /** The members that may still work on what an earlier leader gave them. */
   readonly #inherited: Set<string>
+  #byPayer: { readonly revision: number; readonly positions: Map<string, Consumer[]> } | undefined
 
   constructor(term: Term) {
     this.#term = term
@@ -149,9 +150,12 @@ export class Consumers {
     return this.#attach(caller, call, durable, start, ownership)
   }
 
-  /** What the payer's positions take of a budget. */
-  #usedBy(payer: string, sizeOf: (consumer: Consumer) => number): number {
-    return this.#consumers.values().reduce((sum, one) => sum + (payerOfConsumer(one) === payer ? sizeOf(one) : 0), 0)
+  /** A refused call is repeated, so the positions are grouped only when they have changed. */
+  #positionsOf(payer: string): readonly Consumer[] {
+    const { revision } = this.#term.state.table
+    if (this.#byPayer?.revision !== revision)
+      this.#byPayer = { revision, positions: Map.groupBy(this.#consumers.values(), payerOfConsumer) }
+    return this.#byPayer.positions.get(payer) ?? []
   }
 
   /** Throws at once if the member is refused. */
@@ -167,7 +171,7 @@ export class Consumers {
     if (this.#released.has(member)) throw new MeshError('ERR_ABORTED', 'The subscription is closed.')
     if (consumer !== undefined && consumer.pattern !== pattern) throw otherPattern(consumer.pattern)
     const { size } = this.#consumers
-    const own = (): number => this.#usedBy(payerOf(ownership?.names, queue ? '' : call.agent, pattern), () => 1)
+    const own = (): number => this.#positionsOf(payerOf(ownership?.names, queue ? '' : call.agent, pattern)).length
     if (consumer === undefined && size >= MAX_CONSUMERS && !fitsShare(MAX_CONSUMERS, size, own())) {
       const problem = `The control plane already keeps ${MAX_CONSUMERS} subscriptions and queue groups.`
       const advice = 'Find unused ones with "phoenix positions list", and remove them with "phoenix positions delete".'
@@ -175,7 +179,11 @@ export class Consumers {
     }
     if (consumer !== undefined && consumer.members.size >= MAX_MEMBERS)
       throw new MeshError('ERR_OVERLOADED', `Queue group "${queue}" already has ${MAX_MEMBERS} members.`)
-    const isNamesake = (other: Consumer): boolean => other.durable && other.queue === queue && other.name === name
+    const { admission, owners } = this.#term
+    const isOwn = (other: Consumer): boolean =>
+      admission.allows('subscribe', peerOf(member), other.pattern) && owners.mayUse(peerOf(member), other)
+    const isNamesake = (other: Consumer): boolean =>
+      other.durable && other.queue === queue && other.name === name && isOwn(other)
     const namesake = queue !== '' && durable && !consumer?.durable && this.#consumers.values().find(isNamesake)
     if (namesake) throw otherPattern(namesake.pattern)
     // The other members of a group that had none may still be starting.
@@ -259,7 +267,7 @@ export class Consumers {
     )
     const total = this.#term.state.table.entryBytes
     const isOver = growth > 0 && total + growth > MAX_TOTAL_ENTRY_BYTES
-    const own = isOver ? this.#usedBy(payerOfConsumer(consumer), (one) => one.entryBytes) : 0
+    const own = isOver ? this.#positionsOf(payerOfConsumer(consumer)).reduce((sum, one) => sum + one.entryBytes, 0) : 0
     if (growth > 0 && (entryBytes + growth > MAX_ENTRY_BYTES || !fitsShare(MAX_TOTAL_ENTRY_BYTES, total, own, growth)))
       throw new MeshError('ERR_OVERLOADED', `The control plane has no room for more positions of "${call.name}".`)
     await this.#term.commit({ kind: 'save', consumer: caller.key, member: caller.member, changes })

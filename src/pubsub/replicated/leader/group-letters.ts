@@ -25,7 +25,7 @@ import { withoutDeadline } from '../../queue/queue-letters.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Intake } from './intake.ts'
 import { LetterIndex } from './letter-index.ts'
-import { ownershipOf } from './position-owners.ts'
+import { type Ownership, ownershipOf } from './position-owners.ts'
 import type { LetterFailure, Term } from './types.ts'
 
 /** A reply ends with the letter that takes it past one of these. */
@@ -142,9 +142,12 @@ export class GroupLetters {
     message: WireMessage,
     remove: () => Section[]
   ): Promise<SettleReply['refusal']> {
-    const { agent: queue, peer: publisher, number: session, topic = '' } = head
+    const { agent: queue, peer: publisher, number: session, topic = '', owners = [] } = head
     const { state, clock } = this.#term
-    if (!state.table.consumers.values().some((one) => one.queue === queue && matches(one.pattern, topic)))
+    const isForeign = ({ state, names }: Ownership): boolean =>
+      state === 'owned' && owners.length > 0 && !names.some((name) => owners.includes(name))
+    const reads = (one: Consumer): boolean => one.queue === queue && matches(one.pattern, topic)
+    if (!state.table.consumers.values().some((one) => reads(one) && !isForeign(ownershipOf(one))))
       throw new MeshError(
         'ERR_NO_RESPONDERS',
         `Queue group "${queue}" has no position. Declare it or start a member, then replay again.`

@@ -63,7 +63,13 @@ export class PositionOwners {
     const { state, names } = ownershipOf(consumer)
     const { owns, allows } = this.#admission
     if (state === 'shared' && names.every((name) => owns(peer, name))) return true
-    if (state === 'declared' && consumer.queue !== '' && allows('publish', peer, consumer.pattern)) return true
+    if (
+      state === 'declared' &&
+      names.length === 0 &&
+      consumer.queue !== '' &&
+      allows('publish', peer, consumer.pattern)
+    )
+      return true
     return this.holdsAny(peer, [...(state === 'shared' ? [] : names), consumer.queue || agentOf(consumer)])
   }
 
@@ -78,10 +84,10 @@ export class PositionOwners {
     return isKnown ? undefined : { state, names: [...names, own[0]!] }
   }
 
-  /** The ownership of a new position. A publisher or an admin declares it for others. */
+  /** The ownership of a new position. An admin, or a node that may only publish, declares it for others. */
   declared(peer: string, agent: string, pattern: string): Ownership | undefined {
     const names = this.#admission.ownersOf(peer, agent)
-    const isForOthers = names?.length === 0 || this.#admission.allows('publish', peer, pattern) || this.isAdmin(peer)
+    const isForOthers = names?.length === 0 || !this.#admission.allows('subscribe', peer, pattern) || this.isAdmin(peer)
     return names && { state: isForOthers ? 'declared' : 'owned', names }
   }
 }
