@@ -27,8 +27,9 @@ export interface JobRecord {
   readonly key: string | undefined
   /** The CloudEvents source of the agent that submitted the job. */
   readonly source: string
-  /** The submitter's bound name, or else its peer ID. */
+  /** The submitter's bound name, or else its role or peer ID. */
   readonly owner: string
+  /** 0 if the submission was evicted or lost. `source` is then empty, and `attempts` may be 0. */
   readonly submittedAt: number
   /** When a `'scheduled'` job is due. */
   readonly dueAt: number | undefined

@@ -166,7 +166,10 @@ export class RateLimiter {
         break
       case 'full':
         this.#take(effect.ticket)?.reject(
-          new MeshError('ERR_QUEUE_FULL', `Rate limit "${id}" has too many waiting requests or active keys.`)
+          new MeshError(
+            'ERR_QUEUE_FULL',
+            `Rate limit "${id}" has too many waiting requests or active keys. Wait for earlier calls, or use fewer keys.`
+          )
         )
         break
       case 'pledged':

@@ -80,7 +80,7 @@ const CHANGES = [
 
 const OWNER_NOTE = `
 Submit a job with phoenix send --replicated. Under access rules, a command can use only the jobs that its node
-owns, unless the node is an admin. With --bootstrap that node is new each time, so use --data.`
+owns, unless the node is an admin. With --bootstrap and no role, that node owns none, so use --data.`
 
 const RESULT_TIMEOUT = 'how long to wait for the job; 0 only checks (default: no limit)'
 const RESULT_EXIT_CODES = `

@@ -70,7 +70,7 @@ export const positions: Register = (program, cli) => {
   )
 }
 
-const HEAD = ['KIND', 'OWNER', 'NAME', 'PATTERN', 'LAG', 'OLDEST UNREAD', 'LAST USE', 'HOLDER']
+const HEAD = ['KIND', 'READER', 'NAME', 'PATTERN', 'LAG', 'OLDEST UNREAD', 'LAST USE', 'HOLDER']
 
 function row({
   agent,

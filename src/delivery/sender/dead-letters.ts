@@ -56,7 +56,7 @@ export interface DeadLetter {
 /**
  * The messages that this node accepted but could not deliver. They survive restarts if the node has a `dataDir`. Beyond
  * `limits.deadLetters`, the largest owner pays. The control plane keeps the dead letters of replicated publications, and
- * they appear on every node that may subscribe to the pattern of their queue group.
+ * they appear on every node that may use their queue group.
  *
  * @example
  * for await (const letter of node.deadLetters.list({ agent: 'worker' })) {

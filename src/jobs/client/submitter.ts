@@ -379,5 +379,9 @@ function refusalOf(admission: number | undefined, agent: string, id: string): Me
   }
   const remedy =
     'Add workers, or raise limits.jobBacklog and limits.jobBacklogBytes on the voters and check their disk space.'
-  return new MeshError('ERR_QUEUE_FULL', `The backlog of replicated jobs is full. ${remedy}`, options)
+  return new MeshError(
+    'ERR_QUEUE_FULL',
+    `The backlog of replicated jobs is full, and agent "${agent}" has used its share. ${remedy}`,
+    options
+  )
 }

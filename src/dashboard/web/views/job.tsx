@@ -19,7 +19,9 @@ export function JobPage({ mesh, agent, id }: { mesh: Mesh; agent: string; id: st
     <>
       <Header title={id} subtitle={`A replicated job for ${agent}`} back={{ href: href('jobs'), label: 'Jobs' }}>
         {polled.value && <StateBadge state={polled.value.state} />}
-        {polled.value && actions.buttonFor(polled.value)}
+        {polled.value &&
+          (polled.value.submittedAt > 0 || polled.value.finishedAt === undefined) &&
+          actions.buttonFor(polled.value)}
       </Header>
       {polled.failure && <JobsFailure failure={polled.failure} isStale={polled.value !== undefined} />}
       <Loaded from={polled} isQuiet>
@@ -39,7 +41,9 @@ export function JobPage({ mesh, agent, id }: { mesh: Mesh; agent: string; id: st
 }
 
 function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
-  const { agent, id, state, error, progress, result, submittedAt, finishedAt } = job
+  const { agent, id, state, error, progress, result, finishedAt } = job
+  // The submission of an evicted job is unknown.
+  const submittedAt = job.submittedAt || undefined
   const [showsData, setShowsData] = useState(false)
   const time = (at: number | undefined) =>
     at === undefined ? undefined : `${new Date(at).toLocaleString()}, ${relative(at, mesh.snapshot.at)}`
@@ -59,15 +63,15 @@ function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
               facts={{
                 Agent: <AgentLink name={agent} />,
                 Type: <code>{job.type}</code>,
-                Attempts: count(job.attempts),
+                Attempts: submittedAt && count(job.attempts),
                 Worker: job.worker && <NodeLink mesh={mesh} peer={job.worker} />,
                 Submitted: time(submittedAt),
                 Due: state === 'scheduled' ? time(job.dueAt) : undefined,
                 Finished: time(finishedAt),
-                'Total time': finishedAt === undefined ? undefined : duration(finishedAt - submittedAt),
+                'Total time': finishedAt && submittedAt && duration(finishedAt - submittedAt),
                 Priority: job.priority,
                 Key: job.key,
-                Sender: <code>{job.source}</code>,
+                Sender: submittedAt && <code>{job.source}</code>,
                 Owner: mesh.node(job.owner) ? <NodeLink mesh={mesh} peer={job.owner} /> : job.owner,
                 Trace: job.traceId && <TraceLink id={job.traceId} />
               }}

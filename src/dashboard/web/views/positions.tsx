@@ -46,7 +46,7 @@ export function Positions({ mesh, query }: Pick<ViewProps, 'mesh' | 'query'>) {
         pageSize={10}
         empty={value && <Empty title={query.filter ? 'No position matches the filter' : 'No positions'} />}
         columns={[
-          { title: 'Owner', sortBy: ownerOf, cell: ownerOf },
+          { title: 'Reader', sortBy: ownerOf, cell: ownerOf },
           { title: 'Name', sortBy: ({ name }) => name, cell: ({ name }) => name },
           { title: 'Topic', sortBy: ({ pattern }) => pattern, cell: ({ pattern }) => <code>{pattern}</code> },
           { title: 'Holder', cell: ({ holders }) => <NodeLinks mesh={mesh} peers={holders} limit={2} /> },
