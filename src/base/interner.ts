@@ -1,4 +1,4 @@
-import { hash } from 'node:crypto'
+import { createHash } from 'node:crypto'
 
 /** Intern pool with weak values. Equal texts get the same object for as long as anything else refers to it. */
 export class Interner<T extends object> {
@@ -9,7 +9,7 @@ export class Interner<T extends object> {
 
   /** `text` must determine the result of `create`, which must never be changed. */
   intern(text: string, create: () => T): T {
-    const key = hash('sha256', text, 'base64')
+    const key = createHash('sha256').update(text).digest('base64')
     const known = this.#values.get(key)?.deref()
     if (known !== undefined) return known
     const value = create()

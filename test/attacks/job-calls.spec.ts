@@ -7,6 +7,7 @@ import { Admission, MAX_FLOWS, MAX_ITEMS, Verdict } from '../../protocols/replic
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
 import type { Call, ReportReply } from '../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../protocols/replicated-jobs/report-codec.ts'
+import { RESERVE } from '../../src/base/core/fair-share.ts'
 import { CallChannel } from '../../src/consensus/paged/call-channel.ts'
 import { type Agent, createNode, type Node } from '../../src/index.ts'
 import { Templates } from '../../src/messaging/templates.ts'
@@ -188,7 +189,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     }[]
     assert.equal(long!.code, 'ERR_LIMIT')
     let last: Uint8Array[] = []
-    for (let first = 0; first < MAX_FLOWS; first += 2_500) {
+    for (let first = 0; first < MAX_FLOWS * (1 + RESERVE); first += 2_500) {
       const agents = Array.from({ length: 2_500 }, (_, i) => attributes(`public.${first + i}`))
       last = (await call({ op: 'submit' }, submission(agents))) as Uint8Array[]
     }

@@ -16,6 +16,7 @@ const COMPANION = 'notes'
 /** The companion's state: a list of strings. */
 class Notes implements Replicated {
   readonly applied = undefined
+  readonly version = 1
   list: string[] = []
 
   apply(data: Uint8Array): Outcome {
