@@ -2,14 +2,15 @@
 
 import type { DiskReport } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { fitsShare } from '../../base/core/fair-share.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Store } from '../../storage/types.ts'
 import {
   allowance,
   decidingDisk,
-  fitsReserve,
   keptBytes,
   limitOf,
+  RESERVE_SHARE,
   type Usage
 } from '../core/control-plane/disk-plan.ts'
 import type { Announcements } from './announcements.ts'
@@ -111,15 +112,19 @@ export class VoterDisks {
    * of the agent or topic that they are for. Throws `ERR_OVERLOADED` while evictions are far behind.
    */
   refusal(own: Usage, bytes: number, pending = 0, owned = (): number => Infinity): MeshError | undefined {
-    const disk = this.#deciding() ?? UNLIMITED
-    const { limit, capacity } = disk
+    const { limit, capacity } = this.#deciding() ?? UNLIMITED
     const room = this.room(own, pending + bytes) - pending
-    const fits = bytes <= room || fitsReserve(disk, room, owned(), bytes)
+    const fits = bytes <= room || fitsShare(room, 0, owned(), bytes, RESERVE_SHARE * capacity)
     if (fits && this.#sum('bytes') <= limit + capacity / 8) return undefined
     const message = `The voters' disks are too full to store ${formatSize(bytes)} more. ${this.#describe()}`
     this.#isBlocked ||= fits
     if (fits) throw new MeshError('ERR_OVERLOADED', message)
     return new MeshError('ERR_QUEUE_FULL', message)
+  }
+
+  /** The unused part of the group's reserve. An agent or topic that pins more than this gets none of it. */
+  reserveLeft(own: Usage): number {
+    return RESERVE_SHARE * (this.#deciding() ?? UNLIMITED).capacity + Math.min(0, this.room(own))
   }
 
   /** The evictable bytes that the group may keep. Undefined if it need not evict any. */

@@ -68,7 +68,7 @@ export class TaskTable {
       'limits.decodedBytes': {
         limit: limits.decodedBytes,
         total: () => this.#decodedBytes,
-        sizeOf: (e) => e.decodedBytes
+        sizeOf: ({ decodedBytes }) => decodedBytes
       }
     }
   }

@@ -20,8 +20,8 @@ export function payersOf(definition: ScheduleDefinition): [owner: string, agent:
  */
 function fitsLimit(max: number, used: Shares, definition: ScheduleDefinition, size: number): boolean {
   const own = payersOf(definition).map((payer) => used.of(payer))
-  // `fitsShare` adds its reserve to a limit, so it gets only the table's last quarter.
-  const fits = (limit: number, use: number): boolean => fitsShare(limit / 5, used.of(TOTAL) - 0.75 * limit, use, size)
+  const fits = (limit: number, use: number): boolean =>
+    fitsShare(limit - limit / 20, used.of(TOTAL), use, size, limit / 20)
   return size <= 0 || fits(max, Math.max(...own)) || fits(0.975 * max, Math.min(...own))
 }
 

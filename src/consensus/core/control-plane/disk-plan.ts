@@ -12,7 +12,7 @@ const OTHER_DATA_SHARE = 1 / 16
 /** No backlog may take the last of the limit, so that one group cannot block the other. */
 const OTHER_GROUP_SHARE = 1 / 16
 /** Beyond its allowance, a group has this share in reserve for the agents or topics that pin little. */
-const RESERVE_SHARE = OTHER_GROUP_SHARE / 2
+export const RESERVE_SHARE = OTHER_GROUP_SHARE / 2
 /** A group always keeps this much finished data, so that results can be read. */
 const MIN_KEPT_SHARE = 1 / 32
 
@@ -35,11 +35,6 @@ export function decidingDisk(reports: readonly DiskReport[], voters: number): Di
 /** The most that a group may pin while the other groups pin `others`. */
 export function allowance({ capacity, limit }: DiskReport, others: number): number {
   return limit - Math.max(others, OTHER_GROUP_SHARE * capacity)
-}
-
-/** The rule of `fitsShare`, for an owner that pins `owned` in a group with `room` left of its allowance. */
-export function fitsReserve({ capacity }: DiskReport, room: number, owned: number, bytes: number): boolean {
-  return owned + bytes <= RESERVE_SHARE * capacity + room - bytes
 }
 
 /** How many of its evictable bytes a group may keep. Each gets half of the room, and what the other does not need. */

@@ -55,7 +55,7 @@ export class TokenVerifier {
     if (mark !== undefined) throw invalidToken(`it is not an access token, because it has ${mark}`)
     for (const [method, value] of Object.entries(claims['cnf'] ?? {})) {
       if (method !== 'x5t#S256') throw invalidToken('its "cnf" claim binds it to a key, and DPoP is not supported')
-      // The handshake proves possession of the key, whoever has signed the certificate (RFC 8705 §6.2).
+      // The handshake proves possession of the key, so the certificate's issuer does not matter (RFC 8705 §6.2).
       const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
       if (certificate === undefined || createHash('sha256').update(certificate.raw).digest('base64url') !== value)
         throw invalidToken('its "cnf" claim binds it to a certificate that the client has not presented')

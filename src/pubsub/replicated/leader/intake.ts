@@ -64,7 +64,7 @@ export class Intake {
     const producer = producerKey(origin.publisher, origin.session)
     const isRepeated = origin.serial === (this.#serials.get(producer) ?? log.producers.get(producer)?.serial)
     let refusal = isRepeated ? undefined : this.#term.refusal(body.length)
-    const again = refusal === undefined ? [] : this.#spared(offered)
+    const again = refusal === undefined ? [] : this.#fittingReserve(offered)
     if (again.length === offered.length) refusal = undefined
     if (refusal !== undefined) await this.#refuse(offered, refusal)
     // A peer that may publish nothing must not write to the log, or displace the sessions of other publishers.
@@ -89,13 +89,13 @@ export class Intake {
     return { first, exceptions: this.#exceptions(offered, first), queues: this.#queuesOf(offered, first) }
   }
 
-  /** The positions of the publications that may use the reserve of full disks. Their topics have not filled them. */
-  #spared(offered: readonly Offered[]): number[] {
-    const { state, reserve, refusal } = this.#term
-    const { size, left } = reserve()
+  /** The indexes of the publications that may use the reserve of full disks. Their topics have not filled them. */
+  #fittingReserve(offered: readonly Offered[]): number[] {
+    const { state, reserveLeft, refusal } = this.#term
+    const left = reserveLeft()
     const light = [...offered.keys()].filter((at) => state.usage.chargeOf(offered[at]!.topic) <= left)
     const bytes = light.reduce((sum, at) => sum + offered[at]!.bytes.length, 0)
-    return light.length > 0 && refusal(bytes - size) === undefined ? light : []
+    return light.length > 0 && refusal(bytes, () => 0) === undefined ? light : []
   }
 
   /** Beyond the limit, the agents with the most ids lose their oldest. In version 1 the table drops the oldest of all. */

@@ -96,7 +96,7 @@ export function ownerEntries(ownership: Ownership | undefined): EntryChange[] {
   return ownership === undefined ? [] : [{ key: OWNERS, value: Buffer.from(JSON.stringify(ownership)) }]
 }
 
-/** Who pays for a position and its dead letters: its owner, else its agent, else the first token of its pattern. */
+/** The name charged for a position and its dead letters: its owner, else its agent, else the first token of its pattern. */
 export function payerOf(owners: readonly string[] | undefined, agent: string, pattern: string): string {
   return owners?.[0] ?? (agent || pattern.split('.', 1)[0]!)
 }

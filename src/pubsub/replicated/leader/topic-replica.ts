@@ -134,11 +134,8 @@ class Leadership implements Leader<Call> {
       },
       checkLeading,
       logTime: proposer.logTime,
-      refusal: (bytes) => proposer.refusal(state, bytes),
-      reserve: () => {
-        const size = proposer.disks.maxInTable / 2
-        return { size, left: size + Math.min(0, proposer.disks.room(state)) }
-      },
+      refusal: (bytes, owned) => proposer.refusal(state, bytes, owned),
+      reserveLeft: () => proposer.disks.reserveLeft(state),
       letterRoom: () => proposer.disks.maxInTable,
       commit: (...sections) => proposer.commit(sections),
       addLetter: (...letter) => this.letters.add(...letter),

@@ -50,9 +50,9 @@ export interface Term extends LeaderComponents {
   /** The time that a command would get now. Compare the table's times with it, not with the wall clock. */
   logTime(): number
   /** Says why the voters' disks cannot take `bytes` more of publications, if so. Throws `ERR_OVERLOADED`. */
-  refusal(bytes: number): MeshError | undefined
-  /** The bytes by which small topics may exceed the limit of the voters' disks, and how many of them are left. */
-  reserve(): { readonly size: number; readonly left: number }
+  refusal(bytes: number, owned?: () => number): MeshError | undefined
+  /** See `VoterDisks.reserveLeft`. */
+  reserveLeft(): number
   /** The bytes of dead letters that the voters' disks allow. */
   letterRoom(): number
   /** Proposes the sections in one command. Resolves once they and all earlier ones are applied. */
