@@ -9,10 +9,10 @@ import type { Extra } from '../envelope/outgoing.ts'
 import { malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
-import type { Batch, Submission } from './messages.ts'
+import type { Batch, Parent, Submission } from './messages.ts'
 
-const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16, note: 32 } as const
-const ALL_FLAGS = 63
+const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16, note: 32, parent: 64 } as const
+const ALL_FLAGS = 127
 /** The latest time, and the longest delay or ttl, in ms. */
 const MAX_TIME = 2 ** 48
 const MAX_DURATION = 2 ** 41
@@ -22,10 +22,10 @@ const attributeSets = new AttributeCache()
 export function writeBatch(out: ByteWriter, attributes: AttributeSet, jobs: readonly Submission[]): void {
   out.bytes(definitionOf(attributes)).number(jobs.length)
   for (const job of jobs) {
-    const { id, time, delay, at, ttl, key, extra, note } = job
+    const { id, time, delay, at, ttl, key, extra, note, parent } = job
     const timing = (delay > 0 ? Flag.delay : 0) | (at > 0 ? Flag.at : 0) | (ttl === undefined ? 0 : Flag.ttl)
     const more = (extra === undefined ? 0 : Flag.extra) | (note === undefined ? 0 : Flag.note)
-    out.number(timing | (key === undefined ? 0 : Flag.key) | more)
+    out.number(timing | (key === undefined ? 0 : Flag.key) | (parent === undefined ? 0 : Flag.parent) | more)
     out.text(id).number(time)
     if (delay > 0) out.number(delay)
     if (at > 0) out.number(at)
@@ -33,6 +33,7 @@ export function writeBatch(out: ByteWriter, attributes: AttributeSet, jobs: read
     if (key !== undefined) out.text(key)
     if (extra !== undefined) out.bytes(packMap(extra))
     if (note !== undefined) out.bytes(note)
+    if (parent !== undefined) out.text(parent.agent).text(parent.id).number(parent.sequence).number(parent.attempt)
     writeValue(out, job)
   }
 }
@@ -63,9 +64,15 @@ function readSubmission(input: ByteReader): Submission {
   const key = flags & Flag.key ? input.text(MAX_ID_BYTES) : undefined
   const extra = flags & Flag.extra ? extraOf(readMap(input) ?? {}) : undefined
   const note = flags & Flag.note ? input.bytes(input.left) : undefined
+  const parent = flags & Flag.parent ? readParent(input) : undefined
   const code = readCode(input)
   const job = { id, time, delay, at, ttl, key, extra, code, data: readDataOf(input, code) }
-  return note === undefined ? job : { ...job, note }
+  return (note ?? parent) === undefined ? job : { ...job, ...(note && { note }), ...(parent && { parent }) }
+}
+
+function readParent(input: ByteReader): Parent {
+  const text = (): string => input.text(MAX_ID_BYTES, 1)
+  return { agent: text(), id: text(), sequence: input.number(), attempt: input.number() }
 }
 
 /** Keeps only the members that a submitter may set. */

@@ -31,6 +31,8 @@ export const PAGE_OVERHEAD = 512
 export const ID_BYTES = 128
 /** The charged size of the progress that one job keeps. */
 export const MAX_PROGRESS_BYTES = 64 * 2 ** 20
+/** The same for its steps. Each is charged `RECORD_OVERHEAD` more than its size. */
+export const MAX_STEP_BYTES = 64 * 2 ** 20
 
 /** The leader's answer for each job of a submission. */
 export const Admission = {
@@ -42,7 +44,9 @@ export const Admission = {
   backlogFull: 4,
   tooManyFlows: 5,
   /** The id is taken by a job that the submitter may not read. */
-  otherOwner: 6
+  otherOwner: 6,
+  /** The attempt that submits this child is over. */
+  noParent: 7
 } as const
 
 export const MAX_SCHEDULES = 10_000
@@ -61,5 +65,7 @@ export const Verdict = {
   /** The job has succeeded or is unknown. The worker forgets it. */
   done: 1,
   /** The attempt is over or superseded. The job may come again, so the worker remembers any commit. */
-  drop: 2
+  drop: 2,
+  /** Like `keep`, but there was no room for the reported steps. */
+  full: 3
 } as const

@@ -24,6 +24,14 @@ export interface Submission extends Value {
   readonly extra: Extra | undefined
   /** Makes the job a turn of a gateway's task. The gateways read the note, and the worker does not get it. */
   readonly note?: Uint8Array | undefined
+  /** Set for a child. Only version 2 has it. */
+  readonly parent?: Parent | undefined
+}
+
+/** The job, and its attempt, that has submitted a child. */
+export interface Parent extends JobAddress {
+  readonly sequence: number
+  readonly attempt: number
 }
 
 /** Jobs that share their attributes. */
@@ -62,12 +70,16 @@ export const UPDATE_KINDS = [
   'succeeded',
   'failed',
   'cancelled',
-  'requeued'
+  'requeued',
+  // Only version 2 has the following. `cleared` discards the steps of a finished job, and `purged` deletes the job.
+  'step',
+  'cleared',
+  'purged'
 ] as const
 
 export type UpdateKind = (typeof UPDATE_KINDS)[number]
 
-/** A change to the job with this agent, id and sequence number. The value is a result or a part of progress. */
+/** A change to the job with this agent, id and sequence number. The value is a result, a step or a part of progress. */
 export interface Update extends Value {
   readonly kind: UpdateKind
   readonly agent: string
@@ -78,7 +90,7 @@ export interface Update extends Value {
   readonly attempt: number
   /** `''` if there has been none. */
   readonly worker: string
-  /** The part's number in its attempt for `progress`, the delay for `delayed`, and the ttl for `requeued`. */
+  /** The part's number in its attempt for `progress`, the position for `step`, the delay for `delayed`, and the ttl for `requeued`. */
   readonly amount: number
   readonly setbacks: Setbacks | undefined
 }

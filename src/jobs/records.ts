@@ -27,6 +27,18 @@ export function noJob(agent: string, id: string): MeshError {
   return new MeshError('ERR_NO_JOB', `${summary} ${remedy}`, { details: { agent, id } })
 }
 
+export function olderVoter(what: string): string {
+  return `${what} needs phoenix-mesh 0.3.0 or later on every voter. Upgrade the remaining voters, or remove them.`
+}
+
+/** Rethrows the error of a call. A leader of 0.2.0 says only that it does not know the operation. */
+export function needsNewLeader(what: string): (error: MeshError) => never {
+  return (error) => {
+    const isUnknown = error.code === 'ERR_UNSUPPORTED' && error.message.includes('a later release on the leader')
+    throw isUnknown ? new MeshError('ERR_UNSUPPORTED', olderVoter(what)) : error
+  }
+}
+
 /** Like `jobs.watch()`, but simply ends at the timeout, however short it is. */
 export async function* watchUntil(
   jobs: Jobs,

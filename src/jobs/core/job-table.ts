@@ -10,14 +10,16 @@ import {
   RECORD_OVERHEAD
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Command, SubmittedJob, Update, WireState } from '../../../protocols/replicated-jobs/messages.ts'
-import { fitsShare } from '../../base/core/fair-share.ts'
+import { fitsShare, Shares } from '../../base/core/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
+import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'
 import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
 import { Owners } from './owners.ts'
 import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
+import { Steps } from './steps.ts'
 
 /** How many of a flow's oldest jobs a leader may send out without recording that. */
 const DEFAULT_REACH = 2_048
@@ -88,8 +90,9 @@ function partOverhead(item: number): number {
  * Invariants:
  * - The state depends only on the commands. Row numbers and flow indexes are local, and never leave the replica.
  * - Of the due jobs with one key, only the oldest is queued or retrying.
- * - `pages` counts every reference from a row or a part.
+ * - `pages` counts every reference from a row, a step or a part.
  * - Only finished jobs are evicted.
+ * - The command that cancels a job also cancels its unfinished descendants. They get no update of their own.
  * - Until its first command of version 2, the table changes exactly like that of 0.2.0.
  */
 export class JobTable {
@@ -104,6 +107,10 @@ export class JobTable {
   readonly agents = new Map<string, AgentUsage>()
   finished: FinishedJobs = new FinishedJobs(this)
   readonly progress = new Map<number, Progress>()
+  readonly steps = new Map<number, Steps>()
+  /** The steps of unfinished jobs, by agent. They are not part of the backlog, so a full one can still drain. */
+  readonly stepBytes = new Shares()
+  readonly family = new Family()
   readonly pages = new Map<number, number>()
   /** By agent, the peers that may hold its jobs. */
   readonly workers = new Map<string, Set<string>>()
@@ -193,6 +200,9 @@ export class JobTable {
     const agent = attributes.routing!.target!
     const hash = fingerprint(agent, job.id)
     if (this.ids.find(hash) !== NONE) return Admission.duplicate
+    const parent = job.parent === undefined ? NONE : this.find(job.parent.agent, job.parent.id)
+    if (job.parent !== undefined && (this.rows.sequence[parent] !== job.parent.sequence || this.isFinished(parent)))
+      return Admission.noParent
     const bytes = job.data.length + (job.note?.length ?? 0) + RECORD_OVERHEAD
     if (!this.#hasRoom(agent, bytes, limits)) return Admission.backlogFull
     const flow = this.#flowFor(attributes)
@@ -210,6 +220,7 @@ export class JobTable {
     rows.bytes[row] = bytes
     rows.endsAt[row] = Math.max(time, dueAt) + (job.ttl ?? limits.ttl)
     if (job.key !== undefined) rows.key[row] = keyFingerprint(agent, job.key)
+    if (parent !== NONE) this.family.link(row, parent)
     this.register(row)
     if (dueAt > time) this.#delay(row, dueAt, Status.scheduled)
     else this.#enqueue(row)
@@ -232,7 +243,9 @@ export class JobTable {
   /** Adds an unfinished job to the totals, or takes it out. */
   #account(row: number, sign: 1 | -1): void {
     const { bytes, endsAt } = this.rows
-    this.#charge(row, sign, sign * bytes[row]!, sign * (this.progress.get(row)?.bytes ?? 0))
+    const stepBytes = this.steps.get(row)?.bytes ?? 0
+    if (stepBytes > 0) this.stepBytes.add(this.flowOf(row).agent, sign * stepBytes)
+    this.#charge(row, sign, sign * (bytes[row]! - stepBytes), sign * (this.progress.get(row)?.bytes ?? 0))
     this.nextExpiry = Math.min(this.nextExpiry, endsAt[row]!)
   }
 
@@ -305,15 +318,18 @@ export class JobTable {
       update.sequence > 0 && rows.sequence[recent] === update.sequence ? recent : this.find(update.agent, update.id)
     if (row === NONE || rows.sequence[row] !== update.sequence) return false
     const status = rows.status[row]
-    if (kind === 'requeued' ? status !== Status.failed && status !== Status.cancelled : this.isFinished(row))
+    const isRetry = kind === 'requeued' || kind === 'cleared'
+    if (this.isFinished(row) !== (isRetry || kind === 'purged') || (isRetry && status === Status.succeeded))
       return false
-    const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed'
+    const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
-    if (rows.hasOnlyId(row)) {
-      // It has no data to run with, so the job can only be submitted again.
+    if (kind === 'step') return this.#addStep(row, update, page, item)
+    if (kind === 'cleared') return this.#clearSteps(row, page)
+    if (kind === 'purged' || rows.hasOnlyId(row)) {
+      // A job without data to run with can only be submitted again.
       this.#delete(row)
-      return false
+      return kind === 'purged'
     }
     this.retain(page)
     if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
@@ -330,7 +346,48 @@ export class JobTable {
       if (isTurn && this.progress.has(row)) this.progress.get(row)!.next = 0
       this.#finish(row, Status[kind], time, update.data.length + history.length + (error?.message.length ?? 0))
     }
+    if (kind === 'cancelled')
+      for (const child of this.family.descendantsOf(row))
+        if (!this.isFinished(child)) this.#finish(child, Status.cancelled, time, 0)
     return true
+  }
+
+  /**
+   * A run numbers its steps from the count that it has loaded. A position that is taken is therefore a repeated report
+   * if the same worker stored the latest step. Otherwise the run has missed a step of another, and is refused.
+   */
+  #addStep(row: number, { agent, worker, amount, data }: Update, page: number, item: number): boolean {
+    const steps = this.steps.get(row) ?? new Steps()
+    const writer = keyFingerprint(agent, worker)
+    if (amount !== steps.length) return amount < steps.length && writer === steps.writer
+    const bytes = data.length + RECORD_OVERHEAD
+    steps.writer = writer
+    steps.bytes += bytes
+    steps.pages.push(page)
+    steps.items.push(item)
+    this.retain(page)
+    this.rows.bytes[row]! += bytes
+    this.stepBytes.add(agent, bytes)
+    this.steps.set(row, steps)
+    return true
+  }
+
+  #clearSteps(row: number, page: number): boolean {
+    if (this.rows.hasOnlyId(row)) return false
+    this.finished.remove(row)
+    this.#dropSteps(row)
+    this.finished.add(row)
+    this.steps.set(row, new Steps(page))
+    this.family.unlinkChildren(row)
+    return true
+  }
+
+  #dropSteps(row: number): void {
+    const steps = this.steps.get(row)
+    if (steps === undefined) return
+    for (const page of steps.pages) this.#release(page)
+    this.rows.bytes[row]! -= steps.bytes
+    this.steps.delete(row)
   }
 
   #finish(row: number, status: number, time: number, resultBytes: number): void {
@@ -495,8 +552,9 @@ export class JobTable {
     const { rows } = this
     this.#dropProgress(row)
     this.progress.delete(row)
+    this.#dropSteps(row)
     this.#release(rows.page[row]!)
-    this.#release(rows.updatePage[row]!)
+    if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
     this.flowOf(row).counts[rows.status[row]!]!--
     rows.updatePage[row] = rows.updateItem[row] = rows.key[row] = 0
     rows.bytes[row] = ID_BYTES
@@ -508,6 +566,7 @@ export class JobTable {
     this.finished.remove(row)
     if (!rows.hasOnlyId(row)) this.#dropRecord(row)
     this.ids.remove(row)
+    this.family.delete(row)
     this.owners.release(rows.owner[row]!)
     rows.release(row)
     if (--flow.size > 0) return

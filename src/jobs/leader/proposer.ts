@@ -1,10 +1,12 @@
 /** Gathers the leader's changes of jobs into commands. */
 
+import { MeshError } from '../../../protocols/errors.ts'
 import { encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { MAX_FLOWS, MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 import { MAX_FINISHED } from '../core/finished-jobs.ts'
+import { olderVoter } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 
 /** The progress of all unfinished jobs. Each part takes memory on every voter. */
@@ -35,6 +37,17 @@ export class JobProposer extends Proposer<Section> {
   /** Moves the group to version 2, if all its members read that. */
   upgrade(): void {
     this.#isUpgraded ||= this.version > 1
+  }
+
+  /** Throws `ERR_UNSUPPORTED` while a voter runs 0.2.0. `what` names the call. */
+  requireVoters(what: string): void {
+    if (this.version === 1) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what))
+  }
+
+  /** Call before adding a change that only version 2 has. Throws like `requireVoters`. */
+  requireUpgrade(what: string): void {
+    if (!this.#isUpgraded) this.requireVoters(what)
+    this.upgrade()
   }
 
   add(change: Change): number {

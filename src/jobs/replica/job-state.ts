@@ -62,12 +62,12 @@ export class JobState extends PagedState<Command> {
   readonly #release = (page: number): void => this.pages.release(page)
 
   get pinnedBytes(): number {
-    return pinnedBy(this.table)
+    return pinnedBy(this.table) + this.table.stepBytes.total
   }
 
   pinnedBytesOf(agent: string): number {
     const usage = this.table.agents.get(agent)
-    return usage === undefined ? 0 : pinnedBy(usage)
+    return usage === undefined ? 0 : pinnedBy(usage) + this.table.stepBytes.of(agent)
   }
 
   get bytes(): number {

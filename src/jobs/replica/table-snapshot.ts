@@ -14,6 +14,7 @@ import { RESERVE } from '../../base/core/fair-share.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
 import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
+import { Steps } from '../core/steps.ts'
 
 /**
  * The room reserved for a row, which usually takes about 25 bytes. Memory that is never written takes no space, and
@@ -35,7 +36,8 @@ export interface TableSnapshot {
 /**
  * Layout, in varints: version, sequence number, fragments, workers, flows, the rows in order of submission, the order
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
- * owner is its position among the owners so far, followed by its name if it is new. The versions have the same layout.
+ * owner is its position among the owners so far, followed by its name if it is new. Version 2
+ * continues with the steps, and with the parent of each child.
  */
 export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   const { rows } = table
@@ -72,6 +74,14 @@ export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   }
   out.number(table.schedules.size)
   for (const schedule of table.schedules.values()) writeSchedule(out, schedule)
+  if (table.version === 1) return out.view()
+  out.number(table.steps.size)
+  for (const [row, { generation, writer, bytes, pages, items }] of table.steps) {
+    out.number(positions[row]!).number(generation).number(writer).number(bytes).number(pages.length)
+    for (const [i, page] of pages.entries()) out.number(page - (pages[i - 1] ?? 0)).number(items[i]!)
+  }
+  out.number(table.family.parents.size)
+  for (const [child, parent] of table.family.parents) out.number(positions[child]!).number(positions[parent]!)
   return out.view()
 }
 
@@ -154,6 +164,14 @@ function readTable(input: ByteReader): TableSnapshot {
     table.keys.set(rows.key[list.head]!, list)
   }
   times(rows.size, () => readProgress(input, table))
+  times(MAX_SCHEDULES, () => table.schedules.put(readSchedule(input)))
+  if (table.version > 1) {
+    times(rows.size, () => readSteps(input, table))
+    times(rows.size, () => {
+      const child = input.number(rows.size - 1, 1)
+      table.family.link(child, input.number(child - 1))
+    })
+  }
   for (let row = 0; row < rows.size; row++) table.register(row)
   for (const { head, size } of finished) {
     for (let row = head, left = size; left > 0; left--) {
@@ -162,7 +180,6 @@ function readTable(input: ByteReader): TableSnapshot {
       row = next
     }
   }
-  times(MAX_SCHEDULES, () => table.schedules.put(readSchedule(input)))
   input.end()
   return { table, fragments }
 }
@@ -216,6 +233,17 @@ function readProgress(input: ByteReader, table: JobTable): void {
     table.retain(page)
   }
   table.progress.set(row, progress)
+}
+
+function readSteps(input: ByteReader, table: JobTable): void {
+  const row = input.number(table.rows.size - 1)
+  const steps = Object.assign(new Steps(input.number()), { writer: input.number(), bytes: input.number() })
+  for (let count = input.number(input.left), page = 0; count > 0; count--) {
+    steps.pages.push((page += input.number()))
+    steps.items.push(input.number())
+    table.retain(page)
+  }
+  table.steps.set(row, steps)
 }
 
 function zigzag(value: number): number {
