@@ -44,7 +44,11 @@ const FIELDS: CallProtocol<Call>['fields'] = {
     overlap: (value) => OVERLAPS.some((one) => one === value)
   },
   unschedule: { ...ACTOR, name: isText },
-  schedules: { ...ACTOR, after: optional(isText) }
+  schedules: { ...ACTOR, after: optional(isText) },
+  definitions: { ...ACTOR, after: optional(isText) },
+  run: { ...ACTOR, name: isText, nonce: isCount },
+  pause: { ...ACTOR, agent: isText, type: optional(isText), paused: isFlag },
+  pauses: ACTOR
 }
 
 export const JOB_CALLS: CallProtocol<Call> = {

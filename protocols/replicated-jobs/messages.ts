@@ -300,14 +300,20 @@ export type Call = Actor &
     /** The body is the schedule's job. */
     | ({ readonly op: 'schedule'; readonly name: string } & Pick<ScheduleDefinition, 'cron' | 'timezone' | 'overlap'>)
     | { readonly op: 'unschedule'; readonly name: string }
-    /** Lists the schedules whose names follow `after`. */
+    /** Lists the schedules whose names follow `after`. `definitions` adds their data. */
     | { readonly op: 'schedules'; readonly after?: string | undefined }
+    | { readonly op: 'definitions'; readonly after?: string | undefined }
+    /** Submits a schedule's job. Its id is made from `nonce`, so a repeated call finds it. */
+    | { readonly op: 'run'; readonly name: string; readonly nonce: number }
+    | { readonly op: 'pause'; readonly agent: string; readonly type?: string | undefined; readonly paused: boolean }
+    | { readonly op: 'pauses' }
   )
 
 /** A job's record with its values still encoded. */
 export interface WireRecord extends JobAddress {
   readonly type: string
   readonly state: WireState
+  readonly paused?: true
   readonly attempts: number
   readonly priority: string
   readonly key: string | undefined

@@ -106,6 +106,7 @@ export class ReplicatedJobs implements JobSubmissions {
       poller: new JobPoller(clock, client),
       decoding,
       messageBytes: limits.messageBytes,
+      random: sending.random,
       templates,
       waits: components.waits
     }

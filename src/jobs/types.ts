@@ -21,6 +21,8 @@ export interface JobRecord {
   readonly id: string
   readonly type: string
   readonly state: JobState
+  /** Set if the job is waiting or scheduled under a pause. */
+  readonly paused?: true
   /** The attempts so far, including a running one. */
   readonly attempts: number
   readonly priority: Priority
@@ -91,6 +93,20 @@ export interface ListJobsOptions extends WaitOptions {
 /** The number of one agent's jobs in each state. */
 export interface JobCounts extends Readonly<Record<JobState, number>> {
   readonly agent: string
+  /** How many of the waiting and scheduled jobs are paused. Absent if there are none. */
+  readonly paused?: number
+}
+
+export interface PauseOptions extends WaitOptions {
+  /** The message type. Default: all types. */
+  type?: string | undefined
+}
+
+/** A pause of one type of an agent's jobs, or of all types. `since` is in ms since 1970. */
+export interface JobPause {
+  readonly agent: string
+  readonly type: string | undefined
+  readonly since: number
 }
 
 /** The send options that a schedule passes on to its jobs. */
@@ -121,9 +137,11 @@ export interface ScheduleRecord {
   readonly owner: string
   /** The next tick, in ms since 1970. Undefined if the expression has no further tick. */
   readonly nextAt: number | undefined
-  /** The last tick that submitted a job, and that job's id. */
+  /** The last tick or `runSchedule()` that submitted a job, and that job's id. */
   readonly lastAt: number | undefined
   readonly lastJob: string | undefined
+  /** The data of its jobs. Present only if `schedules()` was called with `data: true`. */
+  readonly data?: Payload
 }
 
 /**
@@ -155,12 +173,29 @@ export interface Jobs {
   /** Queues a failed or cancelled job again, with all its retries. Resolves with false for any other job. */
   retry(agent: string, id: string, options?: WaitOptions): Promise<boolean>
   /**
+   * Stops the agent's jobs from starting, until `resume()`. Running jobs finish, and new jobs are still stored. Resolves
+   * with false if that pause exists. Under access rules it needs `admin` on the agent's name or on `control-plane`.
+   */
+  pause(agent: string, options?: PauseOptions): Promise<boolean>
+  /**
+   * Lifts the pause of one type, or all pauses of the agent. Resolves with false if there is none. With a `type`, it
+   * rejects with `ERR_CONFLICT` while the whole agent is paused.
+   */
+  resume(agent: string, options?: PauseOptions): Promise<boolean>
+  /** Lists the pauses, sorted by agent and type. */
+  pauses(options?: WaitOptions): Promise<JobPause[]>
+  /**
    * Creates or replaces a recurring job. Repeating an equal definition changes nothing. Without a `timeout`, it waits
    * for as long as the control plane is forming or has no majority.
    */
   schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord>
   /** Lists the schedules, sorted by name. */
-  schedules(options?: WaitOptions): Promise<ScheduleRecord[]>
+  schedules(options?: WaitOptions & { data?: boolean | undefined }): Promise<ScheduleRecord[]>
+  /**
+   * Submits a schedule's job now, without moving its ticks. Rejects with `ERR_NO_JOB` if there is no such schedule, and
+   * with `ERR_CONFLICT` if its `overlap` is `'skip'` and its previous job is unfinished.
+   */
+  runSchedule(name: string, options?: WaitOptions): Promise<{ agent: string; id: string }>
   /** Deletes a schedule. Its submitted jobs remain. Resolves with false if there is none. */
   unschedule(name: string, options?: WaitOptions): Promise<boolean>
 }

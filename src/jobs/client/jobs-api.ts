@@ -34,9 +34,11 @@ import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
 import type {
   GetJobOptions,
   JobCounts,
+  JobPause,
   JobRecord,
   JobUpdate,
   ListJobsOptions,
+  PauseOptions,
   ScheduleOptions,
   ScheduleRecord,
   WatchJobOptions
@@ -50,6 +52,7 @@ export interface JobsApiComponents {
   readonly poller: JobPoller
   readonly decoding: DecodeLimit
   readonly messageBytes: number
+  random(): number
   /** Resolves the send options of a schedule's job. */
   templates(): Templates
   waits(): JobWaits
@@ -240,6 +243,26 @@ export class JobsApi implements TurnJobs {
     return changed || (inDoubt && state !== undefined && isDone(state))
   }
 
+  pause(agent: string, options: PauseOptions = {}): Promise<boolean> {
+    return this.#setPause(agent, options, true)
+  }
+
+  resume(agent: string, options: PauseOptions = {}): Promise<boolean> {
+    return this.#setPause(agent, options, false)
+  }
+
+  async #setPause(agent: string, options: PauseOptions, paused: boolean): Promise<boolean> {
+    checkText('agent', agent)
+    checkOptions(options, 'type')
+    if (options.type !== undefined) checkText('type', options.type)
+    return this.#change({ op: 'pause', agent, type: options.type, paused }, options)
+  }
+
+  async pauses(options: WaitOptions = {}): Promise<JobPause[]> {
+    checkOptions(options)
+    return (await this.#call({ op: 'pauses' }, options)) as JobPause[]
+  }
+
   async schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord> {
     const { templates, messageBytes } = this.#components
     const { call, body } = declarationOf(name, options, templates(), messageBytes)
@@ -249,23 +272,37 @@ export class JobsApi implements TurnJobs {
     return (await (isBounded ? declare() : awaitVoters(declare))) as ScheduleRecord
   }
 
-  async schedules(options: WaitOptions = {}): Promise<ScheduleRecord[]> {
-    checkOptions(options)
+  async schedules(options: GetJobOptions = {}): Promise<ScheduleRecord[]> {
+    checkOptions(options, 'data')
+    if (typeof (options.data ?? false) !== 'boolean') throw invalidOption('data', 'true or false')
+    const op = options.data ? 'definitions' : 'schedules'
     const records: ScheduleRecord[] = []
     for (;;) {
-      const page = (await this.#call({ op: 'schedules', after: records.at(-1)?.name }, options)) as SchedulesReply
-      records.push(...page.records)
+      const page = (await this.#call({ op, after: records.at(-1)?.name }, options)) as SchedulesReply
+      for (const { data, ...record } of page.records)
+        records.push(data ? { ...record, data: this.#decode(data) } : record)
       if (!page.more) return records
     }
   }
 
-  /** After a lost answer, a missing schedule counts as deleted by the first call. */
+  async runSchedule(name: string, options: WaitOptions = {}): Promise<{ agent: string; id: string }> {
+    checkScheduleName(name)
+    checkOptions(options)
+    const nonce = Math.floor(this.#components.random() * 2 ** 52)
+    return (await this.#call({ op: 'run', name, nonce }, options)) as { agent: string; id: string }
+  }
+
   async unschedule(name: string, options: WaitOptions = {}): Promise<boolean> {
     checkScheduleName(name)
     checkOptions(options)
+    return this.#change({ op: 'unschedule', name }, options)
+  }
+
+  /** Resolves with whether the call changed anything. After a lost answer, the first call counts as having done so. */
+  async #change(call: Call, options: WaitOptions): Promise<boolean> {
     let inDoubt = false
     const repeated = (error: MeshError): boolean => (inDoubt ||= mayHaveApplied(error))
-    return (await this.#call({ op: 'unschedule', name }, options, repeated)) === true || inDoubt
+    return (await this.#call(call, options, repeated)) === true || inDoubt
   }
 
   #call(call: Call, options: WaitOptions, repeated?: (error: MeshError) => void, body?: Uint8Array): Promise<unknown> {

@@ -6,7 +6,7 @@ import {
   MAX_SCHEDULES,
   ScheduleResult
 } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, Schedule, ScheduleDefinition } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, Schedule, ScheduleDefinition, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobAccess, MayRead } from '../access.ts'
 import type { ScheduleTable } from '../core/schedule-table.ts'
@@ -19,6 +19,7 @@ import { ScheduleBudget } from './schedule-budget.ts'
 import { attributesOf, checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
+type WireSchedule = Omit<ScheduleRecord, 'data'> & { readonly data?: Value }
 
 const PAGE_RECORDS = 200
 
@@ -36,7 +37,7 @@ export interface ScheduleCallsComponents {
 }
 
 export interface SchedulesReply {
-  readonly records: readonly ScheduleRecord[]
+  readonly records: readonly WireSchedule[]
   /** Whether further schedules follow. */
   readonly more: boolean
 }
@@ -57,7 +58,7 @@ export class ScheduleCalls {
     return this.#account
   }
 
-  async declare(peer: string, call: CallOf<'schedule'>, body: Uint8Array): Promise<ScheduleRecord> {
+  async declare(peer: string, call: CallOf<'schedule'>, body: Uint8Array): Promise<WireSchedule> {
     const { schedules, intake, access, confirm, emit } = this.#components
     const { name, cron, timezone, overlap } = call
     checkScheduleName(name)
@@ -137,7 +138,7 @@ function isReadable(definition: ScheduleDefinition, mayRead: MayRead): boolean {
   return mayRead(definition.owner, { attributes: attributesOf(definition), tick: true })
 }
 
-function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>): ScheduleRecord {
+function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>): WireSchedule {
   const { cron, timezone, overlap, owner } = definition
   const { routing, type } = attributesOf(definition)
   const agent = routing!.target!
