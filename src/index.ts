@@ -257,10 +257,13 @@ export type { GossipEvent, MapKind, Replicated as GossipCollection } from './gos
 export type { JobEvent } from './jobs/events.ts'
 export type {
   AttemptError,
+  BulkJobOptions,
   GetJobOptions,
   JobAttempt,
   JobCounts,
   JobError,
+  JobFailureGroup,
+  JobFilter,
   JobPause,
   JobRecord,
   JobState,
@@ -268,6 +271,7 @@ export type {
   JobUpdate,
   ListJobsOptions,
   PauseOptions,
+  RetryJobOptions,
   ScheduledJobOptions,
   ScheduleOptions,
   ScheduleRecord,

@@ -5,10 +5,16 @@ import { MAX_PAGES } from '../paged-groups/constants.ts'
 import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES, MAX_WAITS, REPLICATED_JOBS } from './constants.ts'
-import { type Call, JOB_STATES, OVERLAPS, type Wait } from './messages.ts'
+import { type Call, JOB_STATES, OVERLAPS, SCAN_ACTIONS, type Wait } from './messages.ts'
 
 const ACTOR = { noAdmin: optional(isFlag) }
 const ADDRESS = { ...ACTOR, agent: isText, id: isText }
+const LISTED = {
+  ...ACTOR,
+  agent: optional(isText),
+  state: optional((value) => JOB_STATES.some((state) => state === value)),
+  before: optional(counts(2, 2))
+}
 
 const FIELDS: CallProtocol<Call>['fields'] = {
   submit: {},
@@ -24,15 +30,24 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   pages: { pages: counts(1, MAX_PAGES) },
   get: { ...ADDRESS, data: isFlag },
   cancel: ADDRESS,
+  restart: ADDRESS,
   retry: { ...ADDRESS, finishedAt: optional(isCount) },
   poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: optional(isFlag) },
   wait: { group: isCount },
-  list: {
-    ...ACTOR,
-    agent: optional(isText),
-    state: optional((value) => JOB_STATES.some((state) => state === value)),
-    before: optional(counts(2, 2)),
-    turnsOf: optional(isText)
+  list: { ...LISTED, turnsOf: optional(isText) },
+  scan: {
+    ...LISTED,
+    action: (value) => SCAN_ACTIONS.some((action) => action === value),
+    type: optional(isText),
+    errorCode: optional(isText),
+    idPrefix: optional(isText),
+    parent: optional((names) => Array.isArray(names) && names.length === 2 && names.every(isText)),
+    since: optional(isCount),
+    until: optional(isCount),
+    through: optional(isCount),
+    index: optional(isCount),
+    dryRun: optional(isFlag),
+    discardSteps: optional(isFlag)
   },
   counts: ACTOR,
   schedule: {

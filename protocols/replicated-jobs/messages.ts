@@ -267,6 +267,42 @@ export interface Actor {
   readonly callers?: readonly string[] | undefined
 }
 
+/** The row is only a hint, because it may have been reused, or be that of another replica. */
+export type Position = readonly [row: number, sequence: number]
+
+export const SCAN_ACTIONS = ['list', 'failures', 'retry', 'cancel', 'purge'] as const
+
+export type ScanAction = (typeof SCAN_ACTIONS)[number]
+
+export interface WireFilter {
+  readonly agent?: string | undefined
+  readonly type?: string | undefined
+  readonly state?: WireState | undefined
+  readonly errorCode?: string | undefined
+  readonly idPrefix?: string | undefined
+  readonly parent?: readonly [agent: string, id: string] | undefined
+  readonly since?: number | undefined
+  readonly until?: number | undefined
+}
+
+/** One page of the jobs that match a filter. `retry` goes from old jobs to new ones, and the others the other way. */
+export interface Scan extends WireFilter {
+  readonly action: ScanAction
+  /** The page starts after `before`, and ends with the sequence number `through` at the latest. */
+  readonly before?: Position | undefined
+  readonly through?: number | undefined
+  /** Leaves out the jobs that were submitted or ended after this log index, so a repeated page changes nothing. */
+  readonly index?: number | undefined
+  readonly dryRun?: boolean | undefined
+  readonly discardSteps?: boolean | undefined
+}
+
+/** The answer to a page of `retry`, `cancel` or `purge`. Later pages repeat its `index`. */
+export interface BulkReply extends Pick<ListReply, 'before'> {
+  readonly count: number
+  readonly index: number
+}
+
 /** The header of a call. */
 export type Call = Actor &
   (
@@ -276,6 +312,9 @@ export type Call = Actor &
     | { readonly op: 'pages'; readonly pages: readonly number[] }
     | ({ readonly op: 'get'; readonly data: boolean } & JobAddress)
     | ({ readonly op: 'cancel' } & JobAddress)
+    /** A `retry` that discards the job's steps. */
+    | ({ readonly op: 'restart' } & JobAddress)
+    | ({ readonly op: 'scan' } & Scan)
     /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
     | ({ readonly op: 'retry'; readonly finishedAt?: number | undefined } & JobAddress)
     /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
@@ -292,7 +331,7 @@ export type Call = Actor &
         readonly op: 'list'
         readonly agent?: string | undefined
         readonly state?: WireState | undefined
-        readonly before?: readonly [row: number, sequence: number] | undefined
+        readonly before?: Position | undefined
         /** Lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
         readonly turnsOf?: string | undefined
       }
@@ -349,7 +388,7 @@ export interface PollReply {
 export interface ListReply {
   readonly records: readonly WireRecord[]
   /** For each record, the `before` that continues after it. */
-  readonly positions: readonly (readonly [row: number, sequence: number])[]
+  readonly positions: readonly Position[]
   /** Undefined at the end. */
-  readonly before: readonly [row: number, sequence: number] | undefined
+  readonly before: Position | undefined
 }

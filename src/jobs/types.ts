@@ -82,12 +82,49 @@ export interface WatchJobOptions extends WaitOptions {
   after?: number | undefined
 }
 
-/** `timeout` applies to each page that the iterator reads. */
-export interface ListJobsOptions extends WaitOptions {
+/** Selects the jobs that meet all its conditions. `timeout` applies to each page of jobs, not to the whole call. */
+export interface JobFilter extends WaitOptions {
   agent?: string | undefined
+  type?: string | undefined
   state?: JobState | undefined
+  /** The `code` of the record's `error`. */
+  errorCode?: string | undefined
+  idPrefix?: string | undefined
+  /** Selects the children of this job. */
+  parent?: { readonly agent: string; readonly id: string } | undefined
+  /** Compared with the end of a finished job, and with the submission of any other. `until` is exclusive. */
+  since?: number | Date | undefined
+  until?: number | Date | undefined
+}
+
+export interface ListJobsOptions extends JobFilter {
   /** The `cursor` of a listed job. The list continues with older jobs, even if that one has expired. */
   after?: string | undefined
+}
+
+/** `{}` selects all jobs. A condition whose value is `undefined` rejects with `ERR_CONFIG`, so leave its key out. */
+export interface BulkJobOptions extends JobFilter {
+  /** Counts the jobs and changes nothing. Default false. */
+  dryRun?: boolean | undefined
+  /** Called with the count so far, whenever it has grown. */
+  onProgress?: ((count: number) => void) | undefined
+}
+
+export interface RetryJobOptions extends WaitOptions {
+  /** Discards the job's steps and cancels its unfinished children, so that it starts afresh. Default false. */
+  discardSteps?: boolean | undefined
+}
+
+/** The failed jobs with one agent, type and error code. */
+export interface JobFailureGroup {
+  readonly agent: string
+  readonly type: string
+  readonly code: string
+  readonly count: number
+  /** The error message, end and id of the job that failed last. */
+  readonly message: string
+  readonly lastAt: number
+  readonly lastId: string
 }
 
 /** The number of one agent's jobs in each state. */
@@ -170,8 +207,23 @@ export interface Jobs {
   counts(options?: WaitOptions): Promise<JobCounts[]>
   /** Cancels an unfinished job and aborts its handler's signal. Resolves with false if it is unknown or finished. */
   cancel(agent: string, id: string, options?: WaitOptions): Promise<boolean>
-  /** Queues a failed or cancelled job again, with all its retries. Resolves with false for any other job. */
-  retry(agent: string, id: string, options?: WaitOptions): Promise<boolean>
+  /**
+   * Queues a failed or cancelled job again, with all its retries, after its failed and cancelled children. Resolves with
+   * false for any other job.
+   */
+  retry(agent: string, id: string, options?: RetryJobOptions): Promise<boolean>
+  /** Groups the matching failed jobs by agent, type and error code, largest group first. */
+  failures(filter?: JobFilter): Promise<JobFailureGroup[]>
+  /**
+   * Retries the matching failed jobs, oldest first, or the cancelled ones with `state: 'cancelled'`. Like `cancelAll()`
+   * and `purge()`, it leaves out jobs that arrive or end during the call, and resolves with the number of matching jobs
+   * that it changed. An error has the number so far in `details.count`.
+   */
+  retryAll(filter: BulkJobOptions & RetryJobOptions): Promise<number>
+  /** Cancels the matching unfinished jobs. */
+  cancelAll(filter: BulkJobOptions): Promise<number>
+  /** Deletes the matching finished jobs and frees their ids. It keeps the children of an unfinished job. */
+  purge(filter: BulkJobOptions): Promise<number>
   /**
    * Stops the agent's jobs from starting, until `resume()`. Running jobs finish, and new jobs are still stored. Resolves
    * with false if that pause exists. Under access rules it needs `admin` on the agent's name or on `control-plane`.

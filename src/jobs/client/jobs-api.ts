@@ -1,19 +1,19 @@
 /** Implements `node.jobs`. */
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import type { Payload, Priority } from '../../../protocols/envelope/message.ts'
 import { readDataWithin } from '../../../protocols/envelope/read-data.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
-import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { type ErrorCode, MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import {
-  type Call,
-  JOB_STATES,
-  type ListReply,
-  type PollReply,
-  type Value,
-  type WireRecord
+import type {
+  BulkReply,
+  Call,
+  ListReply,
+  PollReply,
+  Value,
+  WireFilter,
+  WireRecord
 } from '../../../protocols/replicated-jobs/messages.ts'
 import type { AwaitedJob, JobWaits } from '../../agent/agent-port.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
@@ -27,22 +27,28 @@ import type { Templates } from '../../messaging/templates.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/leadership.ts'
+import type { FailuresReply } from '../leader/queries.ts'
 import { noJob } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
 import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
 import type {
+  BulkJobOptions,
   GetJobOptions,
   JobCounts,
+  JobFailureGroup,
+  JobFilter,
   JobPause,
   JobRecord,
   JobUpdate,
   ListJobsOptions,
   PauseOptions,
+  RetryJobOptions,
   ScheduleOptions,
   ScheduleRecord,
   WatchJobOptions
 } from '../types.ts'
+import { checkText, filterOf } from './filter.ts'
 import type { JobPoller, PollCall } from './job-poller.ts'
 
 export interface JobsApiComponents {
@@ -172,16 +178,12 @@ export class JobsApi implements TurnJobs {
   }
 
   list(options: ListJobsOptions = {}): AsyncIterable<JobRecord> {
-    checkOptions(options, 'agent', 'state', 'after')
-    const { agent, state } = options
-    if (agent !== undefined) checkText('agent', agent)
-    if (state !== undefined && !JOB_STATES.includes(state))
-      throw invalidOption('state', `one of ${JOB_STATES.join(', ')}`)
-    return this.#list({ ...options }, options.after === undefined ? undefined : positionOf(options.after))
+    const filter = filterOf('list', options)
+    return this.#list(filter, { ...options }, options.after === undefined ? undefined : positionOf(options.after))
   }
 
   listTurns(submitter: string, options: ListJobsOptions): AsyncIterable<TurnRecord> {
-    return this.#list(options, undefined, submitter)
+    return this.#list({ agent: options.agent, turnsOf: submitter }, options)
   }
 
   async readTurn(agent: string, id: string, query: TurnQuery): Promise<TurnPage | undefined> {
@@ -204,11 +206,14 @@ export class JobsApi implements TurnJobs {
     }
   }
 
-  async *#list(options: ListJobsOptions, start: ListReply['before'], turnsOf?: string): AsyncGenerator<JobRecord> {
-    const { agent, state } = options
+  /** A leader of 0.2.0 would ignore the other conditions in a `list` call. */
+  async *#list(filter: ListFilter, options: WaitOptions, start?: ListReply['before']): AsyncGenerator<JobRecord> {
+    const { agent, state, turnsOf, ...others } = filter
+    const isPlain = Object.values(others).every((value) => value === undefined)
+    const call: Call = isPlain ? { op: 'list', agent, state, turnsOf } : { op: 'scan', action: 'list', ...filter }
     let before = start
     do {
-      const page = (await this.#call({ op: 'list', agent, state, before, turnsOf }, options)) as ListReply
+      const page = (await this.#call({ ...call, before }, options)) as ListReply
       for (const [i, record] of page.records.entries())
         yield { ...this.#recordOf(record), cursor: page.positions[i]!.join('.') }
       before = page.before
@@ -224,13 +229,80 @@ export class JobsApi implements TurnJobs {
     return this.#control('cancel', agent, id, options, (state) => state === 'cancelled')
   }
 
-  retry(agent: string, id: string, options: WaitOptions = {}): Promise<boolean> {
-    return this.#control('retry', agent, id, options, (state) => !FINAL_STATES.includes(state))
+  async retry(agent: string, id: string, options: RetryJobOptions = {}): Promise<boolean> {
+    checkOptions(options, 'discardSteps')
+    const { discardSteps, ...wait } = options
+    const op = flagOf('discardSteps', discardSteps) ? 'restart' : 'retry'
+    return this.#control(op, agent, id, wait, (state) => !FINAL_STATES.includes(state))
+  }
+
+  async failures(options: JobFilter = {}): Promise<JobFailureGroup[]> {
+    const call = { op: 'scan', action: 'failures', ...filterOf('failures', options) } as const
+    const groups = new Map<string, JobFailureGroup>()
+    let before: ListReply['before']
+    do {
+      const page = (await this.#call({ ...call, before }, options)) as FailuresReply
+      for (const group of page.groups) {
+        const key = JSON.stringify([group.agent, group.type, group.code])
+        const known = groups.get(key) ?? { ...group, count: 0 }
+        groups.set(key, { ...(known.lastAt < group.lastAt ? group : known), count: known.count + group.count })
+      }
+      before = page.before
+    } while (before !== undefined)
+    return [...groups.values()].sort((a, b) => b.count - a.count || b.lastAt - a.lastAt)
+  }
+
+  retryAll(options: BulkJobOptions & RetryJobOptions): Promise<number> {
+    return this.#changeAll('retry', options)
+  }
+
+  cancelAll(options: BulkJobOptions): Promise<number> {
+    return this.#changeAll('cancel', options)
+  }
+
+  purge(options: BulkJobOptions): Promise<number> {
+    return this.#changeAll('purge', options)
+  }
+
+  /** Each page is counted before it is changed. That count stands in for an answer that was lost. */
+  async #changeAll(action: 'retry' | 'cancel' | 'purge', options: BulkJobOptions & RetryJobOptions): Promise<number> {
+    const filter = filterOf(action, options)
+    const { onProgress = () => {} } = options
+    if (typeof onProgress !== 'function') throw invalidOption('onProgress', 'a function')
+    const dryRun = flagOf('dryRun', options.dryRun)
+    let call: Call = { op: 'scan', action, ...filter, discardSteps: flagOf('discardSteps', options.discardSteps) }
+    let count = 0
+    let isSent = false
+    try {
+      do {
+        const found = (await this.#call({ ...call, dryRun: true }, options)) as BulkReply
+        let done = found
+        if (!dryRun && found.count > 0) {
+          let inDoubt = false
+          const repeated = (): boolean => (inDoubt = true)
+          isSent = true
+          const page = { ...call, index: found.index, through: found.before?.[1] }
+          done = (await this.#call(page, options, repeated)) as BulkReply
+          if (inDoubt && done.before === undefined) done = { ...done, count: Math.max(done.count, found.count) }
+        }
+        if (done.count > 0) onProgress((count += done.count))
+        call = { ...call, index: found.index, before: done.before ?? found.before }
+      } while (call.before !== undefined)
+      return count
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      const details = { ...error.details, count: dryRun ? 0 : count }
+      const changed = isSent ? `At least ${count} jobs were already changed.` : 'No job was changed.'
+      throw new MeshError(error.code as ErrorCode, `${error.message.replace(/\.?$/, '.')} ${changed}`, {
+        cause: error,
+        details
+      })
+    }
   }
 
   /** After a lost answer, the state shows whether the first call took effect. */
   async #control(
-    op: 'cancel' | 'retry',
+    op: 'cancel' | 'retry' | 'restart',
     agent: string,
     id: string,
     options: WaitOptions,
@@ -363,6 +435,8 @@ export class JobsApi implements TurnJobs {
 /** Waits for news of a job. With `after`, any new part or state is news; otherwise only the end. */
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
 
+type ListFilter = WireFilter & { readonly turnsOf?: string }
+
 function skipping(skipped: number): { skipped: number } | undefined {
   return skipped > 0 ? { skipped } : undefined
 }
@@ -379,9 +453,9 @@ function checkOptions(options: WaitOptions, ...more: string[]): void {
   checkWait(options)
 }
 
-function checkText(key: string, text: unknown): void {
-  if (typeof text !== 'string' || text === '' || !text.isWellFormed() || Buffer.byteLength(text) > MAX_ID_BYTES)
-    throw invalidOption(key, `a string of 1 to ${MAX_ID_BYTES} bytes`)
+function flagOf(key: string, value: unknown = false): boolean {
+  if (typeof value !== 'boolean') throw invalidOption(key, 'true or false')
+  return value
 }
 
 function positionOf(cursor: unknown): ListReply['before'] {

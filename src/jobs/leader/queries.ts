@@ -21,10 +21,14 @@ import { type JobAccess, type JobOrigin, type MayRead, READS_ALL } from '../acce
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { JobState, StoredJob, Unreadable } from '../replica/job-state.ts'
-import type { JobCounts } from '../types.ts'
+import type { JobCounts, JobFailureGroup } from '../types.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
+
+export interface FailuresReply extends Pick<ListReply, 'before'> {
+  readonly groups: readonly JobFailureGroup[]
+}
 
 /** One job that a held call waits for. */
 interface Check {

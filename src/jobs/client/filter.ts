@@ -1,0 +1,52 @@
+/** Validates the filter of `list()`, `failures()` and the bulk calls. */
+
+import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
+import { JOB_STATES, type ScanAction, type WireFilter } from '../../../protocols/replicated-jobs/messages.ts'
+import { invalidOption, optionError } from '../../base/core/option-errors.ts'
+import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
+import type { JobFilter, JobState } from '../types.ts'
+
+const TEXTS = ['agent', 'type', 'errorCode', 'idPrefix'] as const
+const KEYS = [...TEXTS, 'state', 'parent', 'since', 'until'] as const
+const BULK = ['dryRun', 'onProgress']
+
+/** The states that each call accepts, and its options besides the filter. */
+const ACCEPTED: Record<ScanAction, [states: readonly JobState[], options: string[]]> = {
+  list: [JOB_STATES, ['after']],
+  failures: [['failed'], []],
+  retry: [
+    ['failed', 'cancelled'],
+    [...BULK, 'discardSteps']
+  ],
+  cancel: [['scheduled', 'waiting', 'running'], BULK],
+  purge: [['succeeded', 'failed', 'cancelled'], BULK]
+}
+
+/** Throws `ERR_CONFIG`, so that a mistake never selects more jobs than were meant. */
+export function filterOf(action: ScanAction, options: JobFilter): WireFilter {
+  const [states, others] = ACCEPTED[action]
+  if (Object.prototype.toString.call(options) !== '[object Object]')
+    throw invalidOption('filter', 'an object, such as { agent }. To select all jobs, pass {}.')
+  checkWaitKeys(options, ...KEYS, ...others)
+  checkWait(options)
+  const unset = others.includes('dryRun') && KEYS.find((key) => key in options && options[key] === undefined)
+  if (unset) throw optionError(unset, `the value is undefined. To ${action} jobs with any ${unset}, leave the key out.`)
+  const { agent, type, state, errorCode, idPrefix, parent, since, until } = options
+  for (const key of TEXTS) if (options[key] !== undefined) checkText(key, options[key])
+  if (parent !== undefined) for (const key of ['agent', 'id'] as const) checkText(`parent.${key}`, parent?.[key])
+  if (state !== undefined && !states.includes(state)) throw invalidOption('state', `one of ${states.join(', ')}`)
+  const times = { since: timeOf('since', since), until: timeOf('until', until) }
+  return { agent, type, state, errorCode, idPrefix, parent: parent && [parent.agent, parent.id], ...times }
+}
+
+function timeOf(key: string, time: number | Date | undefined): number | undefined {
+  if (time === undefined) return undefined
+  const ms = typeof time === 'number' || time instanceof Date ? Math.ceil(+time) : Number.NaN
+  if (!Number.isSafeInteger(ms) || ms < 0) throw invalidOption(key, 'a valid Date, or a time in ms since 1970')
+  return ms
+}
+
+export function checkText(key: string, text: unknown): void {
+  if (typeof text !== 'string' || text === '' || !text.isWellFormed() || Buffer.byteLength(text) > MAX_ID_BYTES)
+    throw invalidOption(key, `a string of 1 to ${MAX_ID_BYTES} bytes`)
+}
