@@ -2,28 +2,36 @@ import { CommanderError } from 'commander'
 import { MeshError } from '../../protocols/errors.ts'
 import { type Cli, ExitError } from './cli.ts'
 import { escapeKeyId } from './key-id-argument.ts'
+import { mistypedCommand } from './mistyped-command.ts'
 import { Output } from './output.ts'
 import { createProgram } from './program.ts'
 
 /** Runs one command line and resolves with its exit code: 0 success, 1 failure, 2 bad usage, or an `ExitError`'s. */
 export async function run(args: string[], cli: Cli): Promise<number> {
   const output = new Output(cli, { json: args.includes('--json') })
+  const program = createProgram(cli)
   try {
-    await createProgram(cli).parseAsync(escapeKeyId(args), { from: 'user' })
+    await program.parseAsync(escapeKeyId(args), { from: 'user' })
     return 0
   } catch (error) {
-    if (error instanceof CommanderError) return usage(error, output)
+    const mistyped = mistypedCommand(program, args)
+    if (error instanceof CommanderError) {
+      const isMistyped = mistyped?.isClose || error.code === 'commander.excessArguments'
+      return usage(error, output, isMistyped ? mistyped?.message : undefined)
+    }
     output.error(error instanceof ExitError ? error.cause : error)
+    // `phoenix consensus membrs` is valid usage, which asks for a group of that name.
+    if (mistyped?.isClose) output.note(mistyped.message)
     if (error instanceof ExitError) return error.exitCode
     return isUsage(error) ? 2 : 1
   }
 }
 
 /** Commander also throws after printing the help or the version. */
-function usage(error: CommanderError, output: Output): 0 | 2 {
+function usage(error: CommanderError, output: Output, message = error.message.replace(/^error: /, '')): 0 | 2 {
   if (error.exitCode === 0) return 0
   // Without arguments, the help has already been printed.
-  if (error.code !== 'commander.help') output.error(new MeshError('ERR_USAGE', error.message.replace(/^error: /, '')))
+  if (error.code !== 'commander.help') output.error(new MeshError('ERR_USAGE', message))
   return 2
 }
 

@@ -6,7 +6,7 @@ export function refusedKey(key: string, known: readonly string[]): string {
 }
 
 /** The closest candidate, if it differs in at most a third of its characters. */
-function nearest(word: string, candidates: readonly string[]): string | undefined {
+export function nearest(word: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined
   let least = Number.POSITIVE_INFINITY
   for (const candidate of candidates) {
