@@ -1,6 +1,7 @@
 /** Parses the query strings of the gateway's routes. */
 
 import { MeshError } from '../errors.ts'
+import { JOB_STATES } from '../replicated-jobs/messages.ts'
 
 interface ParameterValues {
   string: string
@@ -48,6 +49,19 @@ const SUBMIT = {
   retryStrategy: ['string', 'How the delay between retries grows'],
   retryDelay: ['integer', 'The delay before the first retry, in ms', DURATION],
   maxRetryDelay: ['integer', 'The longest delay between retries, in ms', DURATION]
+} as const
+
+/** The members of a job filter as text. The flags of `phoenix jobs` are built from the same table. */
+export const JOB_FILTER = {
+  agent: ['string', 'Only the jobs of this agent'],
+  type: ['string', 'Only the jobs of this type'],
+  state: ['string', `Only the jobs in this state: ${JOB_STATES.join(', ')}`],
+  errorCode: ['string', 'Only the jobs whose error has this code'],
+  idPrefix: ['string', 'Only the jobs whose id starts with this text'],
+  parentAgent: ['string', "Only the children of one job: that job's agent"],
+  parentId: ['string', "Only the children of one job: that job's id"],
+  since: ['string', 'Only the jobs that finished, or else were submitted, since this ISO 8601 time or age, such as 2h'],
+  until: ['string', 'Only the jobs that finished, or else were submitted, before this time or age']
 } as const
 
 export const PARAMETERS = {
@@ -98,15 +112,21 @@ function parseValue(name: string, text: string, [type, , range]: Parameter): unk
   throw invalid(name, `must be ${range === undefined ? 'a number of ms' : 'a whole number'} from ${min} to ${max}`)
 }
 
-/** Parses the value of `at`. It must have an offset, because the gateway's time zone means nothing to a client. */
+/** Parses the value of `at`. */
 export function parseTime(text: string): Date {
+  const date = timeOf(text)
+  if (date !== undefined) return date
+  throw invalid('at', 'must be a time such as 2030-01-31T09:00:00Z')
+}
+
+/** A time must have an offset, because the gateway's time zone means nothing to a client. */
+export function timeOf(text: string): Date | undefined {
   // An unescaped `+` in a query string arrives as a space.
   const time = text.replace(/ (?=\d\d:\d\d$)/, '+')
   const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(time) ?? []
   const date = new Date(time)
   // `Date` would turn February 30 into a day in March.
-  if (day !== undefined && !Number.isNaN(date.getTime()) && new Date(day).toJSON()?.startsWith(day)) return date
-  throw invalid('at', 'must be a time such as 2030-01-31T09:00:00Z')
+  return day && !Number.isNaN(date.getTime()) && new Date(day).toJSON()?.startsWith(day) ? date : undefined
 }
 
 /** Whether the query of a publication has `durable=replicated`. Throws `ERR_USAGE` for another value. */

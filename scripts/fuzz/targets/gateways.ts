@@ -37,6 +37,7 @@ import {
   parseHandle
 } from '../../../src/gateways/mcp/relay/frames.ts'
 import { parseTaskMessage } from '../../../src/gateways/mcp/tasks/host.ts'
+import { parseJobFilter } from '../../../src/jobs/filter-text.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
@@ -249,6 +250,12 @@ export const gateways: readonly Target[] = [
     name: 'HTTP job time',
     read: (input) => parseTime(text(input)),
     inputs: [Buffer.from('2030-01-31T09:00:00.5+01:00')],
+    codes: ['ERR_USAGE']
+  }),
+  target({
+    name: 'job filter',
+    read: (input) => parseJobFilter(Object.fromEntries(new URLSearchParams(text(input))), 2 ** 40),
+    inputs: [Buffer.from('state=failed&parentAgent=a&parentId=b&since=1h30m&until=2030-01-31')],
     codes: ['ERR_USAGE']
   }),
   target({
