@@ -370,6 +370,7 @@ export interface WireRecord extends JobAddress {
   readonly traceId: string | undefined
   readonly data: Value | undefined
   readonly truncated: boolean
+  readonly parent?: JobAddress
   /** Only for a turn, and only if the call asks for them. */
   readonly subject?: string | undefined
   readonly note?: Uint8Array | undefined

@@ -171,6 +171,13 @@ export class JobAccess {
     return !this.#components.authority.refuses(agent, peer)
   }
 
+  /** Reports nothing, and makes no exception for this node. */
+  isHost(peer: string, agent: string): boolean {
+    const { authority } = this.#components
+    const from = { peer, zone: authority.zoneOf(peer) }
+    return authority.mayHost(agent, peer) && authority.policy.decide('host', from, agent).allowed
+  }
+
   /** Reports a denial. */
   mayVote(peer: string): boolean {
     return this.#components.authority.refusalOfHost('vote', peer, CONTROL_PLANE) === undefined

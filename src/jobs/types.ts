@@ -51,6 +51,8 @@ export interface JobRecord {
   readonly history?: readonly JobAttempt[] | undefined
   /** The W3C trace id, if the job is part of a trace. */
   readonly traceId: string | undefined
+  /** The job that submitted this one with `ctx.child()`. */
+  readonly parent?: { readonly agent: string; readonly id: string }
   /** The job's data. Present only if `get()` was called with `data: true`. */
   readonly data?: Payload
   /** Set by `list()` if it left out a `result` or `progress` of more than 4 KiB. `get()` returns them. */

@@ -26,9 +26,9 @@ import { checkWait, checkWaitKeys, isCount } from '../../messaging/options.ts'
 import type { Templates } from '../../messaging/templates.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { JobAccess } from '../access.ts'
-import type { ControlReply } from '../leader/leadership.ts'
+import type { ControlReply } from '../leader/job-control.ts'
 import type { FailuresReply } from '../leader/queries.ts'
-import { noJob } from '../records.ts'
+import { needsNewLeader, noJob } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
 import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
@@ -379,7 +379,8 @@ export class JobsApi implements TurnJobs {
 
   #call(call: Call, options: WaitOptions, repeated?: (error: MeshError) => void, body?: Uint8Array): Promise<unknown> {
     const { client } = this.#components
-    return this.#bounded(options, (isWanted) => client.call(this.#withActor(call), isWanted, 0, repeated, body))
+    const reply = this.#bounded(options, (isWanted) => client.call(this.#withActor(call), isWanted, 0, repeated, body))
+    return call.op === 'scan' || call.op === 'restart' ? reply.catch(needsNewLeader('This call or option')) : reply
   }
 
   /** `late` makes the error for a timeout during which the leader has answered. */

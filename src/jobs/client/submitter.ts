@@ -28,7 +28,7 @@ import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
-import type { ControlReply } from '../leader/leadership.ts'
+import type { ControlReply } from '../leader/job-control.ts'
 import { encodeValue, timeOf } from '../values.ts'
 import { type AwaitJob, JobReceipt } from './job-receipt.ts'
 

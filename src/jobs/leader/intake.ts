@@ -24,6 +24,7 @@ import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
+import { JobRights } from './job-rights.ts'
 import type { JobProposer } from './proposer.ts'
 
 export interface IntakeComponents {
@@ -119,12 +120,13 @@ export class Intake {
 
   /** Adds an entry to `existing` if the job is a duplicate. */
   async #compare(peer: string, { attributes }: Batch, job: Submission, existing: ExistingJob[]): Promise<number> {
-    const { state, access } = this.#components
-    const mayRead = access.reader(peer, isForeign(attributes.source) ? { caller: agentOf(attributes.source) } : {})
+    const { state } = this.#components
+    const caller = isForeign(attributes.source) ? agentOf(attributes.source) : undefined
+    const rights = new JobRights(this.#components, peer, { caller }, true)
     const row = state.table.find(attributes.routing!.target!, job.id)
-    if (row !== NONE && !mayRead(state.table.ownerOf(row))) return Admission.otherOwner
+    const sequence = state.table.rows.sequence[row]
+    const isAllowed = row !== NONE && (await rights.allows(row))
     const judge = (known: StoredJob): number => {
-      if (!mayRead(known.owner, known)) return Admission.otherOwner
       if (known.job.id !== job.id || known.attributes.type !== attributes.type) return Admission.idReused
       const isEqual = isEqualValue(known.job, job) && Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) === 0
       if (!isEqual && known.unreadable?.submission === undefined) return Admission.idReused
@@ -133,7 +135,9 @@ export class Intake {
       const isSame = known.attributes.source === attributes.source && known.job.time === job.time
       return isSame ? Admission.repeated : Admission.duplicate
     }
-    const admission = row === NONE ? undefined : await state.readPartly(row, job.id, judge)
+    const exists = row !== NONE && state.table.rows.sequence[row] === sequence
+    if (exists && !isAllowed) return Admission.otherOwner
+    const admission = exists ? await state.readPartly(row, job.id, judge) : undefined
     if (admission !== undefined) return admission
     // The client repeats the call, and the id is free by then.
     throw new MeshError('ERR_OVERLOADED', `The record of job "${job.id}" expired while it was being compared.`)

@@ -2,20 +2,20 @@
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Call, CommandLimits, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call, CommandLimits } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { CallChannel } from '../../consensus/paged/call-channel.ts'
 import type { Replica } from '../../consensus/replica/replica.ts'
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import type { JobAccess } from '../access.ts'
-import { type Flow, STATE_OF, type TableObserver } from '../core/job-table.ts'
-import { NONE, Status } from '../core/rows.ts'
+import type { Flow, TableObserver } from '../core/job-table.ts'
 import type { JobEvent } from '../events.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { ScheduleCalls } from '../schedules/schedule-calls.ts'
 import { Ticker } from '../schedules/ticker.ts'
 import { Feeder } from './feeder.ts'
 import { Intake } from './intake.ts'
+import { JobControl } from './job-control.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
 import { JobTemplates } from './job-send.ts'
 import type { JobProposer } from './proposer.ts'
@@ -30,12 +30,6 @@ export interface LeadershipComponents {
   readonly decoding: DecodeLimit
   readonly commandLimits: CommandLimits
   emit(event: JobEvent): void
-}
-
-/** The answer to `cancel` and `retry`. `state` is the job's state afterwards. */
-export interface ControlReply {
-  readonly changed: boolean
-  readonly state: WireState | undefined
 }
 
 const TICK_MS = 100
@@ -60,6 +54,7 @@ export class Leadership implements TableObserver {
   readonly #dispatcher: JobDispatcher
   readonly #feeder: Feeder
   readonly #intake: Intake
+  readonly #control: JobControl
   readonly #reports: ReportHandler
   readonly #ticker: Ticker
   readonly #schedules: ScheduleCalls
@@ -100,6 +95,7 @@ export class Leadership implements TableObserver {
     this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes, confirm: this.#confirm })
     this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
     this.queries = new Queries({ ...shared, confirm: this.#confirm })
+    this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
     const { schedules } = state.table
     const ticker = (this.#ticker = new Ticker({ ...shared, schedules }))
     const changed = (): void => ticker.review()
@@ -120,7 +116,6 @@ export class Leadership implements TableObserver {
 
   async serve(peer: string, call: Call, body: Uint8Array, isWanted: () => boolean): Promise<unknown> {
     const { queries } = this
-    const { access } = this.#components
     if ((call.op === 'submit' || call.op === 'report' || call.op === 'schedule') && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
     switch (call.op) {
@@ -138,12 +133,20 @@ export class Leadership implements TableObserver {
       case 'wait':
         return queries.wait(peer, call.group, body)
       case 'list':
-        return queries.scan(isWanted, () => queries.list(call, access.reader(peer, call)))
+        return queries.scan(isWanted, () => queries.list(peer, { ...call, action: 'list' }))
+      case 'scan':
+        this.#proposer.requireVoters('This call or option')
+        if (call.action === 'list') return queries.scan(isWanted, () => queries.list(peer, call))
+        if (call.action === 'failures') return queries.scan(isWanted, () => queries.failures(peer, call))
+        await this.#confirm()
+        return this.#control.many(peer, { ...call, index: call.index ?? this.#replica.applied }, isWanted)
       case 'counts':
-        return queries.scan(isWanted, () => queries.counts(access.reader(peer, call)))
+        return queries.scan(isWanted, () => queries.counts(queries.rights(peer, call)))
       case 'cancel':
       case 'retry':
-        return this.#control(peer, call)
+      case 'restart':
+        await this.#confirm()
+        return this.#control.one(peer, call)
       case 'schedule':
         return this.#schedules.declare(peer, call, body)
       case 'unschedule':
@@ -153,56 +156,6 @@ export class Leadership implements TableObserver {
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }
-  }
-
-  async #control(peer: string, call: Extract<Call, { op: 'cancel' | 'retry' }>): Promise<ControlReply> {
-    const { agent, id } = call
-    await this.#confirm()
-    await this.queries.checkSide(peer, call)
-    const { table } = this.#state
-    const row = this.queries.ownRow(peer, call)
-    const change = (stored: StoredJob): Promise<boolean> | undefined => {
-      this.#checkLeading()
-      if (stored.job.id !== id) return undefined
-      const index = call.op === 'cancel' ? this.#cancel(row, stored) : this.#retry(row, stored, call.finishedAt)
-      return index === undefined ? undefined : this.#proposer.committed.then(({ results }) => results[index] === 1)
-    }
-    const wasAborted = call.op === 'cancel' && row !== NONE && (await this.#dispatcher.abortClaimed(row))
-    const changed = wasAborted || (row !== NONE && (await this.#state.readPartly(row, id, change)) === true)
-    const current = table.find(agent, id)
-    return { changed, state: current === NONE ? undefined : STATE_OF[table.rows.status[current]!] }
-  }
-
-  #cancel(row: number, stored: StoredJob): number | undefined {
-    const dispatcher = this.#dispatcher
-    return this.#state.table.isFinished(row)
-      ? undefined
-      : dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored))
-  }
-
-  /**
-   * A worker without a data folder has lost any commit with its process, so the job need not wait for it. One with a
-   * folder may only be restarting, unless the job has failed while it waited for that worker.
-   */
-  #retry(row: number, stored: StoredJob, finishedAt: number | undefined): number | undefined {
-    const { status, endsAt } = this.#state.table.rows
-    if (status[row] !== Status.failed && status[row] !== Status.cancelled) return undefined
-    if (finishedAt !== undefined && finishedAt !== endsAt[row]) return undefined
-    // This deletes the id of an evicted job, and the send with `rerun` then submits it again.
-    if (finishedAt !== undefined && this.#state.table.rows.hasOnlyId(row))
-      return this.#dispatcher.record(this.#dispatcher.create(row, stored), 'requeued', 0)
-    const problem = stored.unreadable?.submission ?? (stored.unreadable?.lost ? undefined : stored.unreadable?.update)
-    if (problem !== undefined) throw problem
-    const send = this.#dispatcher.create(row, stored)
-    const { sending, commandLimits } = this.#components
-    const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true
-    const isLost =
-      send.bound === 'ephemeral' || send.error?.code === 'ERR_WORKER_LOST' || send.error?.code === 'ERR_TTL'
-    if (send.startsOnce || (isLost && isGone && !send.coordinated)) send.bound = undefined
-    send.history.charges.retries = 0
-    send.history.charges.clearCrashes()
-    send.error = undefined
-    return this.#dispatcher.record(send, 'requeued', stored.job.ttl ?? commandLimits.ttl)
   }
 
   #tick(): void {

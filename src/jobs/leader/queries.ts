@@ -1,28 +1,34 @@
 /** Answers the calls that read jobs. */
 
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
-import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
+  type Actor,
   type Call,
   JOB_STATES,
   type ListReply,
   type PollReply,
+  type Position,
+  type Scan,
   type Update,
   type Value,
   type WireRecord,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
-import { type JobAccess, type JobOrigin, type MayRead, READS_ALL } from '../access.ts'
-import { STATE_OF } from '../core/job-table.ts'
+import type { JobAccess } from '../access.ts'
+import { describeFlow, STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { JobState, StoredJob, Unreadable } from '../replica/job-state.ts'
 import type { JobCounts, JobFailureGroup } from '../types.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
+import { JobRights } from './job-rights.ts'
+import { JobScan, type JobSummary } from './job-scan.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 
@@ -37,9 +43,9 @@ interface Check {
 }
 
 const LIST_RECORDS = 100
-/** The rows that one `list` call examines, and those that it reads. */
-const LIST_ROWS = 200_000
-const LIST_READS = 2_000
+const PAGE_GROUPS = 500
+/** About as many failed jobs as the default `limits.finishedJobBytes` keeps. */
+const MAX_SUMMARIES = 262_144
 const LISTED_VALUE_BYTES = 4_096
 const POLL_PARTS = 1_024
 const POLL_BYTES = 1_048_576
@@ -62,12 +68,14 @@ export class Queries {
   readonly #groups = new Map<string, () => void>()
   readonly #reads = new Limiter(MAX_READING)
   readonly #scans = new Limiter(1)
+  readonly #summaries = new BoundedMap<number, JobSummary>(MAX_SUMMARIES)
 
   constructor(components: QueriesComponents) {
     this.#components = components
   }
 
   changed(row: number): void {
+    this.#summaries.delete(row)
     if (this.#watchers.size > 0) for (const [{ hasNews }, end] of this.#watchers.get(row) ?? []) if (hasNews()) end()
   }
 
@@ -75,20 +83,24 @@ export class Queries {
     for (const watchers of this.#watchers.values()) for (const end of watchers.values()) end()
   }
 
-  /** Returns the job's row, or `NONE`. Throws `ERR_FORBIDDEN` if it is another owner's. */
-  ownRow(peer: string, call: CallOf<'get' | 'poll' | 'cancel' | 'retry'>, job?: JobOrigin): number {
-    const { agent, id, caller } = call
-    const { state, access } = this.#components
-    const row = state.table.find(agent, id)
-    if (row === NONE || access.reader(peer, call)(state.table.ownerOf(row), job)) return row
-    throw access.notOwner(peer, caller, `Job "${id}"`)
+  rights(peer: string, call: Actor, awaits?: boolean): JobRights {
+    return new JobRights(this.#components, peer, call, awaits)
   }
 
-  /** Like `ownRow`, but also reads the job's source, which tells a gateway's job from that of its caller. */
-  async checkSide(peer: string, call: CallOf<'cancel' | 'retry'>): Promise<void> {
+  /** Resolves with the job's row, or `NONE`. Rejects with `ERR_FORBIDDEN` if it is another owner's. */
+  async ownRow(peer: string, call: CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart'>): Promise<number> {
     const { state, access } = this.#components
-    const row = this.ownRow(peer, call)
-    if (row !== NONE && access.hasRules) await state.readPartly(row, call.id, (job) => this.ownRow(peer, call, job))
+    const row = state.table.find(call.agent, call.id)
+    const sequence = state.table.rows.sequence[row]
+    const isAllowed = row === NONE || (await this.rights(peer, call, call.op === 'poll').allows(row))
+    if (state.table.rows.sequence[row] !== sequence) return NONE
+    if (isAllowed) return row
+    throw access.notOwner(peer, call.caller, `Job "${call.id}"`)
+  }
+
+  select(peer: string, call: Scan & Actor): JobScan {
+    const stateOf = (row: number): WireState => this.#stateOf(row)
+    return new JobScan({ ...this.#components, summaries: this.#summaries, stateOf }, call, this.rights(peer, call))
   }
 
   /**
@@ -113,7 +125,7 @@ export class Queries {
     const { state, confirm } = this.#components
     const { agent, id, after, seen } = call
     await confirm()
-    const row = this.ownRow(peer, call)
+    const row = await this.ownRow(peer, call)
     const check = this.#check(row, call)
     // The first call of a client returns at once.
     if (seen !== undefined && !check.hasNews()) {
@@ -136,14 +148,14 @@ export class Queries {
 
   /** Resolves with the positions of the jobs that have news. An unknown or forbidden job always has. */
   async wait(peer: string, group: number, body: Uint8Array): Promise<number[]> {
-    const { state, access, confirm } = this.#components
+    const { state, confirm } = this.#components
     const waits = decodeWaits(body)
     await confirm()
-    const readers = new Map<string | undefined, MayRead>()
+    const readers = new Map<string | undefined, JobRights>()
     const checks = waits.map((wait) => {
       const row = state.table.find(wait.agent, wait.id)
-      if (!readers.has(wait.caller)) readers.set(wait.caller, access.reader(peer, wait))
-      return this.#check(row !== NONE && readers.get(wait.caller)!(state.table.ownerOf(row)) ? row : NONE, wait)
+      if (!readers.has(wait.caller)) readers.set(wait.caller, this.rights(peer, wait, true))
+      return this.#check(row !== NONE && readers.get(wait.caller)!.mayAllow(row) ? row : NONE, wait)
     })
     const key = `${peer} ${group}`
     this.#groups.get(key)?.()
@@ -185,55 +197,42 @@ export class Queries {
   }
 
   /** Call within `scan`. */
-  async list({ agent, state: wanted, before, turnsOf }: CallOf<'list'>, reader: MayRead): Promise<ListReply> {
-    const { state, access } = this.#components
-    const { table } = state
-    const mayRead = turnsOf === undefined ? reader : access.turnReader(reader, turnsOf)
-    const turn = turnsOf === undefined ? undefined : 'subject'
-    const { rows } = table
-    const found: [row: number, sequence: number][] = []
-    let next = this.#olderThan(before)
-    let cursor = before
-    for (
-      let left = LIST_ROWS;
-      next !== NONE && left > 0 && found.length < LIST_READS;
-      left--, next = rows.older[next]!
-    ) {
-      if (left === 1) cursor = [next, rows.sequence[next]!]
-      if (agent !== undefined && table.flowOf(next).agent !== agent) continue
-      if (rows.hasOnlyId(next) || !mayRead(table.ownerOf(next))) continue
-      if (wanted === undefined || STATE_OF[rows.status[next]!] === wanted) found.push([next, rows.sequence[next]!])
-    }
-    if (found.length === LIST_READS) cursor = found.at(-1)
+  async list(peer: string, call: Scan & Actor & Pick<CallOf<'list'>, 'turnsOf'>): Promise<ListReply> {
+    const turn = call.turnsOf === undefined ? undefined : 'subject'
     const records: WireRecord[] = []
-    const positions: typeof found = []
-    for (const position of found) {
-      const [row, sequence] = position
-      const record =
-        rows.sequence[row] === sequence ? await this.#read(row, false, !turn, undefined, turn, mayRead) : undefined
-      if (record === undefined || (wanted !== undefined && STATE_OF[rows.status[row]!] !== wanted)) continue
+    const positions: Position[] = []
+    const before = await this.select(peer, call).run(async (row) => {
+      const position = [row, this.#components.state.table.rows.sequence[row]!] as const
+      const record = await this.#read(row, false, !turn, undefined, turn)
+      if (record === undefined || (call.state ?? record.state) !== record.state) return false
       positions.push(position)
-      if (records.push(listed({ ...record, state: wanted ?? record.state })) === LIST_RECORDS)
-        return { records, positions, before: position }
-    }
-    return { records, positions, before: next === NONE ? undefined : cursor }
+      return records.push(listed(record)) === LIST_RECORDS
+    })
+    return { records, positions, before }
   }
 
-  /** The row in a cursor is only a hint, because it may have been reused, or be that of another replica. */
-  #olderThan(before: CallOf<'list'>['before']): number {
-    const { rows } = this.#components.state.table
-    if (before === undefined) return rows.newest
-    const [hint, sequence] = before
-    if (sequence > 0 && rows.sequence[hint] === sequence) return rows.older[hint]!
-    let row = rows.newest
-    while (row !== NONE && rows.sequence[row]! >= sequence) row = rows.older[row]!
-    return row
+  /** Call within `scan`. The client merges the groups of different pages and priorities. */
+  async failures(peer: string, call: Scan & Actor): Promise<FailuresReply> {
+    const { state } = this.#components
+    const groups = new Map<string, JobFailureGroup & { count: number }>()
+    const before = await this.select(peer, call).run(async (row, { id: lastId, code = '' }) => {
+      const [flow, lastAt] = [state.table.flowOf(row), state.table.rows.endsAt[row]!]
+      const key = `${flow.index} ${code}`
+      const known = groups.get(key)
+      if (known !== undefined) known.count++
+      if (known !== undefined && known.lastAt >= lastAt) return false
+      const message = (await state.readPartly(row, undefined, (job) => state.errorOf(row, job)?.message)) ?? ''
+      const { type } = describeFlow(flow)
+      groups.set(key, { agent: flow.agent, type, code, message, count: known?.count ?? 1, lastAt, lastId })
+      return groups.size === PAGE_GROUPS
+    })
+    return { groups: [...groups.values()], before }
   }
 
   /** Counts without asking the other members. */
-  counts(mayRead: MayRead = READS_ALL): JobCounts[] {
+  counts(rights?: JobRights): JobCounts[] {
     const byAgent = new Map<string, Record<WireState, number>>()
-    for (const { agent, counts } of this.#countsByFlow(mayRead)) {
+    for (const { agent, counts } of this.#countsByFlow(rights)) {
       const sums =
         byAgent.get(agent) ?? (Object.fromEntries(JOB_STATES.map((name) => [name, 0])) as Record<WireState, number>)
       for (const [status, count] of counts.entries()) sums[STATE_OF[status]!] += count
@@ -243,15 +242,16 @@ export class Queries {
     return all.filter((sums) => JOB_STATES.some((name) => sums[name] > 0)).sort((a, b) => (a.agent < b.agent ? -1 : 1))
   }
 
-  #countsByFlow(mayRead: MayRead): Iterable<{ agent: string; counts: readonly number[] }> {
+  #countsByFlow(rights: JobRights | undefined): Iterable<{ agent: string; counts: readonly number[] }> {
     const { table } = this.#components.state
-    if (mayRead === READS_ALL) return table.flows.values()
+    if (rights === undefined || rights.allowsAll) return table.flows.values()
     const { status, owner, flow, end } = table.rows
     const isReadable: boolean[] = []
     const found: { agent: string; counts: number[] }[] = []
     for (let row = 0; row < end; row++) {
       if (status[row] === Status.free || table.rows.hasOnlyId(row)) continue
-      if (!(isReadable[owner[row]!] ??= mayRead(table.ownerOf(row)))) continue
+      const isChild = table.family.parentOf(row) !== NONE
+      if (!(isChild ? rights.mayAllow(row) : (isReadable[owner[row]!] ??= rights.mayAllow(row)))) continue
       const { counts } = (found[flow[row]!] ??= { agent: table.flowOf(row).agent, counts: STATE_OF.map(() => 0) })
       counts[status[row]!]!++
     }
@@ -264,10 +264,9 @@ export class Queries {
     data: boolean,
     progress = true
   ): Promise<WireRecord | undefined> {
-    const row = this.ownRow(peer, call)
+    const row = await this.ownRow(peer, call)
     const turn = call.op === 'poll' && call.note ? 'note' : undefined
-    const check: MayRead = (_, job) => this.ownRow(peer, call, job) === row
-    return row === NONE ? undefined : this.#read(row, data, progress, call, turn, check)
+    return row === NONE ? undefined : this.#read(row, data, progress, call, turn)
   }
 
   /**
@@ -279,13 +278,11 @@ export class Queries {
     data: boolean,
     progress: boolean,
     call: CallOf<'get' | 'poll'> | undefined,
-    turn: 'subject' | 'note' | undefined,
-    mayRead: MayRead
+    turn: 'subject' | 'note' | undefined
   ): Promise<WireRecord | undefined> {
     const { state } = this.#components
     const found = await state.readPartly(row, call?.id, (stored) => {
       const { job, attributes, unreadable } = stored
-      if (!mayRead(stored.owner, stored)) return undefined
       if (call === undefined && state.table.rows.hasOnlyId(row)) return undefined
       if (call !== undefined && unreadable !== undefined) this.#checkReadable(row, unreadable, data, turn !== undefined)
       if ((call !== undefined && job.id !== call.id) || (turn && job.note === undefined)) return undefined
@@ -339,7 +336,6 @@ export class Queries {
     const name = this.#stateOf(row)
     const send = name === 'running' ? dispatcher.get(row) : undefined
     const { traceparent = rootTrace(job.id, false).traceparent } = job.extra ?? {}
-    const problem = unreadable?.update ?? (state.table.isFinished(row) ? undefined : unreadable?.submission)
     return {
       agent: attributes.routing!.target!,
       id: job.id,
@@ -356,7 +352,8 @@ export class Queries {
       worker: (send ?? update)?.worker || undefined,
       progress: undefined,
       result: name === 'succeeded' && update ? { code: update.code, data: update.data } : undefined,
-      error: problem === undefined ? update?.setbacks?.error : toRemoteShape(problem),
+      error: state.errorOf(row, stored),
+      ...(job.parent && { parent: { agent: job.parent.agent, id: job.parent.id } }),
       traceId: traceparent.slice(3, 35),
       data: data && !unreadable?.submission ? { code: job.code, data: job.data } : undefined,
       truncated: false

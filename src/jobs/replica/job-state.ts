@@ -1,7 +1,7 @@
 /** The state machine of the jobs group, as Raft sees it. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { MeshError } from '../../../protocols/errors.ts'
+import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -155,6 +155,12 @@ export class JobState extends PagedState<Command> {
       return use({ ...job, unreadable: { submission, update, lost: loss } })
     }
     return undefined
+  }
+
+  /** The error in the job's record. */
+  errorOf(row: number, { update, unreadable }: StoredJob): RemoteErrorShape | undefined {
+    const problem = unreadable?.update ?? (this.table.isFinished(row) ? undefined : unreadable?.submission)
+    return problem === undefined ? update?.setbacks?.error : toRemoteShape(problem)
   }
 
   /** A submission without data, source or time. It must never be sent to a worker. */

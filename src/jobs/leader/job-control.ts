@@ -1,0 +1,217 @@
+/** Cancels, retries and deletes jobs for clients. */
+
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import type { BulkReply, Call, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
+import { STATE_OF } from '../core/job-table.ts'
+import { NONE, Status } from '../core/rows.ts'
+import type { JobState, StoredJob } from '../replica/job-state.ts'
+import type { JobDispatcher } from './job-dispatcher.ts'
+import { type JobScan, pacer } from './job-scan.ts'
+import type { JobProposer } from './proposer.ts'
+import type { Queries } from './queries.ts'
+
+export interface JobControlComponents {
+  readonly sending: SendingComponents
+  readonly state: JobState
+  readonly proposer: JobProposer
+  readonly dispatcher: JobDispatcher
+  readonly queries: Queries
+  checkLeading(): void
+}
+
+/** The answer to `cancel` and `retry`. `state` is the job's state afterwards. */
+export interface ControlReply {
+  readonly changed: boolean
+  readonly state: WireState | undefined
+}
+
+/** The jobs that one page of a bulk call changes. */
+const PAGE_JOBS = 500
+
+/** Whether a change has taken effect. */
+type Effect = boolean | undefined | Promise<boolean | undefined>
+
+export class JobControl {
+  readonly #components: JobControlComponents
+
+  constructor(components: JobControlComponents) {
+    this.#components = components
+  }
+
+  async one(peer: string, call: Extract<Call, { op: 'cancel' | 'retry' | 'restart' }>): Promise<ControlReply> {
+    const { state, proposer, queries } = this.#components
+    const { op, agent, id } = call
+    const { table } = state
+    const row = await queries.ownRow(peer, call)
+    if (op === 'restart') proposer.requireVoters('discardSteps')
+    const finishedAt = op === 'retry' ? call.finishedAt : undefined
+    const mayRetry = (stored: StoredJob): boolean => {
+      if (stored.job.id !== id || !this.#hasFailed(row)) return false
+      if (finishedAt !== undefined && finishedAt !== table.rows.endsAt[row]) return false
+      // The retry deletes the id of an evicted job, and the send with `rerun` then submits it again.
+      const problem = finishedAt !== undefined && table.rows.hasOnlyId(row) ? undefined : problemOf(stored)
+      if (problem !== undefined) throw problem
+      return true
+    }
+    const effects: Effect[] = []
+    if (row === NONE) return { changed: false, state: undefined }
+    if (op !== 'cancel') await this.#retry(row, { id, discardSteps: op === 'restart' }, mayRetry, effects)
+    else await this.#read(row, (stored) => stored.job.id === id && effects.push(this.#abort(row, stored)), id)
+    const changed = (await effects[0]) === true
+    const current = table.find(agent, id)
+    return { changed, state: current === NONE ? undefined : STATE_OF[table.rows.status[current]!] }
+  }
+
+  /** Serves one page. It waits for commits and workers only after the scan, so that other scans need not. */
+  async many(peer: string, call: Scan & Call, isWanted: () => boolean): Promise<BulkReply> {
+    const { queries } = this.#components
+    const scan = queries.select(peer, call)
+    const effects: Effect[] = []
+    const restarted = new Set<number>()
+    const visit = async (row: number): Promise<boolean> => {
+      const mayRetry = (job: StoredJob): boolean => scan.matchesRow(row) && this.#hasFailed(row) && !problemOf(job)
+      if (call.action !== 'retry')
+        await this.#read(row, (job) => scan.matchesRow(row) && effects.push(this.#remove(row, job, call)))
+      else if (!(await this.#isAbandoned(row, restarted)))
+        if ((await this.#retry(row, call, mayRetry, effects, scan)) && call.discardSteps) restarted.add(row)
+      return effects.length >= PAGE_JOBS
+    }
+    const before = await queries.scan(isWanted, () => scan.run(visit))
+    return { count: (await Promise.all(effects)).filter(Boolean).length, before, index: call.index! }
+  }
+
+  /** Cancels or purges a job of a bulk call. */
+  #remove(row: number, stored: StoredJob, { action, dryRun }: Scan): Effect {
+    const { state, proposer } = this.#components
+    const { table } = state
+    const parent = table.family.parentOf(row)
+    if (action === 'cancel') return dryRun || this.#abort(row, stored)
+    if (parent !== NONE && !table.isFinished(parent)) return false
+    if (dryRun) return true
+    proposer.requireUpgrade('purge()')
+    const address = { agent: table.flowOf(row).agent, id: stored.job.id, sequence: table.rows.sequence[row]! }
+    const update = { ...NO_VALUE, ...address, attempt: 0, worker: '', amount: 0, setbacks: undefined }
+    return this.#effectOf(proposer.add({ ...update, kind: 'purged' }))
+  }
+
+  /** Like `#cancel`, but first asks the worker of a running exactly-once job whether it has committed. */
+  #abort(row: number, stored: StoredJob): Effect {
+    const { state, dispatcher } = this.#components
+    const send = dispatcher.get(row)
+    if (send?.bound === undefined) return this.#cancel(row, stored)
+    const cancel = (job: StoredJob): Effect =>
+      state.table.rows.sequence[row] === send.sequence && this.#cancel(row, job)
+    return handled(dispatcher.abortClaimed(row).then((isAborted) => isAborted || this.#read(row, cancel, send.id)))
+  }
+
+  #cancel(row: number, stored: StoredJob): Effect {
+    const { state, dispatcher } = this.#components
+    if (state.table.isFinished(row)) return false
+    return this.#effectOf(dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored)))
+  }
+
+  /**
+   * Queues the job after its descendants, or it would meet their old errors. Adds its effect to `effects`, and those for
+   * the descendants that `scan` matches.
+   */
+  async #retry(
+    row: number,
+    { id, discardSteps, dryRun, index = Number.POSITIVE_INFINITY }: Partial<Scan> & { id?: string },
+    mayRetry: (stored: StoredJob) => boolean,
+    effects: Effect[],
+    scan?: JobScan
+  ): Promise<unknown> {
+    const { sending, state } = this.#components
+    const { rows, family } = state.table
+    const sequence = rows.sequence[row]
+    const descendants = dryRun ? [] : discardSteps ? family.descendantsOf(row) : this.#failedBelow(row)
+    const positions = descendants.map((child) => [child, rows.sequence[child]] as const)
+    if (positions.length > 0 && !(await this.#read(row, mayRetry, id))) return false
+    const pace = pacer(sending.clock)
+    for (const [child, known] of positions) {
+      await pace()
+      const isCounted = !discardSteps && (await scan?.match(child))
+      if (rows.sequence[child] !== known || (discardSteps && state.table.isFinished(child))) continue
+      await this.#read(child, (job) => {
+        if (discardSteps) return void this.#cancel(child, job)
+        if (!this.#hasFailed(child) || rows.updatePage[child]! > index) return
+        const effect = (rows.hasOnlyId(child) || !problemOf(job)) && this.#requeue(child, job)
+        if (isCounted) effects.push(effect)
+      })
+    }
+    const retry = (job: StoredJob): unknown =>
+      rows.sequence[row] === sequence && mayRetry(job) && effects.push(dryRun || this.#requeue(row, job, discardSteps))
+    return this.#read(row, retry, id)
+  }
+
+  /** Deepest first. Nothing awaits the children of a job that has succeeded, and an unfinished job sees to its own. */
+  #failedBelow(row: number): number[] {
+    const { family } = this.#components.state.table
+    const levels = [[row]]
+    for (const level of levels) {
+      const failed = level.flatMap((parent) => [...family.childrenOf(parent)].filter((child) => this.#hasFailed(child)))
+      if (failed.length > 0) levels.push(failed)
+    }
+    return levels.slice(1).reverse().flat()
+  }
+
+  /** Whether an ancestor has discarded its steps. It makes new children, so retrying the old ones would pay twice. */
+  async #isAbandoned(row: number, restarted: ReadonlySet<number>): Promise<boolean> {
+    const { table } = this.#components.state
+    let root = row
+    while (table.family.parentOf(root) !== NONE) if (restarted.has((root = table.family.parentOf(root)))) return true
+    const parent = await this.#read(root, ({ job }) => job.parent)
+    return parent !== undefined && table.rows.sequence[table.find(parent.agent, parent.id)] === parent.sequence
+  }
+
+  /**
+   * A worker without a data folder has lost any commit with its process, so the job need not wait for it. One with a
+   * folder may only be restarting, unless the job has failed while it waited for that worker.
+   */
+  #requeue(row: number, stored: StoredJob, discardSteps = false): Effect {
+    const { sending, proposer, dispatcher } = this.#components
+    const send = dispatcher.create(row, stored)
+    const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true
+    const isLost =
+      send.bound === 'ephemeral' || send.error?.code === 'ERR_WORKER_LOST' || send.error?.code === 'ERR_TTL'
+    if (send.startsOnce || (isLost && isGone && !send.coordinated)) send.bound = undefined
+    send.history.charges.retries = 0
+    send.history.charges.clearCrashes()
+    send.error = undefined
+    // A job that was cancelled with its parent has no update that closes its attempt.
+    send.closed = Math.max(send.closed, send.attempts)
+    if (discardSteps) {
+      proposer.requireUpgrade('discardSteps')
+      dispatcher.record(send, 'cleared')
+    }
+    return this.#effectOf(dispatcher.record(send, 'requeued', stored.job.ttl ?? proposer.limits.ttl))
+  }
+
+  #hasFailed(row: number): boolean {
+    return this.#components.state.table.rows.status[row]! >= Status.failed
+  }
+
+  #read<T>(row: number, use: (job: StoredJob) => T, id?: string): Promise<Awaited<T> | undefined> {
+    const { state, checkLeading } = this.#components
+    return state.readPartly(row, id, (stored) => {
+      checkLeading()
+      return use(stored) as Awaited<T>
+    })
+  }
+
+  #effectOf(index: number): Effect {
+    return handled(this.#components.proposer.committed.then(({ results }) => results[index] === 1))
+  }
+}
+
+/** An effect may reject before it is awaited. */
+function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}
+
+/** Why the job cannot run again. */
+function problemOf({ unreadable }: StoredJob): Error | undefined {
+  return unreadable?.submission ?? (unreadable?.lost ? undefined : unreadable?.update)
+}

@@ -1,0 +1,157 @@
+/** Goes through one page of the jobs that match a filter. */
+
+import type { Position, Scan, ScanAction, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { JobOrigin } from '../access.ts'
+import { describeFlow } from '../core/job-table.ts'
+import { NONE } from '../core/rows.ts'
+import type { JobState, StoredJob } from '../replica/job-state.ts'
+import type { JobRights } from './job-rights.ts'
+
+/** A page ends after this many rows or ms, and lets the event loop turn after each slice. */
+const PAGE_ROWS = 200_000
+const PAGE_MS = 250
+const SLICE_MS = 3
+const MAX_CACHED_CHARACTERS = 400
+
+/** The states that a filter without one selects. */
+const STATES: Record<ScanAction, readonly WireState[] | undefined> = {
+  list: undefined,
+  failures: ['failed'],
+  retry: ['failed'],
+  cancel: ['scheduled', 'waiting', 'running'],
+  purge: ['succeeded', 'failed', 'cancelled']
+}
+
+/** What the filter and the access rules need from a job's pages. */
+export interface JobSummary extends JobOrigin {
+  readonly id: string
+  readonly code: string | undefined
+  readonly submittedAt: number
+}
+
+export interface JobScanComponents {
+  readonly clock: Clock
+  readonly state: JobState
+  /** Caches the summaries of failed jobs by row, because dashboards group them every few seconds. */
+  readonly summaries: Map<number, JobSummary>
+  stateOf(row: number): WireState
+}
+
+/** Returns a function to await between the steps of long work. */
+export function pacer(clock: Clock): () => Promise<void> | undefined {
+  let turnAt = clock.monotonic() + SLICE_MS
+  return () =>
+    clock.monotonic() < turnAt
+      ? undefined
+      : new Promise<void>((resolve) => clock.endOfTurn(resolve)).then(
+          () => void (turnAt = clock.monotonic() + SLICE_MS)
+        )
+}
+
+export class JobScan {
+  readonly #components: JobScanComponents
+  readonly #call: Scan
+  readonly #rights: JobRights
+
+  constructor(components: JobScanComponents, call: Scan, rights: JobRights) {
+    this.#components = components
+    this.#call = call
+    this.#rights = rights
+  }
+
+  /** `visit` says whether the page is full. Resolves with the start of the next page, or with undefined at the end. */
+  async run(visit: (row: number, job: JobSummary) => boolean | Promise<boolean>): Promise<Position | undefined> {
+    const { clock } = this.#components
+    const [pace, endAt] = [pacer(clock), clock.monotonic() + PAGE_MS]
+    let left = PAGE_ROWS
+    for (const position of this.#positions()) {
+      const [row] = position
+      const isCandidate = this.matchesRow(row)
+      const job = isCandidate ? await this.match(row) : undefined
+      if ((job !== undefined && (await visit(row, job))) || --left === 0) return position
+      if (!isCandidate && left % 4_096 !== 0) continue
+      if (clock.monotonic() >= endAt) return position
+      await pace()
+    }
+    return undefined
+  }
+
+  /** The table may change between two positions. */
+  *#positions(): Generator<Position> {
+    const { table } = this.#components.state
+    const { rows } = table
+    const { action, parent, before, through } = this.#call
+    const sign = action === 'retry' ? 1 : -1
+    const follows = (row: number, sequence?: number): boolean => sign * (rows.sequence[row]! - sequence!) > 0
+    const next = (row: number): number => (sign > 0 ? rows.newer : rows.older)[row]!
+    const after = ([hint, sequence]: Position): number => {
+      if (sequence > 0 && rows.sequence[hint] === sequence) return next(hint)
+      let row = sign > 0 ? rows.oldest : rows.newest
+      while (row !== NONE && !follows(row, sequence)) row = next(row)
+      return row
+    }
+    let position: Position = before ?? [NONE, -sign * Number.POSITIVE_INFINITY]
+    if (parent !== undefined) {
+      const parentRow = table.find(...parent)
+      const children = [...table.family.childrenOf(parentRow)]
+      for (const row of sign > 0 ? children : children.reverse())
+        if (table.family.parentOf(row) === parentRow && follows(row, position[1]) && !follows(row, through))
+          yield [row, rows.sequence[row]!]
+    } else
+      for (let row = after(position); row !== NONE && !follows(row, through); row = after(position))
+        yield (position = [row, rows.sequence[row]!])
+  }
+
+  /** Tests the conditions that need no page. Of an evicted job only these are known, and only `purge` selects it. */
+  matchesRow(row: number): boolean {
+    const { state, stateOf } = this.#components
+    const { table } = state
+    const { page, updatePage, endsAt } = table.rows
+    const { action, agent, type, state: wanted, errorCode, idPrefix, index = Number.POSITIVE_INFINITY } = this.#call
+    const flow = table.flowOf(row)
+    if (agent !== undefined && flow.agent !== agent) return false
+    if ((wanted ?? stateOf(row)) !== stateOf(row) || (!wanted && STATES[action]?.includes(stateOf(row)) === false))
+      return false
+    if (table.rows.hasOnlyId(row) && (action !== 'purge' || (errorCode ?? idPrefix) !== undefined)) return false
+    if (page[row]! > index || (table.isFinished(row) && (updatePage[row]! > index || !this.#isInPeriod(endsAt[row]!))))
+      return false
+    return (type === undefined || describeFlow(flow).type === type) && this.#rights.mayAllow(row)
+  }
+
+  /** Tests the other conditions and the client's rights. Resolves with undefined unless the job matches. */
+  async match(row: number): Promise<JobSummary | undefined> {
+    const { state, summaries } = this.#components
+    const { errorCode, idPrefix = '', parent } = this.#call
+    const { table } = state
+    const sequence = table.rows.sequence[row]
+    const job = summaries.get(row) ?? (await state.readPartly(row, undefined, (stored) => this.#summarize(row, stored)))
+    if (job === undefined || (errorCode ?? job.code) !== job.code || !job.id.startsWith(idPrefix)) return undefined
+    if (!table.isFinished(row) && !this.#isInPeriod(job.submittedAt || Number.NaN)) return undefined
+    if (parent !== undefined && table.family.parentOf(row) !== table.find(...parent)) return undefined
+    const isAllowed = this.#rights.allowsAll || (await this.#rights.allows(row, job))
+    return isAllowed && table.rows.sequence[row] === sequence && this.matchesRow(row) ? job : undefined
+  }
+
+  #summarize(row: number, stored: StoredJob): JobSummary {
+    const { state, summaries, stateOf } = this.#components
+    const {
+      job: { id },
+      attributes: { source },
+      tick,
+      submittedAt,
+      unreadable
+    } = stored
+    const code = state.errorOf(row, stored)?.code
+    const summary = { id, code, submittedAt, attributes: { source }, tick: tick && true }
+    const isShort = (id + code + source).length <= MAX_CACHED_CHARACTERS
+    if (isShort && unreadable === undefined && stateOf(row) === 'failed') summaries.set(row, summary)
+    return summary
+  }
+
+  /** An unknown time is `NaN`, and in no period. */
+  #isInPeriod(time: number): boolean {
+    const { since, until } = this.#call
+    return (since === undefined || time >= since) && (until === undefined || time < until)
+  }
+}
