@@ -53,6 +53,7 @@ export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from 
 export type {
   AgentHandlers,
   AgentState,
+  ChildOptions,
   CommitOptions,
   Context,
   HandlerOptions,
@@ -123,6 +124,7 @@ export type {
   Rumour,
   SpreadOptions
 } from './gossip/types.ts'
+export type { StepContext } from './messaging/step.ts'
 export type {
   GuaranteeOptions,
   MailboxOverflow,
@@ -267,6 +269,7 @@ export type {
   JobPause,
   JobRecord,
   JobState,
+  JobStep,
   Jobs,
   JobUpdate,
   ListJobsOptions,

@@ -206,6 +206,50 @@ export interface RunReport {
   readonly parts: readonly Value[]
   /** Set in the phase `ended`. */
   readonly outcome: RunOutcome | undefined
+  /** Only from a run that has loaded its steps. */
+  readonly steps?: ReportedSteps | undefined
+}
+
+export interface ReportedSteps {
+  /** The position of the first of `unsaved` among the job's steps. */
+  readonly first: number
+  /** From `encodeStep`. */
+  readonly unsaved: readonly Uint8Array[]
+  /** The run only waits for its children. */
+  readonly isWaiting: boolean
+}
+
+export interface StoredStep {
+  /** The step's idempotency key. */
+  readonly key: string
+  readonly name: string
+  /** The value is the result of a child. */
+  readonly isChild: boolean
+  /** How long the step ran. */
+  readonly ms: number
+  readonly value: Value
+}
+
+/** A stored step, without its value. */
+export interface JobStep {
+  /** A repeated name has its number, as in `read#2`. A nested step has a path, as in `outer/inner`. */
+  readonly name: string
+  readonly attempt: number
+  readonly startedAt: number
+  readonly endedAt: number
+  /** The size of its value. */
+  readonly bytes: number
+}
+
+export interface StepsReply {
+  /** The job's sequence number and the generation of its steps. They make the keys of steps unique. */
+  readonly sequence: number
+  readonly generation: number
+  /** The number and charged size of all steps. */
+  readonly count: number
+  readonly bytes: number
+  /** The next steps, encoded. One that is lost is empty. */
+  readonly steps: readonly Uint8Array[]
 }
 
 export interface ReportHeader {
@@ -310,7 +354,9 @@ export type Call = Actor &
     | ({ readonly op: 'report' } & ReportHeader)
     | { readonly op: 'resync'; readonly epoch: number }
     | { readonly op: 'pages'; readonly pages: readonly number[] }
-    | ({ readonly op: 'get'; readonly data: boolean } & JobAddress)
+    | ({ readonly op: 'get'; readonly data: boolean; readonly steps?: boolean | undefined } & JobAddress)
+    /** A worker loads the steps of its run, from this position on. */
+    | ({ readonly op: 'steps'; readonly from: number } & JobAddress)
     | ({ readonly op: 'cancel' } & JobAddress)
     /** A `retry` that discards the job's steps. */
     | ({ readonly op: 'restart' } & JobAddress)
@@ -367,6 +413,7 @@ export interface WireRecord extends JobAddress {
   readonly error: RemoteErrorShape | undefined
   /** Only in the reply to `get`. */
   readonly history?: readonly JobAttempt[] | undefined
+  readonly steps?: readonly JobStep[] | undefined
   readonly traceId: string | undefined
   readonly data: Value | undefined
   readonly truncated: boolean

@@ -7,6 +7,7 @@ import { EMPTY, errorOf, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
 import type { RunOutcome, RunReport, Value } from './messages.ts'
+import { decodeStep } from './step-codec.ts'
 
 const PHASES = ['queued', 'claiming', 'running', 'ended'] as const
 const MAX_DELAY_MS = 86_400_000
@@ -21,6 +22,11 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
     for (const part of parts) writeValue(out, part)
     if (outcome !== undefined) writeOutcome(out, outcome)
     last = agent
+  }
+  for (const [position, { steps }] of runs.entries()) {
+    if (steps === undefined) continue
+    out.number(position).number(Number(steps.isWaiting)).number(steps.first).number(steps.unsaved.length)
+    for (const step of steps.unsaved) out.bytes(step)
   }
   return out.view()
 }
@@ -62,7 +68,14 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
       outcome: phase === 'ended' ? readOutcome(input) : undefined
     })
   }
-  input.end()
+  for (let position = -1; !input.done; ) {
+    position = input.number(runs.length - 1, position + 1)
+    const [isWaiting, first, length] = [input.number(1) === 1, input.number(2 ** 32), input.number(partsLeft)]
+    const unsaved = Array.from({ length }, () => input.bytes(input.left))
+    partsLeft -= length
+    for (const step of unsaved) decodeStep(step)
+    runs[position] = { ...runs[position]!, steps: { first, unsaved, isWaiting } }
+  }
   return runs
 }
 

@@ -8,17 +8,18 @@ import type { Inbound, JobOutput } from '../messaging/inbound.ts'
 import { checkDelay } from '../messaging/options.ts'
 import type { JobControl, ServedCall } from '../messaging/served-call.ts'
 import { agentOf, authorOf } from '../messaging/source.ts'
+import type { StepContext } from '../messaging/step.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from './delivery-lock.ts'
 import { jobDeliveryName } from './delivery-names.ts'
 import { INTERRUPTED, type Job, RETURNED, type RunOwner } from './job.ts'
 import type { AgentStateStore } from './state.ts'
+import { handled, type StepHost, Steps } from './steps.ts'
 import { type CommitGuard, Transaction } from './transaction.ts'
-import type { AgentState, CommitOptions, Context, StateChange } from './types.ts'
+import type { AgentState, ChildOptions, CommitOptions, Context, StateChange } from './types.ts'
 
-export interface ContextHost {
-  readonly name: string
+export interface ContextHost extends StepHost {
   readonly clock: Clock
   readonly work: AgentStats
   readonly state: AgentStateStore
@@ -37,6 +38,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   readonly attempt: number
   readonly #host: ReceiveHost
   #transaction: Transaction | undefined
+  #steps: Steps | undefined
   #abort: AbortController | undefined
   #reason: MeshError | undefined
   /** A later copy of the message that shares the outcome of this run. */
@@ -181,6 +183,19 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     this.inbound.job?.progress(value)
   }
 
+  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
+    return handled((this.#steps ??= this.newSteps()).step(name, fn))
+  }
+
+  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+    return handled((this.#steps ??= this.newSteps()).child<T>(name, agent, data, options))
+  }
+
+  /** Each call of the handler numbers its steps anew. */
+  newSteps(): Steps {
+    return new Steps(this.inbound, this, this.#host)
+  }
+
   get state(): AgentState {
     return this.#currentTransaction
   }
@@ -271,6 +286,7 @@ export class CallContext implements Context {
   readonly call: ServedCall
   readonly #host: ContextHost
   #transaction: Transaction | undefined
+  #steps: Steps | undefined
   /** Whether this run has recorded its job in the group's delivery log, once its commits so far have ended. */
   #isRecorded = NOT_RECORDED
 
@@ -322,6 +338,14 @@ export class CallContext implements Context {
 
   progress(value: unknown): void {
     this.call.job?.progress(value)
+  }
+
+  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
+    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).step(name, fn))
+  }
+
+  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).child<T>(name, agent, data, options))
   }
 
   get state(): AgentState {

@@ -5,13 +5,15 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../base/core/machine.ts'
 import { backoff } from '../base/core/retry.ts'
 import type { Coordinator } from '../base/ports.ts'
+import type { StepContext } from '../messaging/step.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from './delivery-lock.ts'
 import { type DeliveryNamer, deliveryNames } from './delivery-names.ts'
 import { type KeyLocks, keyLocksOf } from './key-locks.ts'
 import type { ReplicatedStateBackend } from './state-backend.ts'
+import { handled, type Steps } from './steps.ts'
 import { Transaction } from './transaction.ts'
-import type { AgentState, CommitOptions, Context, Receiver, StateChange } from './types.ts'
+import type { AgentState, ChildOptions, CommitOptions, Context, Receiver, StateChange } from './types.ts'
 
 export interface ExactlyOnceHost extends ContextHost, DeliveryNamer {
   readonly random: Random
@@ -111,6 +113,7 @@ class Run implements Context {
   /** Records the delivery in the shared log before the sender gets its acknowledgement. */
   readonly #deliveryRecord: Transaction | undefined
   readonly #locks: KeyLocks
+  #steps: Steps | undefined
   #finished = false
   /** A commit conflicted, and none has succeeded since. */
   #conflicted = false
@@ -177,6 +180,14 @@ class Run implements Context {
 
   progress(value: unknown): void {
     if (!this.#finished) this.#context.progress(value)
+  }
+
+  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
+    return handled((this.#steps ??= this.#context.newSteps()).step(name, fn))
+  }
+
+  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+    return handled((this.#steps ??= this.#context.newSteps()).child<T>(name, agent, data, options))
   }
 
   commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {

@@ -7,9 +7,11 @@ import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { scopeOf } from '../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
 import { Prefetch } from '../delivery/core/prefetch.ts'
+import type { JobOutput } from '../messaging/inbound.ts'
 import type { ProtectionGate } from '../security/protection-gate.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
 import {
+  ATTEMPT_OVER,
   INTERRUPTED,
   isAddressed,
   isCall,
@@ -21,6 +23,7 @@ import {
   needsConfirmation,
   refuse
 } from './job.ts'
+import { Slot, type SlotQueue, type SlotRun } from './slot.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
 /** The default of the handler option `maxDuration`. */
@@ -70,9 +73,10 @@ export interface HandlerQueueHost {
 /**
  * The slots and the pool behaviour of one handler. Subclasses store and run messages or requests.
  *
- * Invariant: a run holds its slot until the handler returns, even if it was cancelled or has timed out.
+ * Invariant: a run holds its slot until the handler returns, even if it was cancelled or has timed out. Only a
+ * replicated job that waits for its children gives it up meanwhile.
  */
-export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
+export abstract class HandlerQueue<J extends Job> implements OfferingQueue, SlotQueue {
   readonly prefetch: Prefetch
   readonly reservations: OpenReservation[] = []
   offered = 0
@@ -80,6 +84,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   running = 0
   /** Slots in use by runs whose signal was aborted. */
   abandoned = 0
+  readonly returning: Set<Slot> = new Set()
   protected readonly concurrency: number
   protected readonly scope: AsyncScope
   /** No job starts while this is above zero. */
@@ -206,13 +211,13 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   /** The node is draining. From now on the queue keeps only the jobs that would otherwise fail. */
   leave(): void {
     this.#leaving = true
-    this.#refuseReservations()
+    this.#handOver()
     for (const job of this.extractAll((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)
   }
 
   /** The instance is closed. Returns the queued jobs that another instance can take. */
   protected returnQueued(): void {
-    this.#refuseReservations()
+    this.#handOver()
     const { offers, name, handling } = this.#host
     if (handling.stopped) for (const job of this.extractAll(needsConfirmation)) refuse(job, INTERRUPTED)
     const { local, remote } = offers.instances(name)
@@ -262,14 +267,16 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   }
 
   /** Fills free slots from the queue, then offers the remaining capacity. */
-  protected advance(): void {
+  advance(): void {
+    if (this.returning.size > 0)
+      for (const slot of this.returning.values().take(Math.max(0, this.unusedSlots))) slot.take()
     this.startQueued()
     if (this.reservations.length > 0) this.#host.offers.offer(this)
   }
 
   /** Reports what a handler threw, unless it only reacted to its aborted signal. */
   protected reportFailure(message: Message, attempt: number, error: unknown, signal: AbortSignal): void {
-    const expected = signal.aborted && (error === signal.reason || isAbortError(error))
+    const expected = error === ATTEMPT_OVER || (signal.aborted && (error === signal.reason || isAbortError(error)))
     if (!expected && !isQuestion(error)) this.#host.handlerFailed(message, attempt, error)
   }
 
@@ -341,7 +348,16 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     for (const job of surplus) offers.giveBack(job)
   }
 
-  #refuseReservations(): void {
+  /** Gives a replicated job its slot. */
+  protected lend(job: JobOutput, run: SlotRun): Slot {
+    if (this.#leaving) job.leave()
+    return (job.slot = new Slot(this, run))
+  }
+
+  /** Refuses the reservations, and lets the running replicated jobs move before their next step. */
+  #handOver(): void {
+    for (const run of this.#host.handling.all())
+      if (run.owner === this) ('call' in run ? run.call : run.inbound).job?.leave()
     if (this.reservations.length + this.offered === 0) return
     const error = new MeshError('ERR_STOPPED', `Agent "${this.#host.name}" is closing on this node.`)
     this.#host.offers.refuseReservations(this, error)

@@ -56,6 +56,12 @@ export const RETURNED: MeshError = new MeshError('ERR_RETURNED', 'The worker ret
 /** Confirms that a job has committed nothing on this node and never will. */
 export const INTERRUPTED: MeshError = new MeshError('ERR_INTERRUPTED', 'The worker stopped before it finished the job.')
 
+/** Rejects the steps of an attempt that the handler has ended. */
+export const ATTEMPT_OVER: MeshError = new MeshError(
+  'ERR_SETTLED',
+  'The attempt is over: the job was acknowledged, postponed or rejected, or its handler has ended. Await each step.'
+)
+
 /**
  * Whether the sender of an exactly-once message may be in doubt about an earlier copy. Only `INTERRUPTED` then frees
  * the message from this node.

@@ -2,7 +2,7 @@
 
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import { checkMessage } from '../messaging/options.ts'
-import { checkRerun, TURN_NOTE, type TurnOptions } from '../messaging/replicated-options.ts'
+import { checkRerun, PARENT, TURN_NOTE, type TurnOptions } from '../messaging/replicated-options.ts'
 import type { Template } from '../messaging/templates.ts'
 import type { SendOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
@@ -39,7 +39,8 @@ export function overridesOf(node: Sender, template: Template, options: TurnOptio
   const constraints = key === undefined && !pinned && !urgent ? undefined : { key, peer, instance, urgent }
   const overrides = { id, time, parent, extra, key, constraints, ttl, timeout, signal, stamped: undefined }
   const note = template.replicated ? options[TURN_NOTE] : undefined
-  return note === undefined && !rerun ? overrides : { ...overrides, note, rerun }
+  const parentJob = template.replicated ? options[PARENT] : undefined
+  return (note ?? parentJob) === undefined && !rerun ? overrides : { ...overrides, note, rerun, parentJob }
 }
 
 /**

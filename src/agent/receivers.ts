@@ -326,8 +326,25 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     let finished = false
     let tail = false
     let returned: (() => void) | undefined
+    const { job } = context.inbound
+    const slot =
+      job &&
+      this.lend(job, {
+        maxDuration: this.#maxDuration,
+        renew: () => context.working(),
+        interrupt: (reason) => {
+          context.interrupt(reason)
+          context.abort(reason)
+        },
+        released: () => {
+          this.#host.timerQueue.remove(context)
+          ended?.()
+          ended = undefined
+        }
+      })
     const finish = (): void => {
       finished = true
+      slot?.close()
       context.renew = undefined
       this.#stats.end(began)
       this.#host.timerQueue.remove(context)
@@ -353,6 +370,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     if (this.#exactlyOnce) {
       context.committed = () => {
         if (finished || tail || returned !== undefined || this.#committing >= MAX_COMMITTING) return
+        slot?.close()
         tail = true
         this.#committing++
         this.running--

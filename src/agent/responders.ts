@@ -22,6 +22,7 @@ import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type Handle
 import { INTERRUPTED } from './job.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
+import type { Slot } from './slot.ts'
 import type { HandlerOptions, RequestHandler } from './types.ts'
 
 export interface ResponderHost extends ContextHost, HandlerQueueHost {
@@ -232,11 +233,14 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #occupy(work: PromiseLike<void>, run: Run, began: number, startedAt: number): void {
     const { call } = run
     let timer = this.#limit(run)
+    let slot: Slot | undefined
     if (call.control !== undefined) {
-      call.control.renew = () => {
+      const renew = (call.control.renew = () => {
         timer?.cancel()
         timer = this.#limit(run)
-      }
+      })
+      const interrupt = (reason: MeshError): void => call.interrupt!(INTERRUPTED, reason)
+      slot = this.lend(call.job!, { maxDuration: this.#maxDuration, renew, interrupt, released: () => timer?.cancel() })
     }
     let finished = false
     let returned: (() => void) | undefined
@@ -246,6 +250,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const finish = (): void => {
       if (finished) return
       finished = true
+      slot?.close()
       timer?.cancel()
       returned?.()
       this.#stats.end(began)

@@ -1,7 +1,8 @@
 /** Public types of the agent API. */
 
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
-import type { MailboxOverflow, Target, WaitOptions } from '../messaging/types.ts'
+import type { StepContext } from '../messaging/step.ts'
+import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
 
 /** Options of `agent.close()`. */
 export interface CloseOptions extends WaitOptions {
@@ -45,6 +46,25 @@ export interface Context {
    * attempt.
    */
   progress(value: unknown): void
+  /**
+   * Calls `fn` and resolves once the voters have stored its value. A later attempt of the replicated job gets that value
+   * without the call. A repeated name is numbered in call order. Outside a replicated job, it just calls `fn`.
+   *
+   * Rejects with what `fn` throws, and then stores nothing. `ERR_UNREPRESENTABLE` and `ERR_MESSAGE_TOO_LARGE` mean that
+   * the value cannot be stored. Unless the handler catches them, the job fails without a retry.
+   *
+   * @example
+   * const plan = await ctx.step('plan', ({ signal, idempotencyKey }) => model(topic, { signal, idempotencyKey }))
+   */
+  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>>
+  /**
+   * Submits a replicated job, and resolves with its result or rejects with its error. A later attempt finds the same
+   * child. A replicated job that only awaits children gives up its slot meanwhile.
+   *
+   * @example
+   * const pages = await Promise.all(urls.map((url) => ctx.child('read', 'reader', url, { type: 'read' })))
+   */
+  child<T = Payload>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<NoInfer<T>>
   /** The agent's state. `commit()` checks that the values read here have not changed. */
   readonly state: AgentState
   /**
@@ -62,6 +82,9 @@ export interface Context {
    */
   commit(changes?: readonly StateChange[], options?: CommitOptions): Promise<void>
 }
+
+/** Options of `ctx.child()`. `timeout` and `signal` end the wait for the result, and not the child. */
+export type ChildOptions = Omit<SendOptions, 'id' | 'durable' | 'rerun' | 'to'>
 
 /** Options of `ctx.commit()`. */
 export interface CommitOptions {

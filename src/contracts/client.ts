@@ -12,7 +12,7 @@ interface Sender {
 }
 
 /** Like `jobs.result()`, but rejects with `ERR_NO_JOB` for a job of another type. */
-export type JobResult = (agent: string, type: string, id: string, options?: WaitOptions) => Promise<unknown>
+export type JobResult = (agent: string, type: string | undefined, id: string, options?: WaitOptions) => Promise<unknown>
 
 type Method = (data: unknown, options?: MessageOptions) => unknown
 

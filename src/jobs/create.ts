@@ -134,7 +134,7 @@ export class ReplicatedJobs implements JobSubmissions {
     return this.#submitter.submit(template, data, overrides, when)
   }
 
-  result(agent: string, type: string, id: string, options?: WaitOptions): Promise<unknown> {
+  result(agent: string, type: string | undefined, id: string, options?: WaitOptions): Promise<unknown> {
     return this.#api.result(agent, id, options, type)
   }
 

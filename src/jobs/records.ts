@@ -1,6 +1,6 @@
 /** Lookups and error messages that `node.jobs`, the command line and the HTTP gateway share. */
 
-import { MeshError } from '../../protocols/errors.ts'
+import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import type { GetJobOptions, JobError, JobRecord, JobState, Jobs, JobUpdate, WatchJobOptions } from './types.ts'
 
@@ -26,6 +26,12 @@ export function noJob(agent: string, id: string): MeshError {
     'It was never stored or was lost in a recovery, or its record has expired (limits.jobRetention, limits.finishedJobBytes, disk space).'
   return new MeshError('ERR_NO_JOB', `${summary} ${remedy}`, { details: { agent, id } })
 }
+
+export const MAY_HAVE_COMMITTED: RemoteErrorShape = toRemoteShape(
+  new MeshError('ERR_ABORTED', 'The job may have committed before it was cancelled. Its worker did not answer.')
+)
+
+export const STEP_CALLS = 'A job that calls ctx.step() or ctx.child()'
 
 export function olderVoter(what: string): string {
   return `${what} needs phoenix-mesh 0.3.0 or later on every voter. Upgrade the remaining voters, or remove them.`

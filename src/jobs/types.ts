@@ -2,9 +2,10 @@
 
 import type { Payload, Priority } from '../../protocols/envelope/message.ts'
 import type { AttemptError, JobAttempt } from '../../protocols/replicated-jobs/history.ts'
+import type { JobStep } from '../../protocols/replicated-jobs/messages.ts'
 import type { JobState, SendOptions, WaitOptions } from '../messaging/types.ts'
 
-export type { AttemptError, JobAttempt, JobState }
+export type { AttemptError, JobAttempt, JobState, JobStep }
 
 /** Why a job or one of its attempts failed. */
 export interface JobError {
@@ -49,6 +50,8 @@ export interface JobRecord {
   readonly error: JobError | undefined
   /** The last attempts that have ended, oldest first: at most 10, in 20 KiB. Only `get()` returns them. */
   readonly history?: readonly JobAttempt[] | undefined
+  /** The last 1,000 stored steps, oldest first. Present only if `get()` was called with `steps: true`. */
+  readonly steps?: readonly JobStep[] | undefined
   /** The W3C trace id, if the job is part of a trace. */
   readonly traceId: string | undefined
   /** The job that submitted this one with `ctx.child()`. */
@@ -77,6 +80,8 @@ export type JobUpdate = (
 export interface GetJobOptions extends WaitOptions {
   /** Includes the job's data in the record. Default false. */
   data?: boolean | undefined
+  /** Includes the job's steps, without their values. Default false. */
+  steps?: boolean | undefined
 }
 
 export interface WatchJobOptions extends WaitOptions {

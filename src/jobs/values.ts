@@ -14,7 +14,7 @@ import type { Value } from '../../protocols/replicated-jobs/messages.ts'
 export function encodeValue(value: unknown, what: string, messageBytes: number): Value {
   if (value === undefined) return NO_VALUE
   const isRaw = typeof value === 'object' && value !== null && isBytes(value)
-  const isOutput = what === 'result' || what === 'progress'
+  const isOutput = what === 'result' || what === 'progress' || what.startsWith('value of step')
   const data = isRaw ? value : isOutput ? asOutput(() => pack(value, what)) : pack(value)
   if (data.length > messageBytes) {
     const summary = `The ${what} has ${data.length} bytes, more than limits.messageBytes.`

@@ -5,6 +5,7 @@ import type { ProducerSequence } from '../../protocols/point-to-point/codec.ts'
 import type { Change } from '../base/core/change.ts'
 import type { Coordinator } from '../base/ports.ts'
 import type { PausedSenders } from './paused-senders.ts'
+import type { RunSlot, StepRunner } from './step.ts'
 
 /** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
 export interface Lease {
@@ -32,6 +33,12 @@ export interface JobOutput {
   readonly isHome: boolean
   /** The job is exactly-once. */
   readonly commitsOnce: boolean
+  /** Set by the handler's queue once the run continues asynchronously. */
+  slot: RunSlot | undefined
+  /** `signal` is that of the handler. Undefined for the turn of a task, which stores no steps. */
+  stepRunner(signal: AbortSignal): StepRunner | undefined
+  /** The worker is stopping. The job moves before its next step. */
+  leave(): void
   /** Throws `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT`. */
   progress(value: unknown): void
   /** Resolves when enough of the progress is committed. Undefined if more may follow now. */

@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import type { SendOptions } from './types.ts'
 
@@ -51,6 +52,10 @@ export function unsupportedForJobs(key: string, reason: string): MeshError {
 /** An internal send option. Its bytes are stored with a replicated job, and make that job one turn of a task. */
 export const TURN_NOTE = Symbol('turn note')
 
+/** An internal send option, which makes a replicated job a child. */
+export const PARENT = Symbol('parent')
+
 export interface TurnOptions extends SendOptions {
   [TURN_NOTE]?: Uint8Array
+  [PARENT]?: Parent | undefined
 }

@@ -77,7 +77,7 @@ function watchAgent(agent: Agent, follow: Follow): Agent {
     client: (contract) =>
       createClient(watched, contract, (_, type, id, options) => {
         const operations = agent.client(contract) as unknown as Record<string, JobOperation<unknown>>
-        return follow('call', operations[type]!.result(id, options))
+        return follow('call', operations[type!]!.result(id, options))
       }),
     send: send as Agent['send'],
     state: watch(agent.state, follow, {

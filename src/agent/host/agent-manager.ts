@@ -137,11 +137,11 @@ export class AgentManager {
       shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.stateBackend()
     )
     const inbox = new Inbox(
-      { ...this.#inboxHost(name, instance, state, shared?.coordinator, isEnabled(placed)), slots },
+      { ...this.#inboxHost(name, instance, state, shared?.coordinator, isEnabled(placed), () => agent), slots },
       mailbox,
       contract
     )
-    const agent = this.#agent(name, instance, state, inbox)
+    const agent: Agent = this.#agent(name, instance, state, inbox)
     const usesLocalState = (): boolean => localState.usesState(name)
     const local: Hosted = {
       name,
@@ -178,8 +178,12 @@ export class AgentManager {
   proxyAgent(name: string, origin: Origin = {}): Agent {
     const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
     const state = new AgentStateStore(name, this.#components.stateBackend())
-    const inbox = new Inbox(this.#inboxHost(name, instance, state, undefined, false), {})
-    return this.#agent(name, instance, state, inbox, { source: name, ...origin })
+    const inbox = new Inbox(
+      this.#inboxHost(name, instance, state, undefined, false, () => agent),
+      {}
+    )
+    const agent: Agent = this.#agent(name, instance, state, inbox, { source: name, ...origin })
+    return agent
   }
 
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string {
@@ -363,7 +367,8 @@ export class AgentManager {
     instance: string,
     state: AgentStateStore,
     coordinator: Coordinator | undefined,
-    placed: boolean
+    placed: boolean,
+    agent: () => Agent
   ): InboxHost {
     const {
       self,
@@ -387,6 +392,8 @@ export class AgentManager {
       name,
       self,
       offers,
+      send: (target, data, options) => agent().send(target, data, options),
+      jobResult: (target, id, options) => this.#components.node.jobResult(target, undefined, id, options),
       permits: (job, type) => registry.permits(job, type),
       protection: this.#components.protection,
       handlerFailed: (message, attempt, error) => {

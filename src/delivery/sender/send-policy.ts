@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Lane } from '../../../protocols/framing/constants.ts'
+import type { Parent } from '../../../protocols/replicated-jobs/messages.ts'
 import { describeProtection } from '../../base/core/protection.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -58,6 +59,7 @@ export interface SendOverrides extends MessageOverrides {
   signal: AbortSignal | undefined
   /** See `TURN_NOTE`. */
   note?: Uint8Array | undefined
+  parentJob?: Parent | undefined
   rerun?: boolean | undefined
 }
 

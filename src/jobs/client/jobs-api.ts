@@ -81,10 +81,11 @@ export class JobsApi implements TurnJobs {
   }
 
   async get(agent: string, id: string, options: GetJobOptions = {}): Promise<JobRecord | undefined> {
-    checkCall(agent, id, options, 'data')
-    const { data = false } = options
+    checkCall(agent, id, options, 'data', 'steps')
+    const { data = false, steps = false } = options
     if (typeof data !== 'boolean') throw invalidOption('data', 'true or false')
-    const record = (await this.#call({ op: 'get', agent, id, data }, options)) as WireRecord | undefined
+    if (typeof steps !== 'boolean') throw invalidOption('steps', 'true or false')
+    const record = (await this.#call({ op: 'get', agent, id, data, steps }, options)) as WireRecord | undefined
     return record && this.#recordOf(record)
   }
 

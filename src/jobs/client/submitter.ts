@@ -16,6 +16,7 @@ import type {
   SubmitReply,
   WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { ATTEMPT_OVER } from '../../agent/job.ts'
 import { Shares } from '../../base/core/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
@@ -147,7 +148,7 @@ export class Submitter {
     const { code, data } = encodeValue(value, 'job', limits.messageBytes)
     messageBuilder.stamp(draft, attributes, overrides)
     const { trace, ms } = draft
-    const { time, ttl, key, note } = overrides ?? {}
+    const { time, ttl, key, note, parentJob: parent } = overrides ?? {}
     if (note !== undefined && sizeOf({ data, note }) > limits.messageBytes) {
       const summary = `The task's input and its record have ${sizeOf({ data, note })} bytes together.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Send less, or raise limits.messageBytes on all nodes.`)
@@ -173,6 +174,7 @@ export class Submitter {
       key,
       extra: extra ? { ...extra, extensions: extensions && { ...extensions } } : undefined,
       note,
+      parent,
       code,
       data
     }
@@ -341,7 +343,8 @@ function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {
   let last: PendingJob | undefined
   for (const pending of jobs) {
     const isAlone = needsOwnBatch(pending) || (last !== undefined && needsOwnBatch(last))
-    if (pending.attributes === last?.attributes && !isAlone) batches.at(-1)!.push(pending)
+    if (pending.attributes === last?.attributes && pending.job.parent === last.job.parent && !isAlone)
+      batches.at(-1)!.push(pending)
     else batches.push([pending])
     last = pending
   }
@@ -373,6 +376,7 @@ function refusalOf(admission: number | undefined, agent: string, id: string): Me
   }
   if (admission === Admission.otherOwner)
     return new MeshError('ERR_FORBIDDEN', `Agent "${agent}" has a job "${id}" of another owner. Use a new id.`, options)
+  if (admission === Admission.noParent) return ATTEMPT_OVER
   if (admission === Admission.tooManyFlows) {
     const summary = `The control plane already keeps jobs of ${MAX_FLOWS} combinations of agent, type and priority.`
     return new MeshError('ERR_LIMIT', `${summary} Put what varies into the data or the subject.`, options)

@@ -198,11 +198,16 @@ export class JobTable {
 
   #submit({ attributes, job, owner }: SubmittedJob, { time, limits }: Command, page: number, item: number): number {
     const agent = attributes.routing!.target!
-    const hash = fingerprint(agent, job.id)
-    if (this.ids.find(hash) !== NONE) return Admission.duplicate
     const parent = job.parent === undefined ? NONE : this.find(job.parent.agent, job.parent.id)
     if (job.parent !== undefined && (this.rows.sequence[parent] !== job.parent.sequence || this.isFinished(parent)))
       return Admission.noParent
+    const hash = fingerprint(agent, job.id)
+    const known = this.ids.find(hash)
+    // A parent cannot go on without its child's result, so an evicted child runs again.
+    const isLost = known !== NONE && job.parent !== undefined && this.rows.hasOnlyId(known)
+    if (isLost && this.family.parentOf(known) === parent && attributes.guarantee?.mode !== 'exactly-once')
+      this.#delete(known)
+    else if (known !== NONE) return Admission.duplicate
     const bytes = job.data.length + (job.note?.length ?? 0) + RECORD_OVERHEAD
     if (!this.#hasRoom(agent, bytes, limits)) return Admission.backlogFull
     const flow = this.#flowFor(attributes)

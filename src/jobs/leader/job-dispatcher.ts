@@ -14,6 +14,7 @@ import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/at
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import { aliasOf } from '../core/id-index.ts'
 import type { JobEvent } from '../events.ts'
+import { MAY_HAVE_COMMITTED } from '../records.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
@@ -53,9 +54,6 @@ const BLOCKS_WORKERS = new MeshError(
 )
 /** How long `cancel()` waits for the worker of an exactly-once job. */
 const ABORT_WAIT_MS = 2_000
-const MAY_HAVE_COMMITTED = toRemoteShape(
-  new MeshError('ERR_ABORTED', 'The job may have committed before it was cancelled. Its worker did not answer.')
-)
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'

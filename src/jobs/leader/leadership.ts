@@ -93,7 +93,7 @@ export class Leadership implements TableObserver {
     const shared = { clock, state, proposer, roster, dispatcher, access, emit }
     this.#feeder = new Feeder(shared)
     this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes, confirm: this.#confirm })
-    this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
+    this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading, confirm: this.#confirm })
     this.queries = new Queries({ ...shared, confirm: this.#confirm })
     this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
     const { schedules } = state.table
@@ -126,6 +126,8 @@ export class Leadership implements TableObserver {
         // The worker will follow this epoch, so it must be the current one.
         await this.#confirm()
         return { epoch: this.#epoch, serial: call.serial }
+      case 'steps':
+        return this.#reports.steps(peer, call)
       case 'get':
         return queries.get(peer, call, isWanted)
       case 'poll':

@@ -2,7 +2,12 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { MAX_FLOWS, MAX_PROGRESS_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import {
+  MAX_FLOWS,
+  MAX_PROGRESS_BYTES,
+  MAX_STEP_BYTES,
+  RECORD_OVERHEAD
+} from '../../../protocols/replicated-jobs/constants.ts'
 import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 import { MAX_FINISHED } from '../core/finished-jobs.ts'
@@ -32,6 +37,13 @@ export class JobProposer extends Proposer<Section> {
     if (kept === undefined) return this.#limits
     const charged = Math.ceil((table.finished.bytes * kept) / (bytes - pinnedBytes))
     return { ...this.#limits, finishedBytes: Math.min(this.#limits.finishedBytes, charged) }
+  }
+
+  /** Whether the steps of the agent's unfinished jobs may grow by `bytes`. */
+  hasRoomForSteps(agent: string, bytes: number): boolean {
+    const { stepBytes } = this.#state.table
+    const onDisk = Math.max(stepBytes.total + this.disks.room(this.#state, bytes), this.disks.maxPending)
+    return stepBytes.fits(Math.min(this.#limits.backlogBytes / 4 + MAX_STEP_BYTES, onDisk), agent, bytes)
   }
 
   /** Moves the group to version 2, if all its members read that. */

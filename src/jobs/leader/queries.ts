@@ -29,6 +29,7 @@ import type { JobCounts, JobFailureGroup } from '../types.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
+import { describeSteps } from './step-reader.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 
@@ -117,8 +118,13 @@ export class Queries {
   }
 
   async get(peer: string, call: CallOf<'get'>, isWanted: () => boolean): Promise<WireRecord | undefined> {
-    await this.#components.confirm()
-    return this.#reads.run(async () => (isWanted() ? this.#find(peer, call, call.data) : undefined))
+    const { state, confirm } = this.#components
+    await confirm()
+    return this.#reads.run(async () => {
+      const record = isWanted() ? await this.#find(peer, call, call.data) : undefined
+      if (record === undefined || !call.steps) return record
+      return { ...record, steps: await describeSteps(state, state.table.find(call.agent, call.id)) }
+    })
   }
 
   async poll(peer: string, call: CallOf<'poll'>, isWanted: () => boolean): Promise<PollReply> {
@@ -387,8 +393,14 @@ export class Queries {
 }
 
 /** A job that succeeds at its first attempt stores no history. */
-function historyOf({ state, attempts, worker = '', finishedAt }: WireRecord, { update }: StoredJob): JobAttempt[] {
+function historyOf(
+  { state, attempts, worker = '', finishedAt }: WireRecord,
+  { update, updatedAt }: StoredJob
+): JobAttempt[] {
   const history = decodeHistory(update?.setbacks?.history)
+  // A job that was cancelled with its parent has no update of its own.
+  if (state === 'cancelled' && update?.kind === 'running')
+    return [...history, { attempt: attempts, worker, startedAt: updatedAt, endedAt: finishedAt!, outcome: 'cancelled' }]
   if (state !== 'succeeded' || update === undefined || history.length > 0) return history
   return [{ attempt: attempts, worker, endedAt: finishedAt!, outcome: 'succeeded' }]
 }

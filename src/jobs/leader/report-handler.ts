@@ -1,17 +1,29 @@
 /** Applies the reports of workers. */
 
+import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
-import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type { ReportHeader, ReportReply, RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_STEP_BYTES, RECORD_OVERHEAD, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import type {
+  Call,
+  ReportHeader,
+  ReportReply,
+  RunOutcome,
+  RunReport,
+  StepsReply
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
+import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import type { JobAccess } from '../access.ts'
 import { NONE, Status } from '../core/rows.ts'
+import { noJob, STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
 import type { JobProposer } from './proposer.ts'
+import { stepsFrom } from './step-reader.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 const MAX_WORKERS = 65_536
@@ -27,6 +39,15 @@ export interface ReportHandlerComponents {
   readonly access: JobAccess
   /** Throws if the leadership has ended. */
   checkLeading(): void
+  /** Resolves once the table has everything that was committed before the call. */
+  confirm(): Promise<void>
+}
+
+/** Where the table says whether it has taken a step of the run at `position`. */
+interface ProposedStep {
+  readonly position: number
+  readonly applied: Promise<Applied>
+  readonly index: number
 }
 
 /** Invariant: a verdict is sent only after the changes that it rests on are committed. */
@@ -51,6 +72,7 @@ export class ReportHandler {
     const rows = new Int32Array(runs.length)
     const sequences = new Float64Array(runs.length)
     const verdicts = new Uint8Array(runs.length).fill(Verdict.drop)
+    const proposed: ProposedStep[] = []
     let agent: string | undefined
     let mayHost = false
     for (const [i, run] of runs.entries()) {
@@ -67,18 +89,23 @@ export class ReportHandler {
               if (this.#serials.get(peer) !== serial || !table.isQueued(row)) return Verdict.drop
               const send = dispatcher.get(row)
               if (send !== undefined || stored.unreadable === undefined)
-                return this.#apply(send ?? dispatcher.create(row, stored), peer, run, header, i)
+                return this.#apply(send ?? dispatcher.create(row, stored), peer, run, header, i, proposed)
               // A job that cannot be read is not loaded. Its run may go on, and only a success is recorded.
-              if (!run.outcome?.ok) return run.outcome || run.phase === 'claiming' ? Verdict.drop : Verdict.keep
+              if (!run.outcome?.ok)
+                return run.outcome || run.phase === 'claiming' || run.steps?.unsaved.length
+                  ? Verdict.drop
+                  : Verdict.keep
               const job = stored.unreadable.submission ? { ...stored.job, time: run.time } : stored.job
-              return this.#apply(dispatcher.create(row, { ...stored, job }), peer, run, header, i)
+              return this.#apply(dispatcher.create(row, { ...stored, job }), peer, run, header, i, proposed)
             })
-          : this.#apply(loaded, peer, run, header, i)
+          : this.#apply(loaded, peer, run, header, i, proposed)
       if (loaded === undefined && this.#serials.get(peer) !== serial) return { epoch, serial }
       verdicts[i] = verdict ?? Verdict.done
     }
     if (complete) roster.reported(peer)
     await proposer.committed
+    for (const { position, applied, index } of proposed)
+      if ((await applied).results[index] === 0) verdicts[position] = Verdict.drop
     checkLeading()
     for (const [i, row] of rows.entries()) {
       if (row === FORBIDDEN) continue
@@ -89,7 +116,14 @@ export class ReportHandler {
     return { epoch, serial, verdicts }
   }
 
-  #apply(known: JobSend, peer: string, run: RunReport, header: ReportHeader, position: number): number {
+  #apply(
+    known: JobSend,
+    peer: string,
+    run: RunReport,
+    header: ReportHeader,
+    position: number,
+    proposed: ProposedStep[]
+  ): number {
     const { ephemeral, blocked, stateful } = header
     const { state, proposer, dispatcher, roster } = this.#components
     const { agent, id, attempt, phase, firstPart, parts, outcome } = run
@@ -108,6 +142,7 @@ export class ReportHandler {
     }
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') dispatcher.running(send)
+    const hasRoom = run.steps === undefined || this.#addSteps(send, run, position, proposed)
     const { sequence } = send
     const stored = state.table.progress.get(send.row)
     // Version 1 cannot record that the worker has dropped parts.
@@ -127,10 +162,50 @@ export class ReportHandler {
         data
       })
     }
-    if (outcome === undefined) return Verdict.keep
+    if (outcome === undefined) return hasRoom ? Verdict.keep : Verdict.full
     if (outcome.ok && stateful !== undefined) dispatcher.keys.succeeded(send.template, peer)
     this.#end(send, outcome)
     return Verdict.drop
+  }
+
+  /** Returns false if the steps do not fit. */
+  #addSteps(
+    send: JobSend,
+    { agent, id, attempt, steps }: RunReport,
+    position: number,
+    proposed: ProposedStep[]
+  ): boolean {
+    const { state, proposer, dispatcher } = this.#components
+    const { first, unsaved, isWaiting } = steps!
+    const { length = 0, bytes: stored = 0 } = state.table.steps.get(send.row) ?? {}
+    const bytes = unsaved
+      .slice(Math.max(0, length - first))
+      .reduce((sum, step) => sum + step.length + RECORD_OVERHEAD, 0)
+    const fits = bytes === 0 || (stored + bytes <= MAX_STEP_BYTES && proposer.hasRoomForSteps(agent, bytes))
+    if (!fits || state.version === 1) return false
+    const update = { kind: 'step', agent, id, sequence: send.sequence, attempt, worker: send.worker } as const
+    for (const [i, data] of unsaved.entries()) {
+      const index = proposer.add({ ...update, amount: first + i, setbacks: undefined, code: DataCode.bytes, data })
+      proposed.push({ position, applied: proposer.committed, index })
+    }
+    // The job has got further than the point at which its workers died, so it did not kill them.
+    if ((bytes > 0 || isWaiting) && send.setbacks?.charges.crashes) {
+      send.setbacks.charges.clearCrashes()
+      dispatcher.record(send, 'running')
+    }
+    return true
+  }
+
+  /** Serves a worker that is about to run its first step. */
+  async steps(peer: string, { agent, id, from }: Extract<Call, { op: 'steps' }>): Promise<StepsReply> {
+    const { state, proposer, access, confirm } = this.#components
+    if (!access.mayHost(peer, agent)) throw new MeshError('ERR_FORBIDDEN', `${peer} may not host agent "${agent}".`)
+    proposer.requireUpgrade(STEP_CALLS)
+    // The previous attempt may have steps on their way into the log.
+    await Promise.all([state.version === 1 ? proposer.tick() : proposer.committed, confirm()])
+    const row = state.table.find(agent, id)
+    if (row === NONE) throw noJob(agent, id)
+    return stepsFrom(state, row, from)
   }
 
   #end(send: JobSend, outcome: RunOutcome): void {

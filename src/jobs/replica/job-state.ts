@@ -10,6 +10,8 @@ import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
 import { aliasOf } from '../core/id-index.ts'
 import { type AgentUsage, describeFlow, JobTable } from '../core/job-table.ts'
+import { Status } from '../core/rows.ts'
+import { MAY_HAVE_COMMITTED } from '../records.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
 
 /** What the pages say about a job. */
@@ -160,7 +162,10 @@ export class JobState extends PagedState<Command> {
   /** The error in the job's record. */
   errorOf(row: number, { update, unreadable }: StoredJob): RemoteErrorShape | undefined {
     const problem = unreadable?.update ?? (this.table.isFinished(row) ? undefined : unreadable?.submission)
-    return problem === undefined ? update?.setbacks?.error : toRemoteShape(problem)
+    if (problem !== undefined) return toRemoteShape(problem)
+    // The worker of an exactly-once job that was cancelled with its parent was not asked whether it had committed.
+    const isInDoubt = this.table.rows.status[row] === Status.cancelled && update?.kind !== 'cancelled'
+    return isInDoubt && update?.setbacks?.bound ? MAY_HAVE_COMMITTED : update?.setbacks?.error
   }
 
   /** A submission without data, source or time. It must never be sent to a worker. */

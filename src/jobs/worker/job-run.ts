@@ -9,12 +9,13 @@ import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type { RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/active-handlers.ts'
-import { INTERRUPTED, RETURNED } from '../../agent/job.ts'
+import { ATTEMPT_OVER, INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { Clock, Coordinator } from '../../base/ports.ts'
+import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
+import type { RunSlot, StepRunner } from '../../messaging/step.ts'
 import { encodeValue } from '../values.ts'
 import {
   type CommitRecords,
@@ -24,6 +25,7 @@ import {
   UNFINISHED,
   unfinished
 } from './commit-records.ts'
+import { JobSteps, type StepsHost, type StepsRun } from './job-steps.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
@@ -38,9 +40,7 @@ export function withoutResult(cause: unknown): RunSuccess {
   return { ok: true, result: NO_VALUE, error: boundedError({ ...shape, message }) }
 }
 
-export interface RunHost {
-  readonly messageBytes: number
-  readonly clock: Clock
+export interface RunHost extends StepsHost<JobRun> {
   /** See `LoadShedder.lapseSince`. */
   lapseSince(startedAt: number, timeout: number): number | undefined
   mayLeave(run: JobRun): boolean
@@ -61,13 +61,14 @@ export interface ReportedRun extends RunAddress {
   outcome: RunOutcome | undefined
   readonly parts: Value[]
   firstPart: number
+  readonly steps?: Pick<JobSteps<JobRun>, 'store' | 'isWaiting'> | undefined
 }
 
 /**
  * Stands between the leader's message and the handler's queue. It outlives the link that it came on, and answers the
  * message only once the leader has committed its outcome.
  */
-export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
+export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun {
   readonly key: string
   readonly agent: string
   readonly id: string
@@ -108,6 +109,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   withdrawn = false
   /** Set while a `handle` handler has the job. */
   onCancel: (() => void) | undefined
+  onWaiting: (() => void) | undefined
+  slot: RunSlot | undefined
+  /** Set by the first step or child. */
+  steps: JobSteps<JobRun> | undefined
+  isLeaving = false
   readonly #host: RunHost
   /** The copy of the message whose sender waits for an answer. */
   #current: Inbound
@@ -230,6 +236,22 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
 
   // ---- JobOutput ---------------------------------------------------------------------------------------------------
 
+  stepRunner(signal: AbortSignal): StepRunner | undefined {
+    if (this.isTurn) return undefined
+    this.steps ??= new JobSteps<JobRun>(this, signal, this.#host)
+    if (this.phase === 'ended' || this.#deferred !== undefined) this.steps.abort(ATTEMPT_OVER)
+    return this.steps
+  }
+
+  leave(): void {
+    this.isLeaving = true
+    this.steps?.review()
+  }
+
+  get mayRestart(): boolean {
+    return !this.commitsOnce || (this.#commits === 0 && !this.#hasCommitted)
+  }
+
   progress(value: unknown): void {
     if (!this.isTurn) this.addPart(value)
   }
@@ -344,6 +366,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
   }
 
   done(): void {
+    if (this.steps?.defers(() => this.done())) return
     if (this.#commits > 0) this.#deferred ??= () => this.done()
     else this.#succeed(this.#result)
   }
@@ -352,8 +375,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     this.done()
   }
 
-  refuse(reason: unknown, delay?: number, thrown = false): void {
-    if (this.phase === 'ended') return
+  refuse(reason: unknown, delay?: number, wasThrown = false): void {
+    if (this.phase === 'ended' || this.steps?.defers(() => this.refuse(reason, delay, wasThrown))) return
+    const thrown = wasThrown && !this.steps?.isFinal(reason)
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)
     else if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
@@ -391,6 +415,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun {
     if (this.phase === 'running') this.#noteBlock()
     this.phase = 'ended'
     this.outcome = outcome
+    this.steps?.abort(ATTEMPT_OVER)
     this.#current.release()
     this.#writable?.resolve()
     if (!this.dropped) this.#host.changed(this, true)

@@ -5,7 +5,7 @@ import { msOf } from '../../../protocols/envelope/iso-time.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type { BlockedRun, Call, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import type { BlockedRun, Call, RunReport, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../../agent/delivery-lock.ts'
 import { jobDeliveryName } from '../../agent/delivery-names.ts'
@@ -21,6 +21,7 @@ import type { Inbound } from '../../messaging/inbound.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { JobEvent } from '../events.ts'
+import { needsNewLeader, STEP_CALLS } from '../records.ts'
 import { timeOf } from '../values.ts'
 import { Claims } from './claims.ts'
 import { CommitRecords, runKey } from './commit-records.ts'
@@ -49,6 +50,7 @@ export class JobWorker implements RunHost {
   readonly messageBytes: number
   readonly clock: Clock
   readonly records: CommitRecords
+  waitingBytes = 0
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
   readonly #claims: Claims
@@ -94,7 +96,7 @@ export class JobWorker implements RunHost {
   get busy(): boolean {
     return this.#runs
       .values()
-      .some((run) => run instanceof JobRun && (run.phase === 'ended' || run.phase === 'claiming'))
+      .some((run) => run instanceof JobRun && (run.phase === 'ended' || run.phase === 'claiming' || run.steps?.lingers))
   }
 
   /** The peer has become the leader, and waits to hear what this node holds. */
@@ -199,16 +201,17 @@ export class JobWorker implements RunHost {
 
   #serve(run: JobRun): void {
     const call = new JobCall(run, this.#components.clock)
-    if (run.suspect) this.#isolate(call)
+    if (run.suspect) this.#isolate(call, run)
     else this.#components.registry.serve(call)
   }
 
   /** Runs suspects one at a time, so that the deciding crash is not another suspect's. */
-  #isolate(call: JobCall): void {
+  #isolate(call: JobCall, run: JobRun): void {
     const { registry, clock } = this.#components
     const suspects = this.#suspects
     call.release()
-    call.onFinished = () => {
+    call.onFinished = run.onWaiting = () => {
+      call.onFinished = run.onWaiting = undefined
       const wasRunning = suspects[0] === call
       suspects.splice(suspects.indexOf(call), 1)
       const next = wasRunning ? suspects[0] : undefined
@@ -238,12 +241,15 @@ export class JobWorker implements RunHost {
     return { ephemeral: !store().durable, stateful, ...(blocked.length > 0 && { blocked }) }
   }
 
-  #judged(run: ReportedRun, { phase, firstPart, parts }: RunReport, verdict: number): void {
+  #judged(run: ReportedRun, { phase, firstPart, parts, steps }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
-    if (run instanceof JobRun && verdict === Verdict.keep) {
+    if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
+      const store = run.steps?.store
+      if (verdict === Verdict.full) store?.refuse(noRoomForSteps(run.agent))
+      else if (steps !== undefined) store?.saved(steps.first + steps.unsaved.length)
       run.releaseParts(firstPart + parts.length)
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
-      else if (run.parts.length > 0 || run.phase === 'ended') this.#reporter.report(run)
+      else if (run.parts.length > 0 || store?.unsaved.length || run.phase === 'ended') this.#reporter.report(run)
     } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run)
     else {
       this.forget(run)
@@ -260,6 +266,7 @@ export class JobWorker implements RunHost {
       run.outcome = withoutResult(error)
       this.resultDropped(run, run.outcome.error!)
     } else if (run instanceof JobRun && parts.length > 0) run.dropPart(firstPart + parts.length - 1, error)
+    else run.steps?.store.refuse(error)
   }
 
   #drop(run: JobRun): void {
@@ -270,7 +277,11 @@ export class JobWorker implements RunHost {
 
   /** Aborts the `handle` handlers whose jobs were cancelled. */
   abortCancelled(): void {
-    for (const run of this.#runs.values()) if (run instanceof JobRun && run.cancelled) run.onCancel?.()
+    for (const run of this.#runs.values()) {
+      if (!(run instanceof JobRun && run.cancelled)) continue
+      run.onCancel?.()
+      run.steps?.abort(new MeshError('ERR_ABORTED', 'The job was cancelled.'))
+    }
   }
 
   /** Ends all runs, because the node is stopping. */
@@ -284,6 +295,7 @@ export class JobWorker implements RunHost {
       run.refuse(RETURNED)
     }
     this.#components.handling.end(reason, ({ job }) => job !== undefined)
+    for (const run of this.#runs.values()) if (run instanceof JobRun) run.steps?.abort(reason)
   }
 
   stop(): void {
@@ -305,6 +317,11 @@ export class JobWorker implements RunHost {
     else this.#reporter.reportSoon(run)
   }
 
+  readSteps({ agent, id }: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
+    const reply = this.#components.client.call({ op: 'steps', agent, id, from }, () => !signal.aborted)
+    return (reply as Promise<StepsReply>).catch(needsNewLeader(STEP_CALLS))
+  }
+
   claim(run: JobRun): Promise<void> {
     return this.#claims.claim(run)
   }
@@ -317,6 +334,11 @@ export class JobWorker implements RunHost {
   resultDropped({ agent, id }: ReportedRun, { code, message }: RemoteErrorShape): void {
     this.#components.emit({ kind: 'job-result-dropped', agent, id, code, message })
   }
+}
+
+function noRoomForSteps(agent: string): MeshError {
+  const summary = `The voters have no room for more steps, and agent "${agent}" has used its share.`
+  return new MeshError('ERR_QUEUE_FULL', `${summary} Raise limits.jobBacklogBytes, and check their disk space.`)
 }
 
 function isBlocked(run: ReportedRun): run is JobRun & { blockedMs: number } {

@@ -15,6 +15,7 @@ const REPORT_BYTES = 262_144
 const RUN_BYTES = 64
 /** The pause after a refusal that a quick retry would not change. */
 const REFUSED_FAILURES = 100
+const NO_STEPS: readonly Uint8Array[] = []
 
 export type WorkerFacts = Pick<ReportHeader, 'ephemeral' | 'blocked' | 'stateful'>
 
@@ -30,7 +31,7 @@ export interface ReporterComponents<R extends ReportedRun> {
   reporting(run: R): boolean
   /** `report` is what was said about the run. */
   judged(run: R, report: RunReport, verdict: number): void
-  /** The leader refuses the size of the report's result, or else of its last part. */
+  /** The leader refuses the size of the report's result, or else of its last part or step. */
   tooLarge(run: R, report: RunReport, error: MeshError): void
 }
 
@@ -135,15 +136,31 @@ export class Reporter<R extends ReportedRun> {
         this.#unknown?.delete(run)
         continue
       }
+      const { unsaved = NO_STEPS, first = 0 } = run.steps?.store ?? {}
+      let steps = 0
+      for (; steps < unsaved.length && bytes < REPORT_BYTES && parts < MAX_ITEMS; steps++, parts++)
+        bytes += unsaved[steps]!.length
       let count = 0
       for (; count < run.parts.length && bytes < REPORT_BYTES && parts < MAX_ITEMS; count++, parts++)
         bytes += run.parts[count]!.data.length
-      // The outcome follows the last part, and never shares a report with a large one.
-      const isWhole = count === run.parts.length && (count === 0 || bytes < REPORT_BYTES)
+      // The outcome follows the last step and part, and never shares a report with a large one.
+      const isWhole =
+        steps + count === unsaved.length + run.parts.length && (steps + count === 0 || bytes < REPORT_BYTES)
+      const isWaiting = run.steps?.isWaiting === true
       const { agent, id, time, attempt, phase, firstPart } = run
       const outcome = isWhole ? run.outcome : undefined
       const shown = phase === 'ended' && !isWhole ? 'running' : phase
-      taken.set(run, { agent, id, time, attempt, phase: shown, firstPart, parts: run.parts.slice(0, count), outcome })
+      taken.set(run, {
+        agent,
+        id,
+        time,
+        attempt,
+        phase: shown,
+        firstPart,
+        parts: run.parts.slice(0, count),
+        outcome,
+        steps: steps > 0 || isWaiting ? { first, unsaved: unsaved.slice(0, steps), isWaiting } : undefined
+      })
       bytes += RUN_BYTES + id.length + (outcome?.ok ? outcome.result.data.length : (outcome?.error.message.length ?? 0))
     }
     // A set that is reused would keep the runs alive for the garbage collector (see `ShortLivedMap`).

@@ -1,0 +1,81 @@
+/** Implements `ctx.step()` and `ctx.child()` for one call of a handler. */
+
+import type { Payload } from '../../protocols/envelope/message.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
+import { checkWait } from '../messaging/options.ts'
+import { PARENT, type TurnOptions } from '../messaging/replicated-options.ts'
+import { Step, type StepContext, type StepRunner, type SubmitChild } from '../messaging/step.ts'
+import type { Receipt, WaitOptions } from '../messaging/types.ts'
+import type { Job } from './job.ts'
+import type { ChildOptions, Context } from './types.ts'
+
+export interface StepHost {
+  readonly name: string
+  /** Sends as the handler's agent. */
+  send(agent: string, data: unknown, options: TurnOptions): Promise<Receipt>
+  jobResult(agent: string, id: string, options: WaitOptions): Promise<unknown>
+}
+
+const FIXED_OPTIONS = ['id', 'durable', 'rerun', 'to']
+
+export class Steps {
+  readonly #job: Job
+  readonly #host: StepHost
+  readonly #runner: StepRunner
+  readonly #root = new Step()
+
+  constructor(job: Job, { signal }: Pick<Context, 'signal'>, host: StepHost) {
+    this.#job = job
+    this.#host = host
+    this.#runner = job.job?.stepRunner(signal) ?? unstored(job, signal)
+  }
+
+  async step<T>(name: string, work: (context: StepContext) => T): Promise<Awaited<T>> {
+    checkName(name)
+    if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
+    const step = this.#root.next(name)
+    return (await this.#runner.step(step, (context) => step.run(() => work(context)))) as Awaited<T>
+  }
+
+  async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
+    const host = this.#host
+    const { message, job } = this.#job
+    const { timeout, signal: given, ...rest } = options
+    checkName(name)
+    checkWait(options)
+    const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
+    if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
+    if (job !== undefined && agent === host.name && rest.key !== undefined && rest.key === message.routing?.key)
+      throw invalidOption('key', "another key than the parent's, which holds it until it ends")
+    const step = this.#root.next(name)
+    const submit: SubmitChild = async ({ idempotencyKey, signal: own }, parent) => {
+      const id = step.childId(message.id, idempotencyKey)
+      const signal = given === undefined ? own : AbortSignal.any([own, given])
+      // A job outlasts an outage of the voters, and a request does not.
+      const bounds = { signal, timeout: parent && Number.POSITIVE_INFINITY }
+      await host.send(agent, data, { ...rest, ...bounds, id, durable: 'replicated', [PARENT]: parent })
+      return () => host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout })
+    }
+    return (await this.#runner.child(step, submit)) as T
+  }
+}
+
+/** Outside a replicated job nothing is stored. The keys still repeat when the message is delivered again. */
+function unstored({ message: { source, id, time }, target }: Job, signal: AbortSignal): StepRunner {
+  const origin = JSON.stringify([target, source, id, time])
+  const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: step.keyIn(origin) })
+  return {
+    step: async (step, work) => work(contextOf(step)),
+    child: async (step, submit) => (await submit(contextOf(step)))()
+  }
+}
+
+function checkName(name: unknown): void {
+  if (typeof name !== 'string' || name === '') throw invalidOption('name', 'a non-empty string')
+}
+
+/** The end of an attempt rejects its open calls, which must not end the process if nothing awaits them. */
+export function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}

@@ -1,0 +1,59 @@
+/** Reads the stored steps of a job, for its worker and for its record. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
+import type { JobStep, StepsReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { Steps } from '../core/steps.ts'
+import type { JobState } from '../replica/job-state.ts'
+
+const REPLY_STEPS = 1_024
+const REPLY_BYTES = 1_048_576
+const SHOWN_STEPS = 1_000
+/** The pages that are read at a time. */
+const READ_AHEAD = 16
+
+/** The reply to a worker. Throws `ERR_STORAGE` if an absent voter may have a step that this one cannot read. */
+export async function stepsFrom(state: JobState, row: number, from: number): Promise<StepsReply> {
+  const steps = state.table.steps.get(row) ?? new Steps()
+  const { generation, bytes, length: count } = steps
+  const reply = { sequence: state.table.rows.sequence[row]!, generation, bytes, count, steps: [] as Uint8Array[] }
+  let size = 0
+  for await (const found of read(state, steps, from, Math.min(count, from + REPLY_STEPS))) {
+    if (found instanceof MeshError) throw found
+    // A view would keep its page in memory.
+    reply.steps.push(new Uint8Array(found?.update.data ?? EMPTY))
+    size += reply.steps.at(-1)!.length
+    if (size >= REPLY_BYTES) break
+  }
+  return reply
+}
+
+/** The latest steps that can be read, without the results of children. */
+export async function describeSteps(state: JobState, row: number): Promise<JobStep[]> {
+  const steps = state.table.steps.get(row) ?? new Steps()
+  const described: JobStep[] = []
+  for await (const found of read(state, steps, Math.max(0, steps.length - SHOWN_STEPS), steps.length)) {
+    if (found === undefined || found instanceof MeshError) continue
+    const { update, time } = found
+    const { name, isChild, ms, value } = decodeStep(update.data)
+    if (!isChild)
+      described.push({ name, attempt: update.attempt, startedAt: time - ms, endedAt: time, bytes: value.data.length })
+  }
+  return described
+}
+
+type Found = { update: Update; time: number } | MeshError | undefined
+
+/** Yields undefined for a step that is lost on every voter. */
+async function* read({ pages }: JobState, steps: Steps, from: number, to: number): AsyncGenerator<Found> {
+  const one = (page: number, item: number): Promise<Found> =>
+    pages.read(page).then(
+      ({ items, time }) => ({ update: items[item] as Update, time }),
+      (error: MeshError) => (pages.lost.has(page) ? undefined : error)
+    )
+  for (let at = from; at < to; at += READ_AHEAD) {
+    const next = steps.pages.slice(at, Math.min(to, at + READ_AHEAD))
+    yield* await Promise.all(next.map((page, i) => one(page, steps.items[at + i]!)))
+  }
+}

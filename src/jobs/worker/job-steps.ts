@@ -1,0 +1,274 @@
+/** Runs the steps of one attempt, and waits for its children. */
+
+import { readDataCopy } from '../../../protocols/envelope/read-data.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Parent, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
+import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
+import { ATTEMPT_OVER } from '../../agent/job.ts'
+import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
+import { abortable } from '../../base/deadline.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import { type RunSlot, Step, type StepContext, type StepRunner, type SubmitChild } from '../../messaging/step.ts'
+import { encodeValue } from '../values.ts'
+import type { RunAddress } from './commit-records.ts'
+import { type KnownStep, StepStore } from './step-store.ts'
+
+/** A child's result up to this size is also stored as a step, so that a retry of the parent needs no call for it. */
+const KEPT_RESULT_BYTES = 65_536
+/** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
+const MAX_WAITING_BYTES = 256 * 2 ** 20
+const PARENT_BYTES = 65_536
+/** Beyond that limit a parent goes back to the voters for this long. */
+const POSTPONE_MS = 10_000
+/** A parent that has waited this long has shown that it does not crash its worker. */
+const WAITING_MS = 1_000
+
+const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
+const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
+
+export interface StepsRun extends RunAddress {
+  readonly bytes: number
+  readonly slot: RunSlot | undefined
+  /** The worker is stopping. */
+  readonly isLeaving: boolean
+  /** False once an exactly-once job has begun to commit. */
+  readonly mayRestart: boolean
+  /** Called when the run gives up its slot. */
+  readonly onWaiting: (() => void) | undefined
+  refuse(reason: unknown, delay?: number): void
+}
+
+export interface StepsHost<Run> {
+  readonly clock: Clock
+  readonly messageBytes: number
+  /** The sum that `MAX_WAITING_BYTES` bounds. */
+  waitingBytes: number
+  /** Asks the leader until it answers or `signal` aborts. */
+  readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
+  changed(run: Run, urgent: boolean): void
+}
+
+/**
+ * Each open call is *active*, or waits for a child, a nested call or the handover. Without an active call, the run
+ * loses nothing by ending, moving or giving up its slot.
+ */
+export class JobSteps<Run extends StepsRun> implements StepRunner {
+  readonly store: StepStore = new StepStore()
+  readonly #run: Run
+  readonly #host: StepsHost<Run>
+  readonly #abort = new AbortController()
+  #loaded: Promise<{ origin: string; parent: Parent }> | undefined
+  #active = 0
+  readonly #open = new Set<Step>()
+  /** The errors that a retry would only pay for again. */
+  readonly #final = new Set<unknown>()
+  /** The end of the run, while it waits for active calls. */
+  #end: { finish(): void; timer: Timer } | undefined
+  #waiting: { bytes: number; since: number } | undefined
+  #isReviewDue = false
+  /** The calls whose values are ready, by position. */
+  readonly #ready = new DeadlineHeap<Due & { resolve(): void }>()
+  #isReleasing = false
+
+  constructor(run: Run, signal: AbortSignal, host: StepsHost<Run>) {
+    this.#run = run
+    this.#host = host
+    if (signal.aborted) this.abort(signal.reason)
+    else signal.addEventListener('abort', () => this.abort(signal.reason), { once: true })
+  }
+
+  /** Whether the run has only waited for its children for a while. */
+  get isWaiting(): boolean {
+    return this.#waiting !== undefined && this.#host.clock.monotonic() - this.#waiting.since >= WAITING_MS
+  }
+
+  /** Whether the handler has ended before its steps. */
+  get lingers(): boolean {
+    return this.#end !== undefined
+  }
+
+  isFinal(error: unknown): boolean {
+    return this.#final.has(error)
+  }
+
+  step(step: Step, work: (context: StepContext) => unknown): Promise<unknown> {
+    return this.#call(step, false, work)
+  }
+
+  child(step: Step, submit: SubmitChild): Promise<unknown> {
+    return this.#call(step, true, async (context, parent) => this.#wait((await submit(context, parent))()))
+  }
+
+  async #call(step: Step, isChild: boolean, work: (context: StepContext, parent: Parent) => unknown): Promise<unknown> {
+    const { signal } = this.#abort
+    const outer = step.outer!
+    signal.throwIfAborted()
+    if (this.#end !== undefined) throw ATTEMPT_OVER
+    this.#count(outer, 1)
+    this.#open.add(step)
+    try {
+      const { origin, parent } = await (this.#loaded ??= this.#load())
+      const key = step.keyIn(origin)
+      let known = this.store.get(key)
+      const isNew = known === undefined
+      if (known === undefined) {
+        await this.#resume()
+        if (this.#run.isLeaving && this.#run.mayRestart) await this.#wait(new Promise(() => {}))
+        if (this.store.refusal !== undefined) throw this.store.refusal
+        const startedAt = this.#host.clock.monotonic()
+        const value = await work({ signal, idempotencyKey: key }, parent)
+        signal.throwIfAborted()
+        if (step.isVoid) throw ATTEMPT_OVER
+        const saved = this.#save(step, key, isChild, startedAt, value)
+        if (saved === undefined) return value
+        known = await saved
+        this.#run.slot?.advanced()
+      }
+      await this.#inOrder(known.position, isNew)
+      return readDataCopy(known.value.data, 0, known.value.code)
+    } catch (error) {
+      throw signal.aborted ? signal.reason : error
+    } finally {
+      await this.#resume()
+      this.#open.delete(step)
+      // The calls within the step stood in for it.
+      if (step.nested > 0) this.#active++
+      this.#count(outer, -1)
+    }
+  }
+
+  #count(outer: Step, change: 1 | -1): void {
+    const standsIn = this.#open.has(outer) && outer.nested === (change === 1 ? 0 : 1)
+    outer.nested += change
+    if (!standsIn) this.#active += change
+    this.review()
+  }
+
+  async #load(): Promise<{ origin: string; parent: Parent }> {
+    const { agent, id, time, attempt } = this.#run
+    const { signal } = this.#abort
+    const read = (from: number): Promise<StepsReply> => this.#host.readSteps(this.#run, from, signal)
+    const { sequence, generation } = await abortable(this.store.load(read), signal)
+    return { origin: JSON.stringify([agent, id, time, sequence, generation]), parent: { agent, id, sequence, attempt } }
+  }
+
+  /** Undefined for a child's result that stays only in the child's record. */
+  #save(step: Step, key: string, isChild: boolean, startedAt: number, result: unknown): Promise<KnownStep> | undefined {
+    const { clock, messageBytes } = this.#host
+    try {
+      const value = encodeValue(result, `value of step "${step.name}"`, messageBytes)
+      if (isChild && (value.data.length > KEPT_RESULT_BYTES || this.store.bytes > MAX_STEP_BYTES / 2)) return undefined
+      const saved = this.store.add({
+        key,
+        name: step.name,
+        isChild,
+        ms: Math.round(clock.monotonic() - startedAt),
+        value
+      })
+      this.#host.changed(this.#run, true)
+      return saved
+    } catch (error) {
+      if (error !== this.store.refusal) this.#final.add(error)
+      throw error
+    }
+  }
+
+  /**
+   * Gives the handler one value in each turn of the event loop, in the order in which they were stored. Parallel
+   * branches of a retry then make their next calls in the order of the first run, and get the same numbers.
+   */
+  #inOrder(position: number, isNew: boolean): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const release = (): void => {
+      const next = this.#run.slot?.reclaim() ?? this.#ready.take(Number.POSITIVE_INFINITY)
+      this.#isReleasing = next !== undefined
+      if (next instanceof Promise) void next.then(release)
+      else if (next !== undefined) {
+        next.resolve()
+        this.#host.clock.endOfTurn(release)
+      }
+    }
+    this.#ready.add({ at: position, slot: -1, resolve })
+    if (this.#isReleasing) return promise
+    this.#isReleasing = true
+    if (isNew) release()
+    else this.#host.clock.endOfTurn(release)
+    return promise
+  }
+
+  async #wait(promise: Promise<unknown>): Promise<unknown> {
+    this.#active--
+    this.review()
+    try {
+      return await abortable(promise, this.#abort.signal)
+    } finally {
+      this.#active++
+    }
+  }
+
+  /** The handler's code runs only while the run has its slot. */
+  #resume(): Promise<void> | undefined {
+    this.#host.waitingBytes -= this.#waiting?.bytes ?? 0
+    this.#waiting = undefined
+    return this.#run.slot?.reclaim()
+  }
+
+  /** Acts at the end of the turn, when the handler has made its next calls. */
+  review(): void {
+    if (this.#active > 0 || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
+    this.#isReviewDue = true
+    this.#host.clock.endOfTurn(() => {
+      this.#isReviewDue = false
+      if (this.#active > 0 || this.#abort.signal.aborted) return
+      if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
+      else if (this.#open.size > 0) this.#idle()
+    })
+  }
+
+  #idle(): void {
+    const run = this.#run
+    const host = this.#host
+    const bytes = PARENT_BYTES + run.bytes + this.store.bytes
+    if (run.isLeaving && run.mayRestart) run.slot?.interrupt(HANDED_OVER)
+    else if (this.#waiting !== undefined) return
+    else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
+      this.abort(POSTPONED)
+      run.refuse(POSTPONED, POSTPONE_MS)
+      run.slot?.interrupt(POSTPONED)
+    } else {
+      this.#waiting = { bytes, since: host.clock.monotonic() }
+      host.waitingBytes += bytes
+      run.onWaiting?.()
+      run.slot?.release()
+    }
+  }
+
+  /**
+   * The handler has ended the attempt. Returns true if `finish` is called later, because steps that run in parallel
+   * are paid for already. They get one `maxDuration`.
+   */
+  defers(finish: () => void): boolean {
+    if (this.#abort.signal.aborted) return false
+    for (let step = Step.current; step !== undefined; step = step.outer) step.isVoid ||= this.#open.has(step)
+    if (this.#active === 0 && this.#end === undefined) {
+      this.abort(ATTEMPT_OVER)
+      return false
+    }
+    const ms = Math.min(this.#run.slot?.maxDuration ?? Number.POSITIVE_INFINITY, DEFAULT_MAX_DURATION_MS)
+    this.#end ??= { finish, timer: this.#host.clock.after(ms, () => this.abort(ATTEMPT_OVER)) }
+    return true
+  }
+
+  abort(reason: MeshError): void {
+    if (this.#abort.signal.aborted) return
+    const end = this.#end
+    this.#end = undefined
+    this.#run.slot?.close()
+    void this.#resume()
+    this.store.abort(reason)
+    this.#abort.abort(reason)
+    end?.timer.cancel()
+    end?.finish()
+  }
+}

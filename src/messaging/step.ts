@@ -1,0 +1,100 @@
+/** Names the steps of a handler, and defines what a replicated job needs to run them. */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { createHash } from 'node:crypto'
+import type { MeshError } from '../../protocols/errors.ts'
+import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
+
+/** The argument of a step's function. */
+export interface StepContext {
+  /** Aborted when the value is no longer wanted, like `ctx.signal`. */
+  readonly signal: AbortSignal
+  /** A UUID that is the same in every attempt of this step. Pass it to a service that can ignore a repeated call. */
+  readonly idempotencyKey: string
+}
+
+/** The characters of a name that a job's record and a child's id show. */
+const SHOWN_CHARS = 300
+
+const current = new AsyncLocalStorage<Step>()
+
+/**
+ * One call of `ctx.step()` or `ctx.child()`, or the handler itself as their root. Each step numbers the calls within it,
+ * because a retry that finds the step stored does not make them.
+ */
+export class Step {
+  readonly outer: Step | undefined
+  /** Such as `outer/inner#2`. */
+  readonly name: string
+  /** The calls within this step that have not ended. */
+  nested = 0
+  /** The step has ended the attempt, for example with `ctx.postpone()`, so what it returns is not its value. */
+  isVoid = false
+  readonly #root: Step
+  readonly #path: string
+  #calls: Map<string, number> | undefined
+
+  constructor(outer?: Step, name = '', number = 1) {
+    const own = number === 1 ? name : `${name}#${number}`
+    this.outer = outer
+    this.name = shown(outer?.name ? `${outer.name}/${own}` : own)
+    this.#root = outer === undefined ? this : outer.#root
+    this.#path = outer === undefined ? '' : outer.#path + JSON.stringify([name, number])
+  }
+
+  /** The step whose function is running this code. */
+  static get current(): Step | undefined {
+    return current.getStore()
+  }
+
+  /** Call on the root. */
+  next(name: string): Step {
+    const running = Step.current
+    const outer = running !== undefined && running.#root === this ? running : this
+    const calls = (outer.#calls ??= new Map())
+    calls.set(name, (calls.get(name) ?? 0) + 1)
+    return new Step(outer, name, calls.get(name))
+  }
+
+  run<T>(work: () => T): T {
+    return current.run(this, work)
+  }
+
+  /** A UUID of version 8. `origin` identifies the job or message. */
+  keyIn(origin: string): string {
+    const hex = createHash('sha256').update(origin).update(this.#path).digest('hex')
+    return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
+  }
+
+  childId(parentId: string, key: string): string {
+    return `${shown(`${parentId}/${this.name}`)}@${key.slice(-12)}`
+  }
+}
+
+function shown(text: string): string {
+  return text.slice(0, SHOWN_CHARS).toWellFormed()
+}
+
+/** Submits a child, and resolves with the function that waits for its result. */
+export type SubmitChild = (context: StepContext, parent?: Parent) => Promise<() => Promise<unknown>>
+
+export interface StepRunner {
+  step(step: Step, work: (context: StepContext) => unknown): Promise<unknown>
+  child(step: Step, submit: SubmitChild): Promise<unknown>
+}
+
+/** The slot of a handler that runs a replicated job. */
+export interface RunSlot {
+  /** The handler's option `maxDuration`. */
+  readonly maxDuration: number | undefined
+  /** Lets another job use the slot, and suspends `maxDuration`. */
+  release(): void
+  /** Resolves once the run has its slot again. Undefined if it has it now. */
+  reclaim(): Promise<void> | undefined
+  /** Takes the slot back at once, even beyond the concurrency, and keeps it. */
+  close(): void
+  /** Restarts the default `maxDuration`. */
+  advanced(): void
+  /** Ends the run at no charge, and aborts `ctx.signal`. */
+  interrupt(reason: MeshError): void
+}
