@@ -1,6 +1,7 @@
 /** The calls of replicated jobs. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
 import { MAX_PAGES } from '../paged-groups/constants.ts'
 import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
@@ -8,6 +9,8 @@ import { MAX_ITEMS, MAX_TEXT_BYTES, MAX_WAITS, REPLICATED_JOBS } from './constan
 import { type Call, JOB_STATES, OVERLAPS, SCAN_ACTIONS, type Wait } from './messages.ts'
 
 const ACTOR = { noAdmin: optional(isFlag) }
+const CALLERS = { ...ACTOR, callers: optional((names) => Array.isArray(names) && names.every(isText)) }
+const isName = (text: unknown): boolean => isText(text) && Buffer.byteLength(text as string) <= MAX_ID_BYTES
 const ADDRESS = { ...ACTOR, agent: isText, id: isText }
 const LISTED = {
   ...ACTOR,
@@ -24,7 +27,8 @@ const FIELDS: CallProtocol<Call>['fields'] = {
     complete: isFlag,
     ephemeral: isFlag,
     blocked: optional((runs) => Array.isArray(runs) && runs.length <= MAX_ITEMS && runs.every(counts(3, 3))),
-    stateful: optional(counts(0, MAX_ITEMS))
+    stateful: optional(counts(0, MAX_ITEMS)),
+    recalls: optional(isFlag)
   },
   resync: { epoch: isCount },
   pages: { pages: counts(1, MAX_PAGES) },
@@ -33,7 +37,13 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   cancel: ADDRESS,
   restart: ADDRESS,
   retry: { ...ADDRESS, finishedAt: optional(isCount) },
-  poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: optional(isFlag) },
+  poll: {
+    ...ADDRESS,
+    after: optional(isCount),
+    seen: optional(isText),
+    note: optional(isFlag),
+    pauses: optional(isFlag)
+  },
   wait: { group: isCount },
   list: { ...LISTED, turnsOf: optional(isText) },
   scan: {
@@ -52,8 +62,7 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   },
   counts: ACTOR,
   schedule: {
-    ...ACTOR,
-    callers: optional((names) => Array.isArray(names) && names.every(isText)),
+    ...CALLERS,
     name: isText,
     cron: isText,
     timezone: isText,
@@ -63,8 +72,8 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   schedules: { ...ACTOR, after: optional(isText) },
   definitions: { ...ACTOR, after: optional(isText) },
   run: { ...ACTOR, name: isText, nonce: isCount },
-  pause: { ...ACTOR, agent: isText, type: optional(isText), paused: isFlag },
-  pauses: ACTOR
+  pause: { ...CALLERS, agent: isName, type: optional(isName), paused: isFlag },
+  pauses: CALLERS
 }
 
 export const JOB_CALLS: CallProtocol<Call> = {

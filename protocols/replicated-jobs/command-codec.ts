@@ -10,7 +10,17 @@ import { type Command, type CommandLimits, type Section, type Setbacks, UPDATE_K
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
 /** `address` sets the agent and worker of the updates that follow. Each kind of update has a tag from `update` on, and one from `alias` on. */
-const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, update: 16, alias: 32 } as const
+const Tag = {
+  batch: 0,
+  address: 1,
+  worker: 2,
+  reach: 3,
+  schedule: 4,
+  tick: 5,
+  pause: 6,
+  update: 16,
+  alias: 32
+} as const
 
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(
@@ -31,6 +41,8 @@ export function encodeCommand(
       out.text(section.owner).text(section.zone).bytes(section.batch)
     } else if (section.kind === 'schedule') writeScheduleChange(out.number(Tag.schedule), section)
     else if (section.kind === 'reach') out.number(Tag.reach).text(section.flow).number(section.reach)
+    else if (section.kind === 'pause')
+      out.number(Tag.pause).text(section.agent).text(section.type).text(section.owner).number(Number(section.paused))
     else if (section.kind === 'worker')
       out.number(Tag.worker).text(section.agent).text(section.peer).number(Number(section.present))
     else {
@@ -81,6 +93,8 @@ export function decodeCommand(bytes: Uint8Array): Command {
       worker = text()
     } else if (tag === Tag.worker)
       items.push({ kind: 'worker', agent: text(), peer: text(), present: input.number(1) === 1 })
+    else if (tag === Tag.pause && version > 1)
+      items.push({ kind: 'pause', agent: text(), type: text(), owner: text(), paused: input.number(1) === 1 })
     else if (tag === Tag.reach) items.push({ kind: 'reach', flow: text(), reach: input.number() })
     else items.push(readUpdate(input, tag, agent, worker))
   }

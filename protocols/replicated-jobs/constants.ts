@@ -58,6 +58,11 @@ export const MAX_SCHEDULE_TABLE_BYTES = 16 * 2 ** 20
 /** The result of a schedule's change or tick. A tick that gets as far as its job has an `Admission` instead. */
 export const ScheduleResult = { changed: 16, stale: 17, full: 18, overlap: 19 } as const
 
+/** Owners with few pauses have a reserve beyond this. */
+export const MAX_PAUSES = 1_000
+/** `covered`: one type cannot be resumed, because the whole agent is paused. */
+export const PauseResult = { unchanged: 0, changed: 1, full: 2, covered: 3 } as const
+
 /** The leader's answer for each run of a report. */
 export const Verdict = {
   /** The run is current, and what was reported is committed. */
@@ -67,5 +72,7 @@ export const Verdict = {
   /** The attempt is over or superseded. The job may come again, so the worker remembers any commit. */
   drop: 2,
   /** Like `keep`, but there was no room for the reported steps. */
-  full: 3
+  full: 3,
+  /** The job is paused. The worker returns it, unless it has started. */
+  recall: 4
 } as const

@@ -145,6 +145,17 @@ export interface Tick extends Pick<Schedule, 'name' | 'revision' | 'nextAt'> {
   readonly at: number
 }
 
+/** `type` is empty for all types. */
+export interface Pause {
+  readonly agent: string
+  readonly type: string
+  readonly owner: string
+  readonly since: number
+}
+
+/** Only version 2 has it. */
+export type PauseChange = Omit<Pause, 'since'> & { readonly kind: 'pause'; readonly paused: boolean }
+
 export interface SubmittedJob extends Submitter {
   readonly kind: 'job'
   /** Set if a schedule submits the job. */
@@ -156,6 +167,7 @@ export interface SubmittedJob extends Submitter {
 export type Change =
   | Update
   | ScheduleChange
+  | PauseChange
   /** Whether a worker may hold jobs of an agent. A new leader waits for its report. */
   | { readonly kind: 'worker'; readonly agent: string; readonly peer: string; readonly present: boolean }
   /** How many of a flow's oldest jobs the leader may have sent out. */
@@ -264,6 +276,8 @@ export interface ReportHeader {
   readonly blocked?: readonly BlockedRun[] | undefined
   /** The position of one run of each agent that uses local state. Workers of earlier releases leave it out. */
   readonly stateful?: readonly number[] | undefined
+  /** The worker knows `Verdict.recall`. 0.2.0 takes it for `drop`. */
+  readonly recalls?: boolean | undefined
 }
 
 /** `isCause` is 1 if no other run can have blocked the loop, and otherwise 0. */
@@ -307,7 +321,7 @@ export interface Actor {
   readonly caller?: string | undefined
   /** A gateway calls for its own program, which lacks the `admin` permission that one of its callers has. */
   readonly noAdmin?: boolean | undefined
-  /** A gateway declares its own program's schedule. These names in the rules are those of its callers. */
+  /** A gateway calls for its own program's schedule or pause. These names in the rules are those of its callers. */
   readonly callers?: readonly string[] | undefined
 }
 
@@ -370,6 +384,8 @@ export type Call = Actor &
         readonly seen?: string | undefined
         /** Asks for the note and subject of a turn, instead of its latest progress. */
         readonly note?: boolean | undefined
+        /** `seen` tells whether the job is paused, as in a `wait`. */
+        readonly pauses?: boolean | undefined
       } & JobAddress)
     /** The body has the `Wait`s. The call ends the peer's previous one with the same `group`. */
     | { readonly op: 'wait'; readonly group: number }

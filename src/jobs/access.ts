@@ -10,7 +10,7 @@ import { isOAuthName } from '../base/core/oauth-name.ts'
 import { describeProtection } from '../base/core/protection.ts'
 import { agentOf, isForeign, sourceOf } from '../messaging/source.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
-import type { NameTest } from '../security/authorization/core/policy.ts'
+import { forbidden, type NameTest } from '../security/authorization/core/policy.ts'
 import type { Principal } from '../security/authorization/core/types.ts'
 import { principalOf } from '../security/authorization/inbound-authorizer.ts'
 import { isBound, notOwner } from '../security/authorization/owners.ts'
@@ -102,7 +102,8 @@ export class JobAccess {
     const from = { peer: self, zone: authority.zoneOf(self) }
     const isAdmin = (except: NameTest): boolean =>
       policy.decideForHost('admin', from, CONTROL_PLANE, (name) => except(name) || !policy.binds(name, from)).allowed
-    const callers = op === 'schedule' ? policy.namesOf(from).filter(isCallers) : undefined
+    const callers =
+      op === 'schedule' || op === 'pause' || op === 'pauses' ? policy.namesOf(from).filter(isCallers) : undefined
     return { callers, noAdmin: (isAdmin(() => false) && !isAdmin(isCallers)) || undefined }
   }
 
@@ -151,6 +152,32 @@ export class JobAccess {
       if (!known.has(owner)) known.set(owner, hostOf(owner) === peer || this.#isBound(owner, peer))
       return known.get(owner)! && !isForeign(job?.attributes.source ?? '')
     }
+  }
+
+  /** A pause holds the jobs of all owners. Without rules, an outside caller has no right to other callers' turns. */
+  mayPause(peer: string, actor: Actor, agent: string): boolean {
+    const { authority } = this.#components
+    const { caller, callers } = actor
+    if (this.reader(peer, actor) === READS_ALL) return true
+    if (!this.hasRules || authority.isRevoked(peer)) return false
+    if (caller !== undefined)
+      return authority.check('admin', { peer, certificate: caller }, agent).refusal === undefined
+    const isCallers = (name: string): boolean => isOAuthName(name) || callers?.includes(name) === true
+    return authority.policy.decideForHost('admin', { peer, zone: authority.zoneOf(peer) }, agent, isCallers).allowed
+  }
+
+  /** Returns the owner that pays for a pause. Reports and throws `ERR_FORBIDDEN`. */
+  pauser(peer: string, actor: Actor, agent: string): string {
+    const { authority } = this.#components
+    const from = { peer, certificate: actor.caller }
+    if (this.mayPause(peer, actor, agent))
+      return (actor.caller ?? authority.roles?.roleOf(peer) ?? peer).slice(0, MAX_NAME_BYTES)
+    authority.report(forbidden({ action: 'admin', from, to: agent, type: undefined, rule: undefined }))
+    const remedy = this.hasRules
+      ? 'Add that rule on the voters.'
+      : 'Without access rules, only a node can do it: use "phoenix jobs".'
+    const problem = `A pause affects all jobs of agent "${agent}", so it needs "admin" on that name or on "${CONTROL_PLANE}".`
+    throw new MeshError('ERR_FORBIDDEN', `${problem} ${remedy}`)
   }
 
   /** Narrows a reader to the owners that may have the turns of the submitter `name`. */

@@ -123,9 +123,9 @@ export class ReplicatedJobs implements JobSubmissions {
     return caller === undefined ? this.#api : new JobsApi(this.#apiComponents, caller)
   }
 
-  /** The number of jobs by agent and state, if this node leads the group. */
+  /** The number of jobs by agent and state, if this node leads the group. Paused jobs count only as `paused`. */
   counts(): JobCounts[] | undefined {
-    return this.#group.member?.leadership?.queries.counts()
+    return this.#group.member?.leadership?.queries.counts(undefined, true)
   }
 
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt> {

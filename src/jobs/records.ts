@@ -13,6 +13,11 @@ export function isFinished(state: JobState): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'cancelled'
 }
 
+/** What a client that follows a job has seen of it. */
+export function seenOf({ state, paused }: Pick<JobRecord, 'state' | 'paused'>): string {
+  return paused ? `${state} (paused)` : state
+}
+
 /** Like `jobs.get()`, but rejects with `ERR_NO_JOB`. */
 export async function requireJob(jobs: Jobs, { agent, id }: JobName, options: GetJobOptions): Promise<JobRecord> {
   const job = await jobs.get(agent, id, options)

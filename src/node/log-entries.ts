@@ -37,6 +37,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'consensus-leader': 'info',
   'consensus-members': 'info',
   'pipeline-reconfigured': 'info',
+  'jobs-resumed': 'info',
   'schedule-replaced': 'info',
   'certificate-reloaded': 'info',
   'authority-changed': 'info',

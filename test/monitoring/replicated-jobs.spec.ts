@@ -103,7 +103,7 @@ describe('monitoring of replicated jobs', () => {
         .metrics()
         .find(({ name }) => name === 'phoenix_replicated_jobs')!
         .values.map(({ labels, value }) => `${labels['agent']} ${labels['state']} ${value}`)
-    const expected = ['scheduled 1', 'waiting 2', 'running 0', 'succeeded 0', 'failed 0', 'cancelled 0']
+    const expected = ['scheduled 1', 'waiting 2', 'running 0', 'succeeded 0', 'failed 0', 'cancelled 0', 'paused 0']
     const others = new Set(mesh.nodes)
     for (let round = 0; round < 2; round++) {
       const index = await kit.leader()

@@ -6,7 +6,7 @@ import type { Call, PollReply, Wait } from '../../../protocols/replicated-jobs/m
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
-import { isFinished, SKIP_PROGRESS } from '../records.ts'
+import { isFinished, SKIP_PROGRESS, seenOf } from '../records.ts'
 
 export type PollCall = Extract<Call, { op: 'poll' }>
 
@@ -58,7 +58,7 @@ export class JobPoller {
       this.#held++
       const reply = (await hold(call).finally(() => this.#held--)) as PollReply
       const { record, last } = reply
-      if (record === undefined || record.state !== seen || isFinished(record.state) || last > (after ?? last))
+      if (record === undefined || seenOf(record) !== seen || isFinished(record.state) || last > (after ?? last))
         return reply
       reached(true)
     }

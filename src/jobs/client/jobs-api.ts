@@ -28,7 +28,7 @@ import type { WaitOptions } from '../../messaging/types.ts'
 import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/job-control.ts'
 import type { FailuresReply } from '../leader/queries.ts'
-import { needsNewLeader, noJob } from '../records.ts'
+import { needsNewLeader, noJob, seenOf } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
 import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
@@ -64,6 +64,8 @@ export interface JobsApiComponents {
   waits(): JobWaits
 }
 
+/** The calls that a leader of 0.2.0 does not know. */
+const NEW_CALLS: readonly Call['op'][] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
 const FINAL_STATES: readonly string[] = ['succeeded', 'failed', 'cancelled']
 
 /** A node that has just started needs a moment to hear of the control plane. */
@@ -144,8 +146,8 @@ export class JobsApi implements TurnJobs {
       const { record, parts, last, dropped = 0 } = await poll(sequence)
       const { state } = record
       const isFinal = FINAL_STATES.includes(state)
-      if (!isFinal && state !== reported)
-        yield { kind: 'state', sequence, state: (reported = state), job: this.#recordOf(record) }
+      if (!isFinal && seenOf(record) !== reported) yield { kind: 'state', sequence, state, job: this.#recordOf(record) }
+      reported = seenOf(record)
       for (const part of parts) {
         const skipped = skipping(part.sequence - 1 - sequence)
         sequence = part.sequence
@@ -170,10 +172,14 @@ export class JobsApi implements TurnJobs {
         new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues.`, {
           details: { agent, id }
         })
-      const reply = await this.#poll({ op: 'poll', agent, id, after, seen }, { timeout: left, signal }, late)
+      const reply = await this.#poll(
+        { op: 'poll', agent, id, after, seen, pauses: true },
+        { timeout: left, signal },
+        late
+      )
       if (reply.record === undefined) throw noJob(agent, id)
       job.record = reply.record
-      seen = reply.record.state
+      seen = seenOf(reply.record)
       return reply as PollReply & { record: WireRecord }
     }
   }
@@ -347,8 +353,7 @@ export class JobsApi implements TurnJobs {
 
   async schedules(options: GetJobOptions = {}): Promise<ScheduleRecord[]> {
     checkOptions(options, 'data')
-    if (typeof (options.data ?? false) !== 'boolean') throw invalidOption('data', 'true or false')
-    const op = options.data ? 'definitions' : 'schedules'
+    const op = flagOf('data', options.data) ? 'definitions' : 'schedules'
     const records: ScheduleRecord[] = []
     for (;;) {
       const page = (await this.#call({ op, after: records.at(-1)?.name }, options)) as SchedulesReply
@@ -381,7 +386,7 @@ export class JobsApi implements TurnJobs {
   #call(call: Call, options: WaitOptions, repeated?: (error: MeshError) => void, body?: Uint8Array): Promise<unknown> {
     const { client } = this.#components
     const reply = this.#bounded(options, (isWanted) => client.call(this.#withActor(call), isWanted, 0, repeated, body))
-    return call.op === 'scan' || call.op === 'restart' ? reply.catch(needsNewLeader('This call or option')) : reply
+    return NEW_CALLS.includes(call.op) ? reply.catch(needsNewLeader('This call or option')) : reply
   }
 
   /** `late` makes the error for a timeout during which the leader has answered. */

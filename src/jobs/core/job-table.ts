@@ -16,6 +16,7 @@ import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'
 import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
 import { Owners } from './owners.ts'
+import { PauseTable } from './pause-table.ts'
 import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
@@ -45,17 +46,12 @@ export const STATE_OF: readonly WireState[] = [
   'cancelled'
 ]
 
-/** The priority and type in a flow's name. */
-export function describeFlow({ name, agent }: Flow): { priority: string; type: string } {
-  const priority = name.slice(0, name.indexOf(' '))
-  return { priority, type: name.slice(`${priority} ${agent.length} ${agent} `.length) }
-}
-
 /** The jobs of one agent, type and priority. */
 export interface Flow {
   readonly index: number
   readonly name: string
   readonly agent: string
+  readonly type: string
   readonly usage: AgentUsage
   /** The ready and running jobs, oldest first. Only the first `reach` can have been sent to a worker. */
   readonly queue: RowList
@@ -101,6 +97,7 @@ export class JobTable {
   readonly due = new DueHeap(this.rows)
   readonly owners = new Owners()
   readonly schedules = new ScheduleTable()
+  readonly pauses = new PauseTable()
   readonly flows = new Map<string, Flow>()
   /** For each key that a job holds, the jobs that wait for it. */
   readonly keys = new Map<number, RowList | undefined>()
@@ -157,6 +154,11 @@ export class JobTable {
     return status === Status.ready || status === Status.running
   }
 
+  /** Whether a pause applies to the job's flow. A job that has started is not affected. */
+  isPaused(row: number): boolean {
+    return this.pauses.size > 0 && this.pauses.covers(this.flowOf(row))
+  }
+
   /** The earliest time at which an empty command would change something. */
   nextSweep({ retention, finishedBytes }: Command['limits']): number {
     if (!this.finished.excess(finishedBytes).next().done) return 0
@@ -174,6 +176,7 @@ export class JobTable {
       if (item.kind === 'job')
         results[i] = item.tick ? this.#fire(item, command, page, i) : this.#submit(item, command, page, i)
       else if (item.kind === 'schedule') results[i] = this.schedules.change(item, page)
+      else if (item.kind === 'pause') results[i] = this.pauses.change(item, time)
       else if (item.kind === 'worker') this.setWorker(item.agent, item.peer, item.present)
       else if (item.kind === 'reach') this.#setReach(item.flow, item.reach)
       else results[i] = Number(this.#update(item, command, page, i))
@@ -296,7 +299,8 @@ export class JobTable {
     const usage = this.agents.get(agent) ?? { ...NO_USAGE }
     usage.flows++
     this.agents.set(agent, usage)
-    const flow = { index, name, agent, usage, queue: new RowList(), reach: DEFAULT_REACH, counts, size: 0 }
+    const type = name.slice(name.indexOf(' ') + ` ${agent.length} ${agent} `.length)
+    const flow = { index, name, agent, type, usage, queue: new RowList(), reach: DEFAULT_REACH, counts, size: 0 }
     this.flows.set(name, (this.#flowsByIndex[index] = flow))
     return flow
   }

@@ -178,6 +178,41 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     else this.#runner.judge(send, outcome, error, delay)
   }
 
+  // ---- pauses ------------------------------------------------------------------------------------------------------
+
+  /** Parks the paused jobs that no worker holds, and releases those that are no longer paused, oldest first. */
+  applyPauses(): void {
+    const { table } = this.#components.state
+    const changed = this.#sends.values().filter((send) => send.isParked !== table.isPaused(send.row))
+    for (const send of changed.toArray()) {
+      if (send.gone || send.holder !== undefined) continue
+      if (send.isParked) {
+        send.isParked = false
+        this.ready(send)
+      } else this.#park(send)
+    }
+  }
+
+  /** The workers that hold a paused job of the agent, and are not known to have started it. */
+  pausedHolders(agent: string): Set<string | undefined> {
+    const { table } = this.#components.state
+    const isHeld = ({ template, recorded, row }: JobSend): boolean =>
+      template.name === agent && recorded.kind !== 'running' && table.isPaused(row)
+    return new Set(Array.from(this.#sends.values().filter(isHeld), ({ holder }) => holder))
+  }
+
+  /** The runner's queues let go only of a settled send, so a copy takes its place, also in the window. */
+  #park(former: JobSend): void {
+    const { window, ticket, attemptsMade: attempts } = former
+    const send = former.detached()
+    former.window = undefined
+    this.#settle(former)
+    this.#sends.set(send.row, send)
+    this.#runner.add(send)
+    Object.assign(send, { window, ticket, attempts, bytes: former.bytes, isParked: true })
+    this.#unload(send)
+  }
+
   // ---- what workers report -----------------------------------------------------------------------------------------
 
   /** The worker still has an attempt that the history may show as crashed. */
@@ -401,6 +436,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.fail(send, BLOCKS_WORKERS)
       return
     }
+    if (this.#components.state.table.isPaused(send.row)) {
+      this.#park(send)
+      return
+    }
     if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
     if (!this.#runner.begin(send)) return
     if (send.hasData) this.#runner.route(send)
@@ -459,7 +498,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   #transmit(attempt: Attempt<JobSend>, reports: boolean): void {
     const { send, peer } = attempt
-    if (reports || !(attempt.exclusive || send.startsOnce)) this.#runner.sender.transmit(attempt)
+    if (this.#components.state.table.isPaused(send.row)) {
+      if (this.#runner.end(attempt, undefined, 'neutral')) this.#park(send)
+    } else if (reports || !(attempt.exclusive || send.startsOnce)) this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
       send.avoid(peer)
       this.#runner.judge(send, 'not-started', OLD_WORKER)

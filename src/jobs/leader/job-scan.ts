@@ -3,7 +3,6 @@
 import type { Position, Scan, ScanAction, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobOrigin } from '../access.ts'
-import { describeFlow } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import type { JobRights } from './job-rights.ts'
@@ -116,7 +115,7 @@ export class JobScan {
     if (table.rows.hasOnlyId(row) && (action !== 'purge' || (errorCode ?? idPrefix) !== undefined)) return false
     if (page[row]! > index || (table.isFinished(row) && (updatePage[row]! > index || !this.#isInPeriod(endsAt[row]!))))
       return false
-    return (type === undefined || describeFlow(flow).type === type) && this.#rights.mayAllow(row)
+    return (type === undefined || flow.type === type) && this.#rights.mayAllow(row)
   }
 
   /** Tests the other conditions and the client's rights. Resolves with undefined unless the job matches. */

@@ -59,6 +59,8 @@ export class JobSend extends PendingSend {
   adoptedFrom: Member | undefined
   /** Its submission cannot be read, and `id` is an alias. */
   isAlias = false
+  /** It waits for the end of a pause, and is in none of the runner's queues. */
+  isParked = false
   /** The handler has failed or postponed the open attempt. */
   answered = false
   /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */

@@ -18,6 +18,7 @@ import { Intake } from './intake.ts'
 import { JobControl } from './job-control.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
 import { JobTemplates } from './job-send.ts'
+import { listPauses, type PauseCallsComponents, setPause } from './pause-calls.ts'
 import type { JobProposer } from './proposer.ts'
 import { Queries } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
@@ -32,6 +33,8 @@ export interface LeadershipComponents {
   emit(event: JobEvent): void
 }
 
+/** The calls that an overloaded leader refuses. */
+const ADDING_CALLS: ReadonlySet<Call['op']> = new Set(['submit', 'report', 'schedule', 'run'])
 const TICK_MS = 100
 /** How often the table is searched for expired jobs, and how many are failed at a time. */
 const EXPIRY_MS = 500
@@ -58,6 +61,7 @@ export class Leadership implements TableObserver {
   readonly #reports: ReportHandler
   readonly #ticker: Ticker
   readonly #schedules: ScheduleCalls
+  readonly #pausing: PauseCallsComponents
   #timer: Timer | undefined
   #sweeping = false
   /** Monotonic ms. */
@@ -96,10 +100,10 @@ export class Leadership implements TableObserver {
     this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading, confirm: this.#confirm })
     this.queries = new Queries({ ...shared, confirm: this.#confirm })
     this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
+    this.#pausing = { ...shared, queries: this.queries, confirm: this.#confirm }
     const { schedules } = state.table
     const ticker = (this.#ticker = new Ticker({ ...shared, schedules }))
-    const changed = (): void => ticker.review()
-    this.#schedules = new ScheduleCalls({ ...shared, schedules, intake: this.#intake, confirm: this.#confirm, changed })
+    this.#schedules = new ScheduleCalls({ ...shared, schedules, intake: this.#intake, confirm: this.#confirm, ticker })
     ticker.review()
     state.table.observer = this
     this.#tick()
@@ -116,7 +120,7 @@ export class Leadership implements TableObserver {
 
   async serve(peer: string, call: Call, body: Uint8Array, isWanted: () => boolean): Promise<unknown> {
     const { queries } = this
-    if ((call.op === 'submit' || call.op === 'report' || call.op === 'schedule') && this.#proposer.full)
+    if (ADDING_CALLS.has(call.op) && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
     switch (call.op) {
       case 'submit':
@@ -154,7 +158,14 @@ export class Leadership implements TableObserver {
       case 'unschedule':
         return this.#schedules.delete(peer, call)
       case 'schedules':
+      case 'definitions':
         return queries.scan(isWanted, () => this.#schedules.list(peer, call))
+      case 'run':
+        return this.#schedules.run(peer, call)
+      case 'pause':
+        return setPause(this.#pausing, peer, call)
+      case 'pauses':
+        return queries.scan(isWanted, () => listPauses(this.#pausing, peer, call))
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }
@@ -165,6 +176,7 @@ export class Leadership implements TableObserver {
     const now = clock.monotonic()
     this.#roster.tick(now, () => this.#dispatcher.holders())
     this.#dispatcher.expireLeases(now, limits.deliveryTimeout)
+    if (this.#state.table.pauses.size > 0) this.#dispatcher.applyPauses()
     this.#feeder.review(now)
     if (now >= this.#expireAt) void this.#expire()
     this.#sweep(now)

@@ -22,8 +22,9 @@ import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobAccess } from '../access.ts'
-import { describeFlow, STATE_OF } from '../core/job-table.ts'
+import { type Flow, STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
+import { seenOf } from '../records.ts'
 import type { JobState, StoredJob, Unreadable } from '../replica/job-state.ts'
 import type { JobCounts, JobFailureGroup } from '../types.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
@@ -32,6 +33,7 @@ import { JobScan, type JobSummary } from './job-scan.ts'
 import { describeSteps } from './step-reader.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
+type FlowCounts = Pick<Flow, 'agent' | 'type' | 'counts'>
 
 export interface FailuresReply extends Pick<ListReply, 'before'> {
   readonly groups: readonly JobFailureGroup[]
@@ -78,6 +80,11 @@ export class Queries {
   changed(row: number): void {
     this.#summaries.delete(row)
     if (this.#watchers.size > 0) for (const [{ hasNews }, end] of this.#watchers.get(row) ?? []) if (hasNews()) end()
+  }
+
+  /** Call when a pause has begun or ended. */
+  review(): void {
+    for (const row of this.#watchers.keys()) this.changed(row)
   }
 
   stop(): void {
@@ -132,7 +139,7 @@ export class Queries {
     const { agent, id, after, seen } = call
     await confirm()
     const row = await this.ownRow(peer, call)
-    const check = this.#check(row, call)
+    const check = this.#check(row, call, call.pauses === true)
     // The first call of a client returns at once.
     if (seen !== undefined && !check.hasNews()) {
       await this.#hold([check]).ended
@@ -172,14 +179,15 @@ export class Queries {
     return checks.flatMap(({ hasNews }, position) => (hasNews() ? position : []))
   }
 
-  #check(row: number, { after, seen }: Pick<CallOf<'poll'>, 'after' | 'seen'>): Check {
+  #check(row: number, { after, seen }: Pick<CallOf<'poll'>, 'after' | 'seen'>, pauses = true): Check {
     const { table } = this.#components.state
     const sequence = table.rows.sequence[row]
     const hasNews = (): boolean =>
       row === NONE ||
       table.rows.sequence[row] !== sequence ||
       table.isFinished(row) ||
-      (after !== undefined && (this.#lastPart(row) > after || this.#stateOf(row) !== seen))
+      (after !== undefined &&
+        (this.#lastPart(row) > after || (pauses ? seenOf(this.#statusOf(row)) : this.#stateOf(row)) !== seen))
     return { row, hasNews }
   }
 
@@ -228,37 +236,52 @@ export class Queries {
       if (known !== undefined) known.count++
       if (known !== undefined && known.lastAt >= lastAt) return false
       const message = (await state.readPartly(row, undefined, (job) => state.errorOf(row, job)?.message)) ?? ''
-      const { type } = describeFlow(flow)
-      groups.set(key, { agent: flow.agent, type, code, message, count: known?.count ?? 1, lastAt, lastId })
+      groups.set(key, { agent: flow.agent, type: flow.type, code, message, count: known?.count ?? 1, lastAt, lastId })
       return groups.size === PAGE_GROUPS
     })
     return { groups: [...groups.values()], before }
   }
 
-  /** Counts without asking the other members. */
-  counts(rights?: JobRights): JobCounts[] {
-    const byAgent = new Map<string, Record<WireState, number>>()
-    for (const { agent, counts } of this.#countsByFlow(rights)) {
-      const sums =
+  /** Counts without asking the other members. With `pausedApart`, paused jobs do not count in their states. */
+  counts(rights?: JobRights, pausedApart = false): JobCounts[] {
+    const byAgent = new Map<string, Record<WireState, number> & { paused?: number }>()
+    for (const flow of this.#countsByFlow(rights)) {
+      const { agent, counts } = flow
+      const paused = this.#pausedIn(flow)
+      const sums: NonNullable<ReturnType<typeof byAgent.get>> =
         byAgent.get(agent) ?? (Object.fromEntries(JOB_STATES.map((name) => [name, 0])) as Record<WireState, number>)
-      for (const [status, count] of counts.entries()) sums[STATE_OF[status]!] += count
+      const first = paused > 0 && pausedApart ? Status.running : 0
+      for (const [status, count] of counts.entries()) if (status >= first) sums[STATE_OF[status]!] += count
+      if (paused > 0) sums.paused = (sums.paused ?? 0) + paused
       byAgent.set(agent, sums)
     }
     const all = Array.from(byAgent, ([agent, sums]) => ({ agent, ...sums }))
-    return all.filter((sums) => JOB_STATES.some((name) => sums[name] > 0)).sort((a, b) => (a.agent < b.agent ? -1 : 1))
+    return all
+      .filter((sums) => sums.paused || JOB_STATES.some((name) => sums[name] > 0))
+      .sort((a, b) => (a.agent < b.agent ? -1 : 1))
   }
 
-  #countsByFlow(rights: JobRights | undefined): Iterable<{ agent: string; counts: readonly number[] }> {
+  /** The flows in which a pause holds jobs of the reader. */
+  pausedFlows(rights: JobRights): FlowCounts[] {
+    return [...this.#countsByFlow(rights)].filter((flow) => this.#pausedIn(flow) > 0)
+  }
+
+  #pausedIn(flow: FlowCounts): number {
+    if (!this.#components.state.table.pauses.covers(flow)) return 0
+    return flow.counts.slice(0, Status.running).reduce((sum, count) => sum + count)
+  }
+
+  #countsByFlow(rights: JobRights | undefined): Iterable<FlowCounts> {
     const { table } = this.#components.state
     if (rights === undefined || rights.allowsAll) return table.flows.values()
     const { status, owner, flow, end } = table.rows
     const isReadable: boolean[] = []
-    const found: { agent: string; counts: number[] }[] = []
+    const found: FlowCounts[] = []
     for (let row = 0; row < end; row++) {
       if (status[row] === Status.free || table.rows.hasOnlyId(row)) continue
       const isChild = table.family.parentOf(row) !== NONE
       if (!(isChild ? rights.mayAllow(row) : (isReadable[owner[row]!] ??= rights.mayAllow(row)))) continue
-      const { counts } = (found[flow[row]!] ??= { agent: table.flowOf(row).agent, counts: STATE_OF.map(() => 0) })
+      const { counts } = (found[flow[row]!] ??= { ...table.flowOf(row), counts: STATE_OF.map(() => 0) })
       counts[status[row]!]!++
     }
     return Object.values(found)
@@ -335,6 +358,12 @@ export class Queries {
       : STATE_OF[status]!
   }
 
+  #statusOf(row: number): Pick<WireRecord, 'state' | 'paused'> {
+    const state = this.#stateOf(row)
+    const isPaused = (state === 'waiting' || state === 'scheduled') && this.#components.state.table.isPaused(row)
+    return isPaused ? { state, paused: true } : { state }
+  }
+
   #recordOf(row: number, stored: StoredJob, data: boolean): WireRecord {
     const { attributes, owner, job, submittedAt, update, unreadable } = stored
     const { state, dispatcher } = this.#components
@@ -346,7 +375,7 @@ export class Queries {
       agent: attributes.routing!.target!,
       id: job.id,
       type: attributes.type,
-      state: name,
+      ...this.#statusOf(row),
       attempts: send?.attemptsMade ?? update?.attempt ?? 0,
       priority: attributes.routing!.priority ?? 'normal',
       key: job.key,

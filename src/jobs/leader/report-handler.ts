@@ -140,6 +140,9 @@ export class ReportHandler {
       dispatcher.renew(send)
       Promise.resolve(outcome ?? roster.enlist(agent, peer)).catch(() => {})
     }
+    // A worker of 0.2.0 would not confirm that a claimed job has not started.
+    const isRecalled = (phase === 'queued' || phase === 'claiming') && (header.recalls || send.bound === undefined)
+    if (isRecalled && state.table.isPaused(send.row)) return Verdict.recall
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') dispatcher.running(send)
     const hasRoom = run.steps === undefined || this.#addSteps(send, run, position, proposed)

@@ -28,8 +28,8 @@ export class WorkerRoster {
   /** When this leadership began, in monotonic ms. */
   readonly since: number
   readonly #components: WorkerRosterComponents
-  /** The workers of earlier leaders that have not reported yet, and those being asked. */
-  readonly #silent = new Set<string>()
+  /** The workers whose complete report is due, and until when in monotonic ms. At first those of earlier leaders. */
+  readonly #silent = new Map<string, number>()
   readonly #asking = new Set<string>()
   /** Changes that are not committed yet, by agent and peer. */
   readonly #joining = new Map<string, Promise<boolean>>()
@@ -40,7 +40,8 @@ export class WorkerRoster {
   constructor(components: WorkerRosterComponents) {
     this.#components = components
     this.since = this.#sweptAt = components.sending.clock.monotonic()
-    for (const peers of components.table.workers.values()) for (const peer of peers) this.#silent.add(peer)
+    for (const peers of components.table.workers.values())
+      for (const peer of peers) this.#silent.set(peer, this.since + components.lease)
   }
 
   /** Whether a worker that has not reported may still hold jobs of the agent. */
@@ -52,6 +53,17 @@ export class WorkerRoster {
         ?.values()
         .some((peer) => this.#silent.has(peer)) === true
     )
+  }
+
+  isSilent(peer: string): boolean {
+    return this.#silent.has(peer)
+  }
+
+  /** Asks the worker for a complete report now, unless one is due already. */
+  expect(peer: string): void {
+    if (this.#silent.has(peer)) return
+    this.#silent.set(peer, this.#components.sending.clock.monotonic() + this.#components.lease)
+    this.#components.resync(peer).catch(() => {})
   }
 
   reported(peer: string): void {
@@ -102,18 +114,14 @@ export class WorkerRoster {
   }
 
   #ask(now: number): void {
-    const { lease, resync, changed } = this.#components
-    if (now - this.since >= lease) {
-      this.#silent.clear()
-      changed()
-    }
+    for (const [peer, until] of this.#silent) if (now >= until) this.reported(peer)
     if (now - this.#askedAt < RESYNC_MS) return
     this.#askedAt = now
-    for (const peer of this.#silent) {
+    for (const peer of this.#silent.keys()) {
       if (this.#asking.has(peer)) continue
       const answered = (): boolean => this.#asking.delete(peer)
       this.#asking.add(peer)
-      resync(peer).then(answered, answered)
+      this.#components.resync(peer).then(answered, answered)
     }
   }
 

@@ -9,7 +9,7 @@ import type { Command, SubmittedJob, Update } from '../../../protocols/replicate
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
 import { aliasOf } from '../core/id-index.ts'
-import { type AgentUsage, describeFlow, JobTable } from '../core/job-table.ts'
+import { type AgentUsage, JobTable } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
 import { MAY_HAVE_COMMITTED } from '../records.ts'
 import { decodeTable, encodeTable } from './table-snapshot.ts'
@@ -171,7 +171,8 @@ export class JobState extends PagedState<Command> {
   /** A submission without data, source or time. It must never be sent to a worker. */
   #standIn(row: number, id = aliasOf(this.table.rows, row)): Pick<Command, 'time' | 'items'> {
     const flow = this.table.flowOf(row)
-    const { priority, type } = describeFlow(flow)
+    const { name, type } = flow
+    const priority = name.slice(0, name.indexOf(' '))
     const attributes = { source: '', type, routing: { target: flow.agent, priority } } as AttributeSet
     const job = { ...NO_VALUE, id, time: 0, delay: 0, at: 0, ttl: undefined, key: undefined, extra: undefined }
     return { time: 0, items: [{ kind: 'job', owner: this.table.ownerOf(row), zone: '', attributes, job }] }

@@ -37,7 +37,7 @@ export interface TableSnapshot {
  * Layout, in varints: version, sequence number, fragments, workers, flows, the rows in order of submission, the order
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
  * owner is its position among the owners so far, followed by its name if it is new. Version 2
- * continues with the steps, and with the parent of each child.
+ * continues with the steps, the parent of each child, and the pauses.
  */
 export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   const { rows } = table
@@ -82,6 +82,9 @@ export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
   }
   out.number(table.family.parents.size)
   for (const [child, parent] of table.family.parents) out.number(positions[child]!).number(positions[parent]!)
+  out.number(table.pauses.size)
+  for (const { agent, type, owner, since } of table.pauses.values())
+    out.text(agent).text(type).text(owner).number(since)
   return out.view()
 }
 
@@ -171,6 +174,7 @@ function readTable(input: ByteReader): TableSnapshot {
       const child = input.number(rows.size - 1, 1)
       table.family.link(child, input.number(child - 1))
     })
+    times(input.left, () => table.pauses.put({ agent: text(), type: text(), owner: text(), since: input.number() }))
   }
   for (let row = 0; row < rows.size; row++) table.register(row)
   for (const { head, size } of finished) {

@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import {
+  Admission,
   MAX_SCHEDULE_TABLE_BYTES,
   MAX_SCHEDULES,
   ScheduleResult
@@ -9,30 +10,33 @@ import {
 import type { Call, Schedule, ScheduleDefinition, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobAccess, MayRead } from '../access.ts'
+import { NONE } from '../core/rows.ts'
 import type { ScheduleTable } from '../core/schedule-table.ts'
 import type { JobEvent } from '../events.ts'
 import type { Intake } from '../leader/intake.ts'
 import type { JobProposer } from '../leader/proposer.ts'
+import type { JobState } from '../replica/job-state.ts'
 import type { ScheduleRecord } from '../types.ts'
 import { checkScheduleName, firstTick } from './declaration.ts'
 import { ScheduleBudget } from './schedule-budget.ts'
 import { attributesOf, checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
+import type { Ticker } from './ticker.ts'
 
 type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 type WireSchedule = Omit<ScheduleRecord, 'data'> & { readonly data?: Value }
 
-const PAGE_RECORDS = 200
+const PAGE_RECORDS = { schedules: 200, definitions: 32 }
 
 export interface ScheduleCallsComponents {
   readonly clock: Clock
   readonly schedules: ScheduleTable
+  readonly state: JobState
+  readonly ticker: Ticker
   readonly proposer: JobProposer
   readonly intake: Intake
   readonly access: JobAccess
   /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
   confirm(): Promise<void>
-  /** A schedule's next tick may have changed. */
-  changed(): void
   emit(event: JobEvent): void
 }
 
@@ -97,18 +101,45 @@ export class ScheduleCalls {
     return known !== undefined
   }
 
+  /** A run is a tick that leaves the next one in place, so `overlap` applies to it and counts it. */
+  async run(peer: string, call: CallOf<'run'>): Promise<{ agent: string; id: string }> {
+    const { clock, state, proposer, ticker, confirm } = this.#components
+    await confirm()
+    proposer.requireVoters('Running a schedule')
+    const schedule = this.#own(peer, call)
+    if (schedule === undefined)
+      throw new MeshError('ERR_NO_JOB', `There is no schedule "${call.name}". jobs.schedules() lists them.`)
+    const { name, revision, nextAt, definition, last } = schedule
+    const id = `${name}@run-${call.nonce.toString(36)}`
+    const agent = last?.id === id ? last.agent : attributesOf(definition).routing!.target!
+    if (last?.id === id || state.table.find(agent, id) !== NONE) return { agent, id }
+    await ticker.cancelOutdated(schedule).catch(() => {})
+    const at = Math.floor(clock.now())
+    const batch = encodeScheduledJob(decodeScheduledJob(definition.job), id, at)
+    const index = proposer.addBatch(definition, batch, 1, { name, revision, at, nextAt })
+    const result = (await proposer.committed).results[index]
+    if (result === Admission.stored) return { agent, id }
+    if (result === ScheduleResult.stale) throw keepsChanging(name)
+    if (result !== ScheduleResult.overlap)
+      throw new MeshError('ERR_LIMIT', `The backlog has no room for the job of schedule "${name}" (limits.jobBacklog).`)
+    const problem = `Schedule "${name}" has overlap: 'skip', and its job "${last!.id}" is unfinished.`
+    throw new MeshError('ERR_CONFLICT', `${problem} Wait for that job, or cancel it.`)
+  }
+
   /** Call within `Queries.scan`. */
-  list(peer: string, { after, ...actor }: CallOf<'schedules'>): SchedulesReply {
-    const { schedules, access } = this.#components
+  list(peer: string, { op, after, ...actor }: CallOf<'schedules' | 'definitions'>): SchedulesReply {
+    const { schedules, access, proposer } = this.#components
+    if (op === 'definitions') proposer.requireVoters("Reading a schedule's data")
     const mayRead = access.reader(peer, actor)
     const found = [...schedules.values()]
       .filter(({ name, definition }) => (after === undefined || name > after) && isReadable(definition, mayRead))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-    return { records: found.slice(0, PAGE_RECORDS).map(recordOf), more: found.length > PAGE_RECORDS }
+    const records = found.slice(0, PAGE_RECORDS[op]).map(op === 'definitions' ? recordWithData : recordOf)
+    return { records, more: found.length > records.length }
   }
 
   /** Throws `ERR_FORBIDDEN` for another owner's schedule, whatever its definition. */
-  #own(peer: string, { name, ...actor }: CallOf<'schedule' | 'unschedule'>): Schedule | undefined {
+  #own(peer: string, { name, ...actor }: CallOf<'schedule' | 'unschedule' | 'run'>): Schedule | undefined {
     const { schedules, access } = this.#components
     const known = schedules.get(name)
     if (known === undefined || isReadable(known.definition, access.reader(peer, actor))) return known
@@ -121,16 +152,15 @@ export class ScheduleCalls {
     definition: ScheduleDefinition | undefined,
     nextAt: number
   ): Promise<void> {
-    const { proposer, changed } = this.#components
+    const { proposer, ticker } = this.#components
     const index = proposer.add({ kind: 'schedule', name, revision: known?.revision ?? 0, definition, nextAt })
     this.#budget.add(definition)
     const result = (await proposer.committed).results[index]
     this.#budget.add(result === ScheduleResult.changed ? known?.definition : definition, -1)
     if (result === ScheduleResult.full) throw tooManySchedules(name)
     // The client repeats the call, which is then compared with the other change.
-    if (result === ScheduleResult.stale)
-      throw new MeshError('ERR_OVERLOADED', `Schedule "${name}" keeps being changed by other calls.`)
-    changed()
+    if (result === ScheduleResult.stale) throw keepsChanging(name)
+    ticker.review()
   }
 }
 
@@ -154,6 +184,15 @@ function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>
     lastAt: last?.at,
     lastJob: last?.id
   }
+}
+
+function recordWithData(schedule: Schedule): WireSchedule {
+  const { code, data } = decodeScheduledJob(schedule.definition.job)
+  return { ...recordOf(schedule), data: { code, data } }
+}
+
+function keepsChanging(name: string): MeshError {
+  return new MeshError('ERR_OVERLOADED', `Schedule "${name}" keeps being changed by other calls.`)
 }
 
 function tooManySchedules(name: string): MeshError {

@@ -90,7 +90,7 @@ export class Ticker {
     const end = clock.monotonic() + MAX_ROUND_MS
     for (const schedule of lightestFirst(due)) {
       // An unreadable job stays, and the tick reports the overlap.
-      await this.#cancelOutdated(schedule).catch(() => {})
+      await this.cancelOutdated(schedule).catch(() => {})
       if (this.#stopped) return
       try {
         this.#fire(schedule)
@@ -112,7 +112,7 @@ export class Ticker {
    * Cancels the previous job if it has an earlier definition and is not running. It may never finish, and the tick's job
    * takes its place, so the schedule still has one unfinished job.
    */
-  async #cancelOutdated(schedule: Schedule): Promise<void> {
+  async cancelOutdated(schedule: Schedule): Promise<void> {
     const { schedules, state, dispatcher, proposer, emit } = this.#components
     const { name, definition, last } = schedule
     if (definition.overlap !== 'skip' || last === undefined) return

@@ -243,7 +243,10 @@ export class JobWorker implements RunHost {
 
   #judged(run: ReportedRun, { phase, firstPart, parts, steps }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
-    if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
+    if (verdict === Verdict.recall) {
+      // A job with a commit record is about to report that, and returning it would deny the commit.
+      if (!this.records.has(run.key)) this.#withdraw(run)
+    } else if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
       const store = run.steps?.store
       if (verdict === Verdict.full) store?.refuse(noRoomForSteps(run.agent))
       else if (steps !== undefined) store?.saved(steps.first + steps.unsaved.length)
@@ -288,14 +291,18 @@ export class JobWorker implements RunHost {
   interrupt(reason: MeshError): void {
     this.#stopping = true
     this.#claims.withdrawAll()
-    for (const run of this.#runs.values()) {
-      if (!(run instanceof JobRun) || run.started) continue
-      run.withdrawn = true
-      run.onCancel?.()
-      run.refuse(RETURNED)
-    }
+    for (const run of this.#runs.values()) this.#withdraw(run)
     this.#components.handling.end(reason, ({ job }) => job !== undefined)
     for (const run of this.#runs.values()) if (run instanceof JobRun) run.steps?.abort(reason)
+  }
+
+  /** Returns the job to the leader, unless it has started. */
+  #withdraw(run: ReportedRun): void {
+    if (!(run instanceof JobRun) || run.started) return
+    run.withdrawn = true
+    this.#claims.delete(run)
+    run.onCancel?.()
+    run.refuse(RETURNED)
   }
 
   stop(): void {

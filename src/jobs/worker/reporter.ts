@@ -177,7 +177,7 @@ export class Reporter<R extends ReportedRun> {
     if (taken.size === 0 && !complete && !this.#probing) return true
     // Starting from the time keeps the serial rising across restarts of a node with a lasting identity.
     const serial = (this.#serial = Math.max(this.#serial + 1, Math.floor(clock.now()) * 1_000))
-    const call = { op: 'report', epoch, serial, complete, ...describe([...taken.keys()]) } as const
+    const call = { op: 'report', epoch, serial, complete, recalls: true, ...describe([...taken.keys()]) } as const
     const reply = (await client.attempt(call, encodeRuns([...taken.values()]))) as ReportReply
     this.#probing = false
     this.#serial = Math.max(this.#serial, reply.serial)

@@ -1,0 +1,182 @@
+import assert from 'node:assert/strict'
+import type { NodeEvent, SendOptions } from '../../src/index.ts'
+import { jobsMesh, REPLICATED } from './kit.ts'
+
+const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
+
+/** Each worker runs one job at a time, for 200 ms. */
+async function pauseMesh({ kind = 'handle', workers = 1 } = {}) {
+  const kit = await jobsMesh({ workers })
+  const { mesh, front, jobs } = kit
+  const starts: number[] = []
+  const state = { aborts: 0, isBroken: false }
+  const work = async ({ data }: { data: number }, { signal }: { signal: AbortSignal }): Promise<void> => {
+    starts.push(data)
+    await mesh.sleep(200)
+    if (signal.aborted) state.aborts++
+    if (state.isBroken) throw new Error('the model is down')
+  }
+  const serve = async (): Promise<void> => {
+    for (const node of mesh.nodes.slice(4)) await node.agent('worker', { [kind]: { work: [work, { concurrency: 1 }] } })
+  }
+  const send = (count: number, options: (i: number) => SendOptions = () => ({})) =>
+    Promise.all(range(count).map((i) => front.send('worker', i, { ...REPLICATED, id: `j${i}`, ...options(i) })))
+  const counts = async () => (await jobs.counts())[0]!
+  const eventsOf = <K extends NodeEvent['kind']>(wanted: K) =>
+    kit.events.filter((event): event is Extract<NodeEvent, { kind: K }> => event.kind === wanted)
+  const assertStill = async (ms: number): Promise<void> => {
+    const before = [starts.length, eventsOf('jobs-waiting').length]
+    await mesh.advance(ms)
+    assert.deepEqual([starts.length, eventsOf('jobs-waiting').length], before)
+  }
+  return { ...kit, starts, state, serve, send, counts, eventsOf, assertStill }
+}
+
+describe('pausing replicated jobs', () => {
+  const trials: Record<string, { kind: string; workers: number; options?: (i: number) => SendOptions }> = {
+    'queued at a handle handler': { kind: 'handle', workers: 1 },
+    'queued at a receive handler': { kind: 'receive', workers: 1 },
+    'of a pool': { kind: 'receive', workers: 3 },
+    'with keys': { kind: 'handle', workers: 1, options: (i) => ({ key: `k${i % 3}` }) },
+    'that are claimed for a handle handler': {
+      kind: 'handle',
+      workers: 1,
+      options: () => ({ delivery: 'exactly-once' })
+    },
+    'that need a claim in a pool': { kind: 'receive', workers: 2, options: () => ({ delivery: 'exactly-once' }) }
+  }
+  for (const [title, trial] of Object.entries(trials)) {
+    it(`holds the jobs ${title} at no charge, and lets running ones finish`, async () => {
+      await using kit = await pauseMesh(trial)
+      const { jobs, starts } = kit
+      await kit.serve()
+      await kit.send(20, trial.options)
+      await kit.until(() => starts.length > trial.workers)
+      assert.equal(await jobs.pause('worker'), true)
+      await kit.assertStill(8_000)
+      const { waiting, paused, succeeded } = await kit.counts()
+      assert.deepEqual([succeeded, waiting, paused], [starts.length, 20 - starts.length, 20 - starts.length])
+      const held = (await jobs.get('worker', 'j19'))!
+      assert.deepEqual([held.state, held.paused, held.attempts, held.history], ['waiting', true, 0, []])
+      assert.deepEqual(kit.eventsOf('jobs-paused')[0]!.silent, [])
+
+      assert.equal(await jobs.resume('worker'), true)
+      await kit.until(async () => (await kit.counts()).succeeded === 20)
+      assert.deepEqual(trial.workers === 1 ? starts : starts.toSorted((a, b) => a - b), range(20))
+      const done = (await jobs.get('worker', 'j19'))!
+      assert.deepEqual([done.attempts, 'paused' in done, kit.state.aborts], [1, false, 0])
+    })
+  }
+
+  it('holds retries and the probes of a failing pool', async () => {
+    await using kit = await pauseMesh({ workers: 2 })
+    kit.state.isBroken = true
+    await kit.serve()
+    await kit.send(30)
+    await kit.until(() => kit.eventsOf('jobs-waiting').some(({ reason }) => reason === 'failing'))
+    await kit.jobs.pause('worker')
+    await kit.assertStill(20_000)
+    assert.equal((await kit.counts()).paused, 30)
+    kit.state.isBroken = false
+    await kit.jobs.resume('worker')
+    await kit.until(async () => (await kit.counts()).succeeded === 30)
+  })
+
+  it('holds the job of a worker that dies, and names that worker if it cannot confirm the pause', async () => {
+    await using kit = await pauseMesh({ workers: 2 })
+    const { mesh, jobs, starts } = kit
+    await kit.serve()
+    await kit.send(6)
+    await kit.until(() => starts.length >= 4)
+    const dead = String(mesh.nodes[4]!.peerId)
+    await mesh.crash(4)
+    const began = mesh.now
+    await jobs.pause('worker')
+    assert.ok(mesh.now - began < 2_000)
+    const by = { agent: 'worker', type: undefined, peer: String(mesh.nodes[3]!.peerId), caller: undefined }
+    await kit.assertStill(15_000)
+    assert.partialDeepStrictEqual(kit.eventsOf('jobs-paused'), [{ ...by, silent: [dead] }])
+    assert.equal((await kit.counts()).running, 0)
+    await jobs.resume('worker')
+    await kit.until(async () => (await kit.counts()).succeeded === 6)
+    assert.partialDeepStrictEqual(kit.eventsOf('jobs-resumed'), [by])
+  })
+
+  it('outlasts the leader and a restart of all voters, and needs no job or worker', async () => {
+    await using kit = await pauseMesh()
+    const { mesh, jobs } = kit
+    await jobs.pause('worker', { type: 'work' })
+    const pauses = await jobs.pauses()
+    await kit.send(3)
+    await kit.assertStill(3_000)
+    await kit.serve()
+    const leader = await kit.leader()
+    await mesh.crash(leader)
+    await kit.assertStill(5_000)
+    await mesh.restart(leader)
+    for (const i of [0, 1, 2]) await mesh.crash(i)
+    for (const i of [0, 1, 2]) await mesh.restart(i)
+    assert.deepEqual(await jobs.pauses({ timeout: 60_000 }), pauses)
+    await kit.assertStill(3_000)
+    await jobs.resume('worker', { type: 'work' })
+    await kit.until(() => kit.starts.length === 3)
+    assert.deepEqual(kit.starts, [0, 1, 2])
+  })
+
+  it('recalls the jobs that an earlier leader has sent', async () => {
+    await using kit = await pauseMesh()
+    await kit.serve()
+    await kit.send(80)
+    await kit.until(() => kit.starts.length > 0)
+    await kit.mesh.crash(await kit.leader())
+    await kit.jobs.pause('worker')
+    await kit.assertStill(8_000)
+    assert.ok(kit.starts.length < 70)
+    await kit.jobs.resume('worker')
+    await kit.until(() => kit.starts.length === 80)
+    assert.deepEqual([kit.starts, kit.state.aborts], [range(80), 0])
+  })
+
+  it('pauses one type or all, and tells watchers and metrics', async () => {
+    await using kit = await pauseMesh()
+    const { mesh, jobs } = kit
+    await kit.send(4, (i) => [{}, { delay: 60_000 }, { type: 'other' }, { priority: 'high' as const }][i]!)
+    const seen: unknown[] = []
+    const watching = (async () => {
+      for await (const update of jobs.watch('worker', 'j0'))
+        if (update.kind === 'state') seen.push([update.state, update.job.paused])
+    })()
+    await mesh.advance(6_000)
+    assert.deepEqual(
+      [await jobs.pause('worker', { type: 'work' }), await jobs.pause('worker', { type: 'work' })],
+      [true, false]
+    )
+    await kit.until(() => seen.length === 2, 500)
+    assert.partialDeepStrictEqual(await kit.counts(), { waiting: 3, scheduled: 1, paused: 3 })
+    const { values } = mesh.nodes[await kit.leader()]!.metrics().find(
+      ({ name }) => name === 'phoenix_replicated_jobs'
+    )!
+    const shown = values.filter(({ value }) => value > 0).map(({ labels, value }) => [labels!['state'], value])
+    assert.deepEqual(Object.fromEntries(shown), { waiting: 1, paused: 3 })
+    await assert.rejects(jobs.result('worker', 'j0', { timeout: 100 }), /still waiting \(paused\)/)
+
+    await jobs.pause('worker')
+    assert.deepEqual(
+      (await jobs.pauses()).map(({ type }) => type),
+      [undefined, 'work']
+    )
+    await assert.rejects(jobs.resume('worker', { type: 'work' }), { code: 'ERR_CONFLICT', message: /without a type/ })
+    assert.deepEqual([await jobs.resume('worker'), await jobs.resume('worker'), await jobs.pauses()], [true, false, []])
+    await kit.until(() => seen.length === 3, 500)
+    await jobs.pause('worker')
+    await kit.until(() => seen.length === 4, 500)
+    assert.equal(await jobs.cancel('worker', 'j0'), true)
+    await watching
+    const [waiting, paused] = [
+      ['waiting', undefined],
+      ['waiting', true]
+    ]
+    assert.deepEqual(seen, [waiting, paused, waiting, paused, ['cancelled', undefined]])
+    await assert.rejects(jobs.pause('worker', { type: '' }), { code: 'ERR_CONFIG' })
+  })
+})
