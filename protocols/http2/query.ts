@@ -64,6 +64,13 @@ export const JOB_FILTER = {
   until: ['string', 'Only the jobs that finished, or else were submitted, before this time or age']
 } as const
 
+const BULK = {
+  ...JOB_FILTER,
+  all: ['boolean', 'Allow an empty filter, which matches every job'],
+  dryRun: ['boolean', 'Count the jobs and change nothing']
+} as const
+const RETRY = { discardSteps: ['boolean', 'Forget the stored steps, so that each runs again'] } as const
+
 export const PARAMETERS = {
   topic: { ...MESSAGE, durable: ['string', 'With replicated, answer once a majority of the control plane has it'] },
   messages: { ...ADDRESSED, delivery: ['string', 'at-most-once, at-least-once or exactly-once'] },
@@ -75,22 +82,33 @@ export const PARAMETERS = {
   },
   submit: SUBMIT,
   list: {
-    agent: ['string', 'Only the jobs of this agent'],
-    state: ['string', 'Only the jobs in this state'],
+    ...JOB_FILTER,
     limit: ['integer', 'The most jobs in the page. Default 100', [1, 1_000]],
     after: ['string', 'The cursor from the previous page']
   },
-  record: { data: ['boolean', "Include the job's data"] }
+  record: { data: ['boolean', "Include the job's data"], steps: ['boolean', 'Include the last 1,000 steps'] },
+  retry: RETRY,
+  failures: JOB_FILTER,
+  cancelAll: BULK,
+  purge: BULK,
+  retryAll: { ...BULK, ...RETRY },
+  pause: { type: JOB_FILTER.type },
+  schedule: { data: ['boolean', "Include the data of the schedule's job"] }
 } as const satisfies Record<string, QueryParameters>
 
 /** The longest delay of a timer. */
 const MAX_MS = 2 ** 31 - 1
 
-/** Throws `ERR_USAGE` for an unknown, repeated or invalid parameter. */
-export function parseQuery<P extends QueryParameters>(pathAndQuery: string, parameters: P): Query<P> {
+/** Throws `ERR_USAGE` for a repeated, invalid or unknown parameter. Routes that were released without any ignore unknown ones. */
+export function parseQuery<P extends QueryParameters>(
+  pathAndQuery: string,
+  parameters: P,
+  unknown?: 'ignore'
+): Query<P> {
   const start = pathAndQuery.indexOf('?')
   const query: Record<string, unknown> = {}
   for (const [name, text] of new URLSearchParams(start < 0 ? '' : pathAndQuery.slice(start))) {
+    if (unknown === 'ignore' && !Object.hasOwn(parameters, name)) continue
     if (!Object.hasOwn(parameters, name)) throw invalid(name, `is unknown. Use ${Object.keys(parameters).join(', ')}`)
     if (name in query) throw invalid(name, 'is given twice')
     query[name] = parseValue(name, text, parameters[name]!)

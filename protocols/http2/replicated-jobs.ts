@@ -5,13 +5,15 @@ import { MeshError } from '../errors.ts'
 import { type MemberTypes, parseMembers } from './members.ts'
 
 const JOB_ROUTES = ['result', 'events', 'cancel', 'retry'] as const
+/** They are not under `/jobs`, where any segment may be the name of an agent or the id of a job. */
+const MESH_ROUTES = ['schedules', 'pauses', 'failures', 'retry-all', 'cancel-all', 'purge'] as const
 
 export type ReplicatedRoute =
   | { readonly kind: 'list' }
   | { readonly kind: 'submit'; readonly agent: string }
   | { readonly kind: 'record' | (typeof JOB_ROUTES)[number]; readonly agent: string; readonly id: string }
-  | { readonly kind: 'schedules' }
-  | { readonly kind: 'schedule'; readonly name: string }
+  | { readonly kind: (typeof MESH_ROUTES)[number] }
+  | { readonly kind: 'schedule' | 'run' | 'pause'; readonly name: string }
 
 export const REPLICATED_PREFIX = '/replicated/'
 
@@ -21,11 +23,14 @@ export function replicatedRouteOf(path: string): ReplicatedRoute | undefined {
   const names = segments.map(fromSegment)
   if (names.includes('') || names.length > 3) return undefined
   const [name, id, last] = names
-  if (collection === 'schedules' && id === undefined) {
-    return name === undefined ? { kind: 'schedules' } : { kind: 'schedule', name }
+  if (name === undefined) {
+    const kind = collection === 'jobs' ? 'list' : MESH_ROUTES.find((each) => each === collection)
+    return kind && { kind }
   }
+  if (collection === 'pauses' && id === undefined) return { kind: 'pause', name }
+  if (collection === 'schedules' && id === undefined) return { kind: 'schedule', name }
+  if (collection === 'schedules' && id === 'run' && last === undefined) return { kind: 'run', name }
   if (collection !== 'jobs') return undefined
-  if (name === undefined) return { kind: 'list' }
   if (id === undefined) return { kind: 'submit', agent: name }
   const kind = last === undefined ? 'record' : JOB_ROUTES.find((each) => each === last)
   return kind && { kind, agent: name, id }

@@ -24,8 +24,5 @@ export function mistypedCommand(group: Command, args: string[]): { message: stri
     `${[...name].sort()}` === `${[...word].sort()}`
   const close = names.find(isLike) ?? nearest(word, names)
   const advice = close === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${close}"?`
-  return {
-    message: `"${group.name()}" has no command ${JSON.stringify(word)}. ${advice}`,
-    isClose: close !== undefined
-  }
+  return { message: `"${group.name()}" has no command ${JSON.stringify(word)}. ${advice}`, isClose: Boolean(close) }
 }

@@ -7,16 +7,13 @@ import { parseDuration } from '../base/units.ts'
 import type { JobFilter, JobState } from './types.ts'
 
 export type FilterText = { readonly [Name in keyof typeof JOB_FILTER]?: string | undefined }
+type Label = (name: string) => string
 
 /**
  * Returns only the members that are set, so an empty object matches every job. An age counts back from `now`. Throws
  * `ERR_USAGE` for an unknown, empty or invalid member, which `label` names as the user wrote it.
  */
-export function parseJobFilter(
-  text: FilterText,
-  now: number,
-  label: (name: string) => string = JSON.stringify
-): JobFilter {
+export function parseJobFilter(text: FilterText, now: number, label: Label = JSON.stringify): JobFilter {
   const invalid = (name: string, problem: string): never => {
     throw new MeshError('ERR_USAGE', `The filter ${label(name)} ${problem}.`)
   }
@@ -32,6 +29,16 @@ export function parseJobFilter(
   const parsed = { parentAgent: undefined, parentId: undefined, parent: agent && { agent, id } }
   const members = Object.entries({ ...text, ...parsed, since: time('since'), until: time('until') })
   return Object.fromEntries(members.filter(([, value]) => value !== undefined))
+}
+
+/** Parses the filter among the options of a call, and keeps the others. A bulk change needs a filter or `all`. */
+export function parseJobOptions(given: object, now: number, isBulk = false, label?: Label): JobFilter {
+  const { all, ...members } = given as { all?: boolean }
+  const text = Object.entries(members).filter(([name]) => name in JOB_FILTER)
+  const rest = Object.entries(members).filter(([name]) => !(name in JOB_FILTER))
+  if (isBulk && text.length === 0 && !all)
+    throw new MeshError('ERR_USAGE', `Pass a filter, or ${label?.('all') ?? 'all=true'} for the jobs of every agent.`)
+  return { ...Object.fromEntries(rest), ...parseJobFilter(Object.fromEntries(text) as FilterText, now, label) }
 }
 
 const TIMES = 'an age such as 2h, a date such as 2030-01-31 (UTC), or a time such as 2030-01-31T09:00:00Z'

@@ -50,6 +50,17 @@ export function needsNewLeader(what: string): (error: MeshError) => never {
   }
 }
 
+export function noSchedule(name: string): MeshError {
+  return new MeshError('ERR_NO_JOB', `There is no schedule ${JSON.stringify(name)}. See the list of schedules.`)
+}
+
+/** Finds one schedule, or rejects with `ERR_NO_JOB`. */
+export async function requireSchedule(jobs: Jobs, name: string, options: GetJobOptions): Promise<{ data?: unknown }> {
+  const schedule = (await jobs.schedules(options)).find((each) => each.name === name)
+  if (schedule === undefined) throw noSchedule(name)
+  return schedule
+}
+
 /** Like `jobs.watch()`, but simply ends at the timeout, however short it is. */
 export async function* watchUntil(
   jobs: Jobs,

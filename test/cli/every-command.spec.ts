@@ -177,7 +177,44 @@ describe('every command, against a live node [slow]', () => {
         await command('nobody', 'retried', ...PATIENT, ...session).exits(0, /^retried /)
       }
     },
-    'jobs schedules': async (command) => {
+    'jobs failures': inBothSessions(/no failed jobs/, '--agent', 'nobody', ...PATIENT),
+    'jobs cancel-all': async (command) => {
+      for (const [i, session] of sessions.entries()) {
+        await submit('swept', `job-${i}`)
+        await command('--agent', 'swept', ...PATIENT, ...session).exits(0, /^cancelled 1 job$/m)
+      }
+    },
+    'jobs retry-all': inBothSessions(/^retried 0 jobs/, '--agent', 'nobody', ...PATIENT),
+    'jobs purge': inBothSessions(/^would have purged \d+ job/, '--all', '--dry-run', ...PATIENT),
+    'jobs pause': inBothSessions(/paused/, 'halted', ...PATIENT),
+    'jobs resume': inBothSessions(/no such pause/, 'nobody', ...PATIENT),
+    'jobs pauses': async (command) => {
+      await node.jobs.pause('held', WAIT)
+      await inBothSessions(/^held +\(all\)/m, ...PATIENT)(command)
+    },
+    'jobs schedules declare': inBothSessions(
+      /^name +declared/m,
+      'declared',
+      'nobody',
+      '--cron',
+      '0 2 1 1 *',
+      ...PATIENT
+    ),
+    'jobs schedules show': async (command) => {
+      await node.jobs.schedule('shown', { cron: '0 2 1 1 *', agent: 'nobody', data: 7n, ...WAIT })
+      await inBothSessions(/^data +7$/m, 'shown', ...PATIENT)(command)
+    },
+    'jobs schedules run': async (command) => {
+      await node.jobs.schedule('early', { cron: '0 2 1 1 *', agent: 'nobody', overlap: 'allow', ...WAIT })
+      await inBothSessions(/^stored /, 'early', ...PATIENT)(command)
+    },
+    'jobs schedules delete': async (command) => {
+      for (const session of sessions) {
+        await node.jobs.schedule('gone', { cron: '0 2 1 1 *', agent: 'nobody', ...WAIT })
+        await command('gone', ...PATIENT, ...session).exits(0, /^deleted/)
+      }
+    },
+    'jobs schedules list': async (command) => {
       await node.jobs.schedule('yearly', { cron: '0 2 1 1 *', agent: 'nobody', ...WAIT })
       await inBothSessions(/yearly +0 2 1 1 \* +UTC +nobody .*-01-01T02:00/, ...PATIENT)(command)
     },

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { setTimeout } from 'node:timers/promises'
 import { createNode, type Node } from '../../src/index.ts'
+import { serveControl } from '../../src/system/control/server.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { within } from './phoenix.ts'
+import { Phoenix, within } from './phoenix.ts'
 
 const HOSTILE = 'a\x1b[2J\nstate\u202e'
 
@@ -133,12 +136,127 @@ describe('phoenix jobs', function () {
     assert.equal((await run('jobs', '--agent', 'listed', '--limit', '3')).stderr, '')
   })
 
+  it('groups failures, and retries, cancels and purges by a filter', async () => {
+    const jobs = async (...args: string[]) => (await run('jobs', ...args, '--agent', 'broken')).stdout
+    const broken = await node.agent('broken', { receive: (_, ctx) => ctx.term('quota') })
+    for (const id of ['a1', 'a2', 'b1']) {
+      await submit('broken', id)
+      await run('jobs', 'result', 'broken', id)
+    }
+    await broken.close()
+    assert.match(await jobs('failures', '--since', '1h'), /^3 +broken +\S+ +ERR_TERMINATED +\S+ +b1 +.*quota/m)
+    assert.equal(await jobs('list', '--until', '1h'), 'no jobs\n')
+    assert.equal(lines(await jobs('list', '--id-prefix', 'a', '--error-code', 'ERR_TERMINATED', '--json')).length, 2)
+    assert.equal(await jobs('retry-all', '--dry-run'), 'would have retried 3 jobs\n')
+    assert.equal(await jobs('retry-all', '--id-prefix', 'a', '--discard-steps', '--json'), '{"count":2}\n')
+    assert.equal(await jobs('purge'), 'purged 1 job\n')
+    assert.equal(await jobs('cancel-all'), 'cancelled 2 jobs\n')
+    assert.equal(await jobs('retry-all', '--state', 'cancelled'), 'retried 2 jobs\n')
+    assert.equal(await jobs('purge', '--state', 'waiting'), '')
+  })
+
+  it('never takes a missing filter or value for every job', async () => {
+    for (const args of [
+      ['purge'],
+      ['cancel-all', '--json'],
+      ['purge', '--all', '--agent', ''],
+      ['purge', '--agent', 'worker', '--type', '--dry-run'],
+      ['retry-all', '--until', '30'],
+      ['cancel-all', '--parent-id', 'a'],
+      ['pause', 'worker', '--type', '']
+    ])
+      assert.partialDeepStrictEqual(await run('jobs', ...args), { code: 2, stdout: '' }, args.join(' '))
+  })
+
+  it('pauses and resumes, and says that a job is paused', async () => {
+    assert.equal((await run('jobs', 'pause', 'held')).stdout, 'paused\n')
+    await submit('held', 'a')
+    assert.deepEqual(await run('jobs', 'pause', 'held'), { code: 0, stdout: 'already paused\n', stderr: '' })
+    assert.match((await run('jobs', 'pauses')).stdout, /^held +\(all\) +\d{4}-/m)
+    for (const args of [
+      ['list', '--agent', 'held'],
+      ['show', 'held', 'a']
+    ]) {
+      const { stdout, stderr } = await run('jobs', ...args)
+      assert.match(stdout + stderr, /waiting \(paused\).*phoenix jobs resume/s)
+    }
+    assert.match((await run('jobs', 'result', 'held', 'a', '--timeout', '0')).stderr, /phoenix jobs resume/)
+    assert.equal((await run('jobs', 'resume', 'held', '--json')).stdout, '{"changed":true}\n')
+    assert.equal((await run('jobs', 'pauses')).stdout, 'no pauses\n')
+  })
+
+  it('shows steps, children and parents, and discards steps on request', async () => {
+    let calls = 0
+    await node.agent('planner', {
+      receive: async (_, ctx) => {
+        await ctx.step(HOSTILE, () => ++calls)
+        await ctx.child('read', 'worker', 1)
+        return ctx.term('no')
+      }
+    })
+    await submit('planner', 'p')
+    const callsAfter = async (...args: string[]) => {
+      if (args.length > 0) await run('jobs', ...args)
+      await run('jobs', 'result', 'planner', 'p')
+      return calls
+    }
+    assert.equal(await callsAfter(), 1)
+    const { stdout } = await run('jobs', 'show', 'planner', 'p')
+    assert.match(stdout, /^step +a\\u001b.*\\u202e in attempt 1 .* bytes$.*^child +worker \S+ succeeded$/ms)
+    const [child] = JSON.parse((await run('jobs', 'show', 'planner', 'p', '--json')).stdout).children
+    assert.match((await run('jobs', 'show', 'worker', child.id)).stdout, /^parent +planner p$/m)
+    assert.equal(await callsAfter('retry', 'planner', 'p'), 1)
+    assert.equal(await callsAfter('retry', 'planner', 'p', '--discard-steps'), 2)
+  })
+
+  it('declares, shows, runs and deletes a schedule', async () => {
+    const schedules = (...args: string[]) => run('jobs', 'schedules', ...args)
+    const options = ['--cron', '0 2 1 1 *', '--timezone', 'Asia/Tokyo', '--max-retries', '2', '--priority', 'high']
+    assert.equal((await schedules('declare', HOSTILE, 'worker', '{"n":12345678901234567890}', ...options)).stderr, '')
+    assert.match(
+      (await schedules('show', HOSTILE)).stdout,
+      /^name +a\\u001b.*Tokyo.*^data +{"n":12345678901234567890}$/ms
+    )
+    const { agent, id } = JSON.parse((await schedules('run', HOSTILE, '--json')).stdout)
+    assert.deepEqual(await node.jobs.result(agent, id), { n: 12345678901234567890n })
+    assert.equal((await schedules('delete', HOSTILE)).code, 0)
+    for (const command of ['show', 'run', 'delete'])
+      assert.match((await schedules(command, HOSTILE)).stderr, /^ERR_NO_JOB/)
+  })
+
+  it('works with a node of an earlier release, and sends it no filter that it would ignore', async () => {
+    await using old = await temporaryFolder()
+    const job = { agent: 'a', id: 'b', state: 'waiting' }
+    await using _ = await serveControl(old.path, { job: () => job, jobs: async function* () {}, retryJob: () => null })
+    const jobs = (line: string) => within(['jobs', ...line.split(' '), '--data', old.path])
+    for (const line of ['show a b', 'list --agent a', 'retry a b']) assert.equal((await jobs(line)).code, 0, line)
+    for (const line of ['list --type t', 'retry a b --discard-steps', 'purge --all'])
+      assert.match((await jobs(line)).stderr, /^ERR_UNSUPPORTED/)
+  })
+
+  it('shows progress, and the count so far on Ctrl-C [slow]', async () => {
+    await using slow = await temporaryFolder()
+    const aborted = Promise.withResolvers<unknown>()
+    await using _ = await serveControl(slow.path, {
+      'jobs.purge': async function* (_, signal) {
+        aborted.resolve(once(signal, 'abort'))
+        for (;;) yield await setTimeout(50, 500)
+      }
+    })
+    const command = new Phoenix(['jobs', 'purge', '--all', '--data', slow.path], { cwd: slow.path })
+    await command.printed(/purged 500 jobs so far/)
+    const stdout = 'purged at least 500 jobs before it stopped\n'
+    assert.partialDeepStrictEqual(await command.stop(), { code: 1, stdout })
+    await aborted.promise
+  })
+
   it("escapes control characters in users' text", async () => {
     await node.jobs.schedule('nightly', { cron: '0 2 * * *', agent: 'worker', type: 'a\u202eb' })
     const outputs = [await submit('worker', HOSTILE, 'fail', '--key', HOSTILE)]
-    for (const command of ['result', 'show', 'cancel', 'retry'])
+    for (const command of ['result', 'show', 'cancel', 'retry', 'result'])
       outputs.push(await run('jobs', command, 'worker', HOSTILE))
-    for (const command of ['list', 'schedules'])
+    await run('jobs', 'pause', 'worker', '--type', 'a\u202eb')
+    for (const command of ['list', 'schedules', 'failures', 'pauses'])
       outputs.push(await run('jobs', command), await run('jobs', command, '--json'))
     for (const { stdout, stderr } of outputs) {
       assert.match(stdout + stderr, /\\u202e/)

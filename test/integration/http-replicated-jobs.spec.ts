@@ -3,6 +3,10 @@ import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
+import { mock } from 'node:test'
+import { MeshError } from '../../protocols/errors.ts'
+import { JobsApi } from '../../src/jobs/client/jobs-api.ts'
+import type { BulkJobOptions } from '../../src/jobs/types.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { eventsOf, plainNode } from '../kit/plain-http.ts'
 import { until } from '../kit/until.ts'
@@ -270,6 +274,88 @@ describe('replicated jobs over HTTP [slow]', function () {
     assert.deepEqual([status, body.state], [202, 'waiting'])
   })
 
+  it('are grouped, retried, cancelled and purged by a filter', async () => {
+    const post = async (path: string) => (await call(second, `/replicated/${path}`, { method: 'POST' })).body
+    // The name of a route is an ordinary name for an agent.
+    const agent = await first.node.agent('purge', { receive: (_, ctx) => ctx.term('quota') })
+    for (const id of ['a1', 'a2', 'b1']) await resultOf(second, (await submit(second, `purge?id=${id}`, 1)).location)
+    await agent.close()
+    const { failures } = (await call(second, '/replicated/failures?agent=purge&since=1h')).body
+    assert.partialDeepStrictEqual(failures, [{ code: 'ERR_TERMINATED', count: 3, lastId: 'b1' }])
+    const { next } = (await call(second, '/replicated/jobs?agent=purge&idPrefix=a&since=1h&limit=1')).body
+    assert.match(next, /since=\d{13}&/)
+    assert.partialDeepStrictEqual((await call(first, next)).body.jobs, [{ id: 'a1' }])
+    assert.deepEqual(await post('retry-all?agent=purge&dryRun=true'), { count: 3 })
+    assert.deepEqual(await post('retry-all?agent=purge&idPrefix=a&discardSteps=true'), { count: 2 })
+    assert.deepEqual(await post('purge?agent=purge'), { count: 1 })
+    assert.deepEqual(await post('cancel-all?agent=purge'), { count: 2 })
+    assert.equal(await post('jobs/purge/a1/retry?discardSteps=true&_=1'), '')
+  })
+
+  it('answer 400 to a filter that could be taken for every job', async () => {
+    const queries = ['', 'all=false', 'dryRun=false', 'agent=', 'all=true&agnet=a', 'agent=a&agent=b', 'until=30']
+    for (const query of [...queries, 'state=waiting', 'parentId=a', 'all=true&discardSteps=true'])
+      assert.equal((await second.post(`/replicated/purge?${query}`)).status, 400, query)
+    assert.equal((await second.post('/replicated/purge?all=true', { dryRun: true })).status, 400)
+    assert.equal((await call(second, '/replicated/purge?all=true')).status, 405)
+    for (const [query, body] of [['?type='], ['?typ=a'], ['', '{"type":"a"}']])
+      assert.equal(
+        (await call(second, `/replicated/pauses/echo${query}`, { method: 'PUT', body: body ?? null })).status,
+        400
+      )
+  })
+
+  it('stop a bulk change when its client disconnects, and report the count of one that fails', async () => {
+    const started = Promise.withResolvers<AbortSignal>()
+    const purge = mock.method(JobsApi.prototype, 'purge', async ({ agent, signal, onProgress }: BulkJobOptions) => {
+      onProgress!(7)
+      if (agent === 'slow') {
+        started.resolve(signal!)
+        await once(signal!, 'abort')
+      }
+      throw new MeshError('ERR_NO_QUORUM', 'No quorum.')
+    })
+    using _ = { [Symbol.dispose]: () => purge.mock.restore() }
+    assert.partialDeepStrictEqual(await second.post('/replicated/purge?agent=a'), { status: 503, body: { count: 7 } })
+    const client = new AbortController()
+    const response = call(second, '/replicated/purge?agent=slow', { method: 'POST', signal: client.signal })
+    const aborted = once(await started.promise, 'abort')
+    client.abort()
+    await Promise.all([assert.rejects(response), aborted])
+  })
+
+  it('are paused and resumed by an admin of their agent', async () => {
+    assert.equal((await call(second, '/replicated/pauses/echo', { method: 'PUT' })).status, 403)
+    const authority = [
+      { effect: 'allow', action: 'vote', from: '*', to: 'control-plane' },
+      { effect: 'allow', action: 'host', from: '*', to: 'ops' },
+      { effect: 'allow', action: 'send', from: 'ops', to: 'printer' },
+      { effect: 'allow', action: 'admin', from: 'ops', to: 'printer' }
+    ] as const
+    const options = { dataDir: join(folder, 'paused'), controlPlane: { expect: 1 }, authority }
+    await using gateway = await plainNode({ tokens: { ops: 'ops-of-sixteen-letters' } }, options)
+    const headers = { authorization: 'Bearer ops-of-sixteen-letters' }
+    const ask = async (path: string, method = 'GET') => (await call(gateway, path, { method, headers })).body
+    const pause = '/replicated/pauses/printer?type=held'
+    assert.deepEqual([await ask(pause, 'PUT'), await ask(pause, 'PUT')], [{ changed: true }, { changed: false }])
+    const { location } = await submit(gateway, 'printer?type=held', 1, headers)
+    assert.partialDeepStrictEqual(await ask(`${location}?steps=true`), { state: 'waiting', paused: true })
+    assert.partialDeepStrictEqual((await ask('/replicated/pauses')).pauses, [{ agent: 'printer', type: 'held' }])
+    assert.deepEqual(await ask(pause, 'DELETE'), { changed: true })
+    assert.equal((await ask(location)).paused, undefined)
+  })
+
+  it("show a schedule's data on request, and run its job now", async () => {
+    const path = '/replicated/schedules/run'
+    await call(second, path, { method: 'PUT', body: '{"cron":"0 2 1 1 *","agent":"echo","data":[7]}' })
+    assert.equal((await call(first, `${path}?_=1`)).body.data, undefined)
+    assert.deepEqual((await call(first, `${path}?data=true`)).body.data, [7])
+    const { status, location } = await call(second, `${path}/run`, { method: 'POST' })
+    assert.deepEqual([status, (await resultOf(first, location)).body], [202, [7]])
+    await call(second, path, { method: 'DELETE' })
+    assert.equal((await second.post(`${path}/run`)).status, 404)
+  })
+
   it('belong to the authenticated caller on every gateway, under access rules', async () => {
     const tokens = { shop: 'shop-sixteen-letters', rival: 'rival-sixteen-letters' }
     const authority = [
@@ -296,6 +382,11 @@ describe('replicated jobs over HTTP [slow]', function () {
     assert.deepEqual((await call(gateway, '/replicated/jobs', { headers: as('rival') })).body, { jobs: [] })
     const { jobs } = (await call(gateway, '/replicated/jobs', { headers: as('shop') })).body
     assert.deepEqual([jobs.length, jobs[0].owner, jobs[0].state], [1, 'shop', 'waiting'])
+    const cancelAll = (headers = {}) => call(other, '/replicated/cancel-all?all=true', { method: 'POST', headers })
+    assert.equal((await cancelAll()).status, 401)
+    assert.deepEqual((await cancelAll(as('rival'))).body, { count: 0 })
+    assert.deepEqual((await cancelAll(as('shop'))).body, { count: 1 })
+    assert.equal((await call(other, '/replicated/pauses/printer', { method: 'PUT', headers: as('rival') })).status, 403)
   })
 
   it('give a reconnecting EventSource no error status during an outage, because it would give up', async () => {

@@ -5,7 +5,7 @@ import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import { toPlain } from '../../../../protocols/http2/plain.ts'
 import { type Problem, problemOf } from '../../../../protocols/http2/problem.ts'
-import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
+import { PARAMETERS, parseQuery, type QueryParameters } from '../../../../protocols/http2/query.ts'
 import {
   jobPath,
   parseJobEventId,
@@ -15,11 +15,14 @@ import {
 } from '../../../../protocols/http2/replicated-jobs.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'
+import { parseJobFilter, parseJobOptions } from '../../../jobs/filter-text.ts'
 import {
   failureOf,
   hasResult,
   isFinished,
+  noSchedule,
   requireJob,
+  requireSchedule,
   SKIP_PROGRESS,
   unchangedError,
   watchUntil
@@ -48,6 +51,8 @@ interface JobCall {
 }
 
 const DEFAULT_PAGE_SIZE = 100
+const BULK_ACTIONS = { 'retry-all': 'retryAll', 'cancel-all': 'cancelAll', purge: 'purge' } as const
+const NO_BODY = 'This route takes no body. Use query parameters.'
 const UNCACHED = { 'cache-control': 'no-store' }
 const JSON_BODY = { 'content-type': Media.json, ...UNCACHED }
 
@@ -88,14 +93,17 @@ export class JobRoutes {
 }
 
 async function dispatch(call: JobCall, route: JobRoute, body: Uint8Array): Promise<void> {
-  const { exchange, jobs, signal } = call
+  const { exchange, jobs, clock, prefix, signal } = call
+  const options = (parameters: QueryParameters, isBulk = false): object => {
+    // Ignoring a filter or `dryRun` in the body would change more jobs than the client meant.
+    if (body.length > 0 && exchange.method !== 'GET') throw new MeshError('ERR_USAGE', NO_BODY)
+    return { ...parseJobOptions(parseQuery(exchange.path, parameters), clock.now(), isBulk), signal }
+  }
   switch (route.kind) {
     case 'list':
       return list(call)
-    case 'record': {
-      const { data } = parseQuery(exchange.path, PARAMETERS.record)
-      return answerJson(exchange, await requireJob(jobs, route, { data, signal }))
-    }
+    case 'record':
+      return answerJson(exchange, await requireJob(jobs, route, options(PARAMETERS.record)))
     case 'result':
       return result(call, route)
     case 'events':
@@ -103,10 +111,31 @@ async function dispatch(call: JobCall, route: JobRoute, body: Uint8Array): Promi
     case 'cancel':
     case 'retry':
       return change(call, route, route.kind)
+    case 'failures':
+      return answerJson(exchange, { failures: await jobs.failures(options(PARAMETERS.failures)) })
+    case 'pauses':
+      return answerJson(exchange, { pauses: await jobs.pauses({ signal }) })
+    case 'pause': {
+      const changed = await jobs[exchange.method === 'PUT' ? 'pause' : 'resume'](route.name, options(PARAMETERS.pause))
+      return answerJson(exchange, { changed })
+    }
     case 'schedules':
       return answerJson(exchange, { schedules: await jobs.schedules({ signal }) })
     case 'schedule':
       return schedule(call, route.name, body)
+    case 'run': {
+      const { agent, id } = await jobs.runSchedule(route.name, { signal })
+      const location = prefix + jobPath(agent, id)
+      return exchange.answer(202, { ...JSON_BODY, location }, toPlainText({ agent, id, status: 'stored', location }))
+    }
+  }
+  const action = BULK_ACTIONS[route.kind]
+  let count = 0
+  const bulk = { ...options(PARAMETERS[action], true), onProgress: (done: number) => (count = done) }
+  try {
+    answerJson(exchange, { count: await jobs[action](bulk) })
+  } catch (error) {
+    refuse(exchange, { ...problemOf(signal.aborted ? stoppedError() : error), count } as Problem)
   }
 }
 
@@ -120,13 +149,16 @@ async function events({ exchange, jobs, signal, clock }: JobCall, name: JobName)
   await streamJobEvents(exchange, updates, clock)
 }
 
-async function list({ exchange, jobs, prefix, signal }: JobCall): Promise<void> {
+async function list({ exchange, jobs, clock, prefix, signal }: JobCall): Promise<void> {
   const query = parseQuery(exchange.path, PARAMETERS.list)
-  const { agent, state, after, limit = DEFAULT_PAGE_SIZE } = query
+  const { after, limit = DEFAULT_PAGE_SIZE, ...text } = query
+  const filter = parseJobFilter(text, clock.now())
   const page: JobRecord[] = []
   let next: string | undefined
-  for await (const job of jobs.list({ agent, state: state as JobState | undefined, after, signal })) {
+  for await (const job of jobs.list({ ...filter, after, signal })) {
     if (page.length === limit) {
+      // An age must mean the same time on every page.
+      for (const name of ['since', 'until'] as const) query[name] &&= String(filter[name]).padStart(13, '0')
       next = prefix + pathOfPage({ ...query, after: page.at(-1)!.cursor! })
       break
     }
@@ -174,7 +206,8 @@ function problemOfJob(job: JobRecord): Problem & { state: JobState } {
 }
 
 async function change({ exchange, jobs, signal }: JobCall, name: JobName, action: 'cancel' | 'retry'): Promise<void> {
-  if (await jobs[action](name.agent, name.id, { signal })) return exchange.answer(204, {}, '')
+  const options = action === 'retry' && parseQuery(exchange.path, PARAMETERS.retry, 'ignore')
+  if (await jobs[action](name.agent, name.id, { ...options, signal })) return exchange.answer(204, {}, '')
   const job = await requireJob(jobs, name, { signal })
   const problem = { ...problemOf(unchangedError(job, action)), state: job.state }
   refuse(exchange, problem)
@@ -185,13 +218,10 @@ async function schedule({ exchange, jobs, signal }: JobCall, name: string, body:
     const definition = parseSchedule(body, exchange.limit) as ScheduleOptions
     return answerJson(exchange, await jobs.schedule(name, { ...definition, signal }))
   }
-  if (exchange.method === 'DELETE') {
-    if (await jobs.unschedule(name, { signal })) return exchange.answer(204, {}, '')
-  } else {
-    const found = (await jobs.schedules({ signal })).find((each) => each.name === name)
-    if (found !== undefined) return answerJson(exchange, found)
-  }
-  throw new MeshError('ERR_NO_JOB', `There is no schedule ${JSON.stringify(name)}. See ${REPLICATED_PREFIX}schedules.`)
+  const { data } = parseQuery(exchange.path, PARAMETERS.schedule, 'ignore')
+  if (exchange.method === 'GET') return answerJson(exchange, await requireSchedule(jobs, name, { data, signal }))
+  if (!(await jobs.unschedule(name, { signal }))) throw noSchedule(name)
+  exchange.answer(204, {}, '')
 }
 
 function answerJson(exchange: HttpExchange, value: object): void {

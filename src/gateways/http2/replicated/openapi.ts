@@ -1,7 +1,7 @@
 /** The routes under `/replicated` in the OpenAPI document. */
 
 import { Media } from '../../../../protocols/http2/constants.ts'
-import { PARAMETERS } from '../../../../protocols/http2/query.ts'
+import { JOB_FILTER, PARAMETERS } from '../../../../protocols/http2/query.ts'
 import { SCHEDULE_MEMBERS } from '../../../../protocols/http2/replicated-jobs.ts'
 import { JOB_STATES } from '../../../../protocols/replicated-jobs/messages.ts'
 import {
@@ -22,6 +22,7 @@ import {
 } from '../openapi-parts.ts'
 
 const TIME = { type: 'number', description: 'ms since 1970' }
+const FAILURE = { agent: STRING, type: STRING, code: STRING, message: STRING }
 const listOf = (name: string): object => ({ type: 'array', items: ref(name) })
 
 export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
@@ -51,6 +52,9 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       result: {},
       error: record({ name: STRING, code: STRING, message: STRING }),
       history: listOf('JobAttempt'),
+      steps: listOf('JobStep'),
+      parent: record({ agent: STRING, id: STRING }),
+      paused: BOOLEAN,
       traceId: STRING,
       data: {},
       truncated: BOOLEAN,
@@ -62,16 +66,19 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
     { startedAt: TIME, error: ref('AttemptError') }
   ),
   AttemptError: record({ name: STRING, code: STRING, message: STRING }, { stack: STRING, cause: ref('AttemptError') }),
+  JobStep: record({ name: STRING, attempt: INTEGER, startedAt: TIME, endedAt: TIME, bytes: INTEGER }),
+  JobFailureGroup: record({ ...FAILURE, count: INTEGER, lastAt: TIME, lastId: STRING }),
+  JobPause: record({ agent: STRING, since: TIME }, { type: STRING }),
   JobPage: record({ jobs: listOf('JobRecord') }, { next: { ...STRING, description: 'The path of the next page' } }),
   ScheduleDefinition: { ...record({}, members(SCHEDULE_MEMBERS)), required: ['cron', 'agent'] },
   Schedule: record(
     { name: STRING, cron: STRING, timezone: STRING, agent: STRING, type: STRING, overlap: STRING, owner: STRING },
-    { nextAt: TIME, lastAt: TIME, lastJob: STRING }
+    { nextAt: TIME, lastAt: TIME, lastJob: STRING, data: {} }
   )
 }
 
 export function replicatedPaths(): Record<string, object> {
-  return { ...jobPaths(), ...schedulePaths() }
+  return { ...jobPaths(), ...controlPaths(), ...schedulePaths() }
 }
 
 function jobPaths(): Record<string, object> {
@@ -90,6 +97,7 @@ function jobPaths(): Record<string, object> {
     200: { description: 'progress and state events, until the job finishes', content: { [Media.events]: {} } },
     204: { description: 'The client has already seen the final state' }
   }
+  const retry = [...job, ...inQuery(PARAMETERS.retry)]
   const changed = { 204: { description: 'Done' }, 409: { description: "The job's state forbids it", content: PROBLEM } }
   const page = { 200: ok('A page of jobs, newest first', ref('JobPage')) }
   const found = { 200: ok('The record', ref('JobRecord')) }
@@ -101,18 +109,41 @@ function jobPaths(): Record<string, object> {
     [`${path}/result`]: { get: operation('getJobResult', "Wait for a job's result", [...job, wait], finished) },
     [`${path}/events`]: { get: operation('watchJob', "Follow a job's progress and state", [...job, resume], events) },
     [`${path}/cancel`]: { post: operation('cancelJob', 'Cancel an unfinished job', job, changed) },
-    [`${path}/retry`]: { post: operation('retryJob', 'Queue a failed or cancelled job again', job, changed) }
+    [`${path}/retry`]: { post: operation('retryJob', 'Queue a failed or cancelled job again', retry, changed) }
+  }
+}
+
+function controlPaths(): Record<string, object> {
+  const counted = { 200: ok('The number of jobs', record({ count: INTEGER })) }
+  const bulk = (action: 'retryAll' | 'cancelAll' | 'purge', summary: string): object =>
+    operation(`${action}Jobs`, summary, inQuery(PARAMETERS[action]), counted)
+  const failures = { 200: ok('The groups, largest first', record({ failures: listOf('JobFailureGroup') })) }
+  const pauses = { 200: ok('The pauses', record({ pauses: listOf('JobPause') })) }
+  const pause = [inPath('agent'), ...inQuery(PARAMETERS.pause)]
+  const changed = { 200: ok('Whether the call changed anything', record({ changed: BOOLEAN })) }
+  return {
+    '/replicated/failures': { get: operation('listFailures', 'Group failed jobs', inQuery(JOB_FILTER), failures) },
+    '/replicated/retry-all': { post: bulk('retryAll', 'Queue failed or cancelled jobs again') },
+    '/replicated/cancel-all': { post: bulk('cancelAll', 'Cancel unfinished jobs') },
+    '/replicated/purge': { post: bulk('purge', 'Delete finished jobs') },
+    '/replicated/pauses': { get: operation('listPauses', 'List the pauses', [], pauses) },
+    '/replicated/pauses/{agent}': {
+      put: operation('pauseJobs', 'Start no more jobs of an agent', pause, changed),
+      delete: operation('resumeJobs', 'End a pause', pause, changed)
+    }
   }
 }
 
 function schedulePaths(): Record<string, object> {
   const name = [inPath('name')]
+  const stored = { 202: ok('Stored', ref('Submission')) }
   const all = { 200: ok('The schedules, sorted by name', record({ schedules: listOf('Schedule') })) }
   const one = { 200: ok('The schedule', ref('Schedule')) }
   return {
     '/replicated/schedules': { get: operation('listSchedules', 'List the recurring jobs', [], all) },
+    '/replicated/schedules/{name}/run': { post: operation('runSchedule', "Submit a schedule's job now", name, stored) },
     '/replicated/schedules/{name}': {
-      get: operation('getSchedule', 'Read a schedule', name, one),
+      get: operation('getSchedule', 'Read a schedule', [...name, ...inQuery(PARAMETERS.schedule)], one),
       put: operation('putSchedule', 'Create or replace a schedule', name, one, json(ref('ScheduleDefinition'))),
       delete: operation('deleteSchedule', 'Delete a schedule', name, { 204: { description: 'Deleted' } })
     }

@@ -1,0 +1,47 @@
+/** The flags that the commands of `phoenix jobs` share. */
+
+import type { Command } from 'commander'
+import type { QueryParameters } from '../../protocols/http2/query.ts'
+import { parseJobOptions } from '../jobs/filter-text.ts'
+import { systemClock } from '../system/clock.ts'
+import { count, duration, milliseconds, withSession } from './options.ts'
+import type { SessionFlags } from './session.ts'
+
+export type JobFlags = SessionFlags & { json?: boolean; timeout?: number; limit?: number; discardSteps?: boolean }
+
+const TIMEOUT = 'how long to wait for the control plane (default: 10000)'
+const RESULT_TIMEOUT = 'how long to wait for the job; 0 only checks (default: no limit)'
+
+/** Adds a command to `group`. Each example is the text after the command's name. */
+export function jobsCommand(group: Command, name: string, description: string, ...examples: string[]): Command {
+  const path = group.name() === 'jobs' ? name : `${group.name()} ${name}`
+  const lines = examples.map((example) => `\n  $ phoenix jobs ${path} ${example}`.trimEnd())
+  return withSession(group.command(name, { isDefault: name === 'list' }).description(description))
+    .option('--timeout <ms>', name === 'result' ? RESULT_TIMEOUT : TIMEOUT, milliseconds)
+    .addHelpText('after', `\nExample${lines.length > 1 ? 's' : ''}:${lines.join('')}`)
+    .hook('preAction', (command) => {
+      // An unset shell variable leaves an empty value. Without quotes, it makes the next flag the value.
+      for (const [key, value] of Object.entries(command.opts()))
+        if (value === '' || command.options.some(({ long }) => long === value)) command.error(`${flagOf(key)} is empty`)
+    })
+}
+
+/** Adds a flag for each parameter of an HTTP route. */
+export function addFlags(command: Command, parameters: QueryParameters): Command {
+  for (const [name, [type, text]] of Object.entries(parameters)) {
+    const description = text[0]!.toLowerCase() + text.slice(1)
+    if (type === 'integer') command.option(`${flagOf(name)} <n>`, description, name === 'maxRetries' ? count : duration)
+    else command.option(type === 'boolean' ? flagOf(name) : `${flagOf(name)} <value>`, description)
+  }
+  return command
+}
+
+/** The flags that are options of a `node.jobs` call. */
+export function optionsOf(flags: JobFlags, isBulk = false): object {
+  const { json: _, data: __, bootstrap: ___, joinTimeout: ____, limit: _____, ...options } = flags
+  return parseJobOptions(options, systemClock.now(), isBulk, flagOf)
+}
+
+function flagOf(option: string): string {
+  return `--${option.replace(/[A-Z]/g, '-$&').toLowerCase()}`
+}
