@@ -1,0 +1,181 @@
+import assert from 'node:assert/strict'
+import { mock } from 'node:test'
+import type { MeshError } from '../../protocols/errors.ts'
+import { PageStore } from '../../src/consensus/paged/page-store.ts'
+import type { JobFilter, Jobs } from '../../src/index.ts'
+import { Leadership } from '../../src/jobs/leader/leadership.ts'
+import { collect, jobsMesh, REPLICATED } from './kit.ts'
+
+const ONCE = { ...REPLICATED, maxRetries: 0 }
+const numbers = (length: number): string[] => Array.from({ length }, (_, i) => `${i}`)
+const idsOf = async (jobs: Jobs, filter: JobFilter = {}): Promise<string[]> =>
+  (await collect(jobs.list(filter))).map(({ id }) => id)
+
+/** A worker that fails each job with its data as the error's code, unless the job has none. */
+async function failingMesh(options?: Parameters<typeof jobsMesh>[0]) {
+  const kit = await jobsMesh(options)
+  const runs: string[] = []
+  await kit.mesh.nodes[4]!.agent('worker', {
+    receive: ({ id, data }) => {
+      runs.push(id)
+      if (typeof data === 'string') throw Object.assign(new Error(`${id} is down`), { code: data })
+    }
+  })
+  const idle = () => kit.until(async () => (await kit.jobs.counts()).every((one) => one.waiting + one.running === 0))
+  const run = async (ids: string[], code: unknown, more = {}): Promise<void> => {
+    await Promise.all(ids.map((id) => kit.front.send('worker', code, { ...ONCE, id, ...more })))
+    await idle()
+  }
+  return { ...kit, runs, run, idle }
+}
+
+describe('the filter of replicated jobs', () => {
+  it('selects by each condition, and groups the failures', async () => {
+    await using kit = await failingMesh()
+    const { jobs, run, mesh } = kit
+    await run(['a1'], 'E_RATE')
+    await run(['a2'], 'E_RATE', { priority: 'high' })
+    await run(['b1'], 'E_AUTH', { type: 'other' })
+    await run(['b2'], null)
+    await mesh.advance(100)
+    await kit.front.send('absent', 1, { ...REPLICATED, id: 'c' })
+    const lastAt = (await jobs.get('worker', 'a2'))!.finishedAt!
+    const cases: [JobFilter, string][] = [
+      [{ type: 'other' }, 'b1'],
+      [{ errorCode: 'E_RATE' }, 'a2 a1'],
+      [{ idPrefix: 'b', agent: 'worker', state: 'succeeded' }, 'b2'],
+      [{ since: lastAt }, 'c b2 b1 a2'],
+      [{ until: new Date(lastAt) }, 'a1'],
+      [{ parent: { agent: 'worker', id: 'unknown' } }, '']
+    ]
+    for (const [filter, ids] of cases) assert.equal((await idsOf(jobs, filter)).join(' '), ids)
+    const [first, second] = await jobs.failures()
+    const group = { agent: 'worker', type: 'work', code: 'E_RATE', message: 'a2 is down', count: 2 }
+    assert.deepEqual([first, second!.code], [{ ...group, lastAt, lastId: 'a2' }, 'E_AUTH'])
+    assert.equal(await jobs.purge({ idPrefix: 'a' }), 2)
+    await run(['a1'], 'E_NEW')
+    assert.deepEqual(await idsOf(jobs, { errorCode: 'E_NEW' }), ['a1'])
+    assert.deepEqual(await jobs.failures({ errorCode: 'E_RATE' }), [])
+  })
+
+  it('refuses a mistake instead of selecting all jobs', async () => {
+    await using kit = await jobsMesh()
+    const jobs = kit.jobs as unknown as Record<string, (filter: unknown) => Promise<number>>
+    const wrong = [undefined, null, 'worker', [], new Date(), { agnet: 'a' }, { agent: undefined }, { idPrefix: '' }]
+    const values = [
+      { since: new Date('x') },
+      { until: '2027' },
+      { parent: null },
+      { parent: { id: 'a' } },
+      { dryRun: 1 }
+    ]
+    for (const [call, state] of Object.entries({ retryAll: 'succeeded', cancelAll: 'failed', purge: 'waiting' }))
+      for (const filter of [...wrong, ...values, { state }, { onProgress: 1 }, { after: '1.1' }])
+        await assert.rejects(jobs[call]!(filter), { code: 'ERR_CONFIG' })
+    await assert.rejects(kit.jobs.failures({ state: 'waiting' }), { code: 'ERR_CONFIG' })
+    assert.deepEqual(await idsOf(kit.jobs, { agent: undefined, type: undefined }), [])
+  })
+
+  it('reads no page again to group the same failures', async () => {
+    await using kit = await failingMesh()
+    await kit.run(numbers(50), 'E')
+    await kit.jobs.failures()
+    const read = mock.method(PageStore.prototype, 'read')
+    using _ = { [Symbol.dispose]: () => read.mock.restore() }
+    assert.equal((await kit.jobs.failures())[0]!.count, 50)
+    assert.ok(read.mock.callCount() < 10)
+  })
+})
+
+describe('a bulk call for replicated jobs', () => {
+  it('counts, cancels, retries in order and purges over several pages', async () => {
+    await using kit = await jobsMesh()
+    const { jobs, front, mesh } = kit
+    const ids = numbers(1_100)
+    await Promise.all(ids.map((id) => front.send('worker', 1, { ...REPLICATED, id, key: `${+id % 50}` })))
+    await front.send('other', 1, { ...REPLICATED, id: 'kept' })
+    const progress: number[] = []
+    const filter = { agent: 'worker' }
+    assert.equal(await jobs.cancelAll({ ...filter, dryRun: true }), 1_100)
+    assert.equal(await jobs.cancelAll({ ...filter, onProgress: (count) => progress.push(count) }), 1_100)
+    assert.deepEqual(progress, [500, 1_000, 1_100])
+    assert.equal(await jobs.retryAll(filter), 0)
+    assert.equal(await jobs.retryAll({ state: 'cancelled' }), 1_100)
+    assert.equal(await jobs.purge({}), 0)
+    const runs: string[] = []
+    await mesh.nodes[4]!.agent('worker', { receive: ({ id }) => void runs.push(id) })
+    await kit.until(async () => (await jobs.counts())[1]!.succeeded === 1_100)
+    const byKey = (a: string, b: string): number => (+a % 50) - (+b % 50)
+    assert.deepEqual(runs.toSorted(byKey), ids.toSorted(byKey))
+    assert.deepEqual([await jobs.purge({ dryRun: true }), await jobs.purge({})], [1_100, 1_100])
+    assert.deepEqual(await idsOf(jobs), ['kept'])
+    assert.equal((await front.send('worker', 2, { ...REPLICATED, id: '0' })).status, 'stored')
+  })
+
+  it('retries and counts each job once, although an answer is lost with the leader', async () => {
+    await using kit = await failingMesh()
+    const { jobs, mesh, runs } = kit
+    const leader = await kit.leader()
+    await kit.run(numbers(520), 'E')
+    const { serve } = Leadership.prototype
+    let isLost = false
+    const served = mock.method(Leadership.prototype, 'serve', async function (this: Leadership, peer, call, ...rest) {
+      const reply = await serve.call(this, peer, call, ...rest)
+      if (isLost || call.op !== 'scan' || call.dryRun) return reply
+      isLost = true
+      return new Promise(() => {})
+    })
+    using _ = { [Symbol.dispose]: () => served.mock.restore() }
+    const count = jobs.retryAll({ timeout: 60_000 })
+    await kit.until(async () => runs.length === 1_020 && (await jobs.counts())[0]!.failed === 520)
+    mesh.crash(leader)
+    assert.equal(await count, 520)
+    await kit.idle()
+    assert.equal(runs.length, 1_040)
+  })
+
+  it('leaves out the jobs that arrive meanwhile, and says how far an aborted call got', async () => {
+    await using kit = await jobsMesh()
+    const { jobs, front } = kit
+    const submit = (length: number) => Promise.all(numbers(length).map(() => front.send('worker', 1, REPLICATED)))
+    await submit(1_200)
+    const stop = new AbortController()
+    await assert.rejects(
+      jobs.cancelAll({ signal: stop.signal, onProgress: () => stop.abort() }),
+      (error: MeshError) => {
+        assert.deepEqual([error.code, error.details], ['ERR_ABORTED', { count: 500 }])
+        return /At least 500 jobs were already changed/.test(error.message)
+      }
+    )
+    const late: Promise<unknown>[] = []
+    assert.equal(await jobs.cancelAll({ onProgress: () => late.push(submit(10)) }), 700)
+    await Promise.all(late)
+  })
+
+  it('passes over evicted jobs, and purges their ids if the filter can tell', async () => {
+    await using kit = await jobsMesh({ limits: { finishedJobBytes: 65_536 } })
+    const { jobs, front } = kit
+    for (const id of numbers(8)) await front.send('worker', new Uint8Array(20_000), { ...REPLICATED, id })
+    assert.equal(await jobs.cancelAll({}), 8)
+    const kept = (await idsOf(jobs)).length
+    assert.ok(kept > 0 && kept < 8)
+    assert.equal(await jobs.retryAll({ state: 'cancelled' }), kept)
+    assert.equal(await jobs.purge({ idPrefix: 'u' }), 0)
+    assert.equal(await jobs.purge({ agent: 'worker', type: 'work' }), 8 - kept)
+    for (const id of numbers(8)) assert.notEqual((await jobs.get('worker', id))?.state, 'cancelled')
+  })
+
+  it('waits once for all silent workers of exactly-once jobs', async () => {
+    await using kit = await jobsMesh()
+    const { jobs, front, mesh } = kit
+    let started = 0
+    await mesh.nodes[4]!.agent('worker', { concurrency: 8, receive: () => new Promise(() => void started++) })
+    for (const id of numbers(8)) await front.send('worker', 1, { ...REPLICATED, id, delivery: 'exactly-once' })
+    await front.send('absent', 1, REPLICATED)
+    await kit.until(() => started === 8)
+    const began = mesh.now
+    assert.equal(await jobs.cancelAll({}), 9)
+    assert.ok(mesh.now - began < 5_000)
+    assert.match((await jobs.get('worker', '0'))!.error!.message, /may have committed/)
+  })
+})
