@@ -6,7 +6,7 @@ import { MAX_PAGES } from '../paged-groups/constants.ts'
 import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES, MAX_WAITS, REPLICATED_JOBS } from './constants.ts'
-import { type Call, JOB_STATES, OVERLAPS, SCAN_ACTIONS, type Wait } from './messages.ts'
+import { type Call, JOB_STATES, OVERLAPS, SCAN_STATES, type Wait } from './messages.ts'
 
 const ACTOR = { noAdmin: optional(isFlag) }
 const CALLERS = { ...ACTOR, callers: optional((names) => Array.isArray(names) && names.every(isText)) }
@@ -48,7 +48,7 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   list: { ...LISTED, turnsOf: optional(isText) },
   scan: {
     ...LISTED,
-    action: (value) => SCAN_ACTIONS.some((action) => action === value),
+    action: (value) => Object.keys(SCAN_STATES).some((action) => action === value),
     type: optional(isText),
     errorCode: optional(isText),
     idPrefix: optional(isText),

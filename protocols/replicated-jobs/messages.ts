@@ -328,9 +328,14 @@ export interface Actor {
 /** The row is only a hint, because it may have been reused, or be that of another replica. */
 export type Position = readonly [row: number, sequence: number]
 
-export const SCAN_ACTIONS = ['list', 'failures', 'retry', 'cancel', 'purge'] as const
-
-export type ScanAction = (typeof SCAN_ACTIONS)[number]
+/** The states that each action of a `scan` applies to. Without a `state`, `retry` applies only to failed jobs. */
+export const SCAN_STATES: Readonly<Record<Scan['action'], readonly WireState[]>> = {
+  list: JOB_STATES,
+  failures: ['failed'],
+  retry: ['failed', 'cancelled'],
+  cancel: ['scheduled', 'waiting', 'running'],
+  purge: ['succeeded', 'failed', 'cancelled']
+}
 
 export interface WireFilter {
   readonly agent?: string | undefined
@@ -345,7 +350,7 @@ export interface WireFilter {
 
 /** One page of the jobs that match a filter. `retry` goes from old jobs to new ones, and the others the other way. */
 export interface Scan extends WireFilter {
-  readonly action: ScanAction
+  readonly action: 'list' | 'failures' | 'retry' | 'cancel' | 'purge'
   /** The page starts after `before`, and ends with the sequence number `through` at the latest. */
   readonly before?: Position | undefined
   readonly through?: number | undefined

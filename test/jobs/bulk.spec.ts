@@ -2,8 +2,10 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import type { MeshError } from '../../protocols/errors.ts'
 import { PageStore } from '../../src/consensus/paged/page-store.ts'
-import type { JobFilter, Jobs } from '../../src/index.ts'
+import type { JobFilter, Jobs, Node } from '../../src/index.ts'
 import { Leadership } from '../../src/jobs/leader/leadership.ts'
+import { Policy } from '../../src/security/authorization/core/policy.ts'
+import { createMesh } from '../../src/testing/index.ts'
 import { collect, jobsMesh, REPLICATED } from './kit.ts'
 
 const ONCE = { ...REPLICATED, maxRetries: 0 }
@@ -11,17 +13,21 @@ const numbers = (length: number): string[] => Array.from({ length }, (_, i) => `
 const idsOf = async (jobs: Jobs, filter: JobFilter = {}): Promise<string[]> =>
   (await collect(jobs.list(filter))).map(({ id }) => id)
 
-/** A worker that fails each job with its data as the error's code, unless the job has none. */
+/** A worker that ends a job by its data: it succeeds, fails with `ERR_TERMINATED`, or throws that code. */
 async function failingMesh(options?: Parameters<typeof jobsMesh>[0]) {
   const kit = await jobsMesh(options)
   const runs: string[] = []
   await kit.mesh.nodes[4]!.agent('worker', {
-    receive: ({ id, data }) => {
+    receive: ({ id, data }, ctx) => {
       runs.push(id)
-      if (typeof data === 'string') throw Object.assign(new Error(`${id} is down`), { code: data })
+      if (data === 'E') ctx.term()
+      else if (typeof data === 'string') throw Object.assign(new Error(`${id} is down`), { code: data })
     }
   })
-  const idle = () => kit.until(async () => (await kit.jobs.counts()).every((one) => one.waiting + one.running === 0))
+  const idle = () =>
+    kit.until(async () =>
+      (await kit.jobs.counts()).every((one) => one.agent !== 'worker' || one.waiting + one.running === 0)
+    )
   const run = async (ids: string[], code: unknown, more = {}): Promise<void> => {
     await Promise.all(ids.map((id) => kit.front.send('worker', code, { ...ONCE, id, ...more })))
     await idle()
@@ -35,7 +41,7 @@ describe('the filter of replicated jobs', () => {
     const { jobs, run, mesh } = kit
     await run(['a1'], 'E_RATE')
     await run(['a2'], 'E_RATE', { priority: 'high' })
-    await run(['b1'], 'E_AUTH', { type: 'other' })
+    await run(['b1'], 'E', { type: 'other' })
     await run(['b2'], null)
     await mesh.advance(100)
     await kit.front.send('absent', 1, { ...REPLICATED, id: 'c' })
@@ -51,10 +57,10 @@ describe('the filter of replicated jobs', () => {
     for (const [filter, ids] of cases) assert.equal((await idsOf(jobs, filter)).join(' '), ids)
     const [first, second] = await jobs.failures()
     const group = { agent: 'worker', type: 'work', code: 'E_RATE', message: 'a2 is down', count: 2 }
-    assert.deepEqual([first, second!.code], [{ ...group, lastAt, lastId: 'a2' }, 'E_AUTH'])
+    assert.deepEqual([first, second!.code], [{ ...group, lastAt, lastId: 'a2' }, 'ERR_TERMINATED'])
     assert.equal(await jobs.purge({ idPrefix: 'a' }), 2)
-    await run(['a1'], 'E_NEW')
-    assert.deepEqual(await idsOf(jobs, { errorCode: 'E_NEW' }), ['a1'])
+    await run(['a1'], 'E')
+    assert.deepEqual(await idsOf(jobs, { errorCode: 'ERR_TERMINATED' }), ['a1', 'b1'])
     assert.deepEqual(await jobs.failures({ errorCode: 'E_RATE' }), [])
   })
 
@@ -169,13 +175,132 @@ describe('a bulk call for replicated jobs', () => {
     await using kit = await jobsMesh()
     const { jobs, front, mesh } = kit
     let started = 0
-    await mesh.nodes[4]!.agent('worker', { concurrency: 8, receive: () => new Promise(() => void started++) })
+    await mesh.nodes[4]!.agent('worker', { receive: [() => new Promise(() => void started++), { concurrency: 8 }] })
     for (const id of numbers(8)) await front.send('worker', 1, { ...REPLICATED, id, delivery: 'exactly-once' })
     await front.send('absent', 1, REPLICATED)
     await kit.until(() => started === 8)
+    mesh.pause(4)
     const began = mesh.now
     assert.equal(await jobs.cancelAll({}), 9)
     assert.ok(mesh.now - began < 5_000)
     assert.match((await jobs.get('worker', '0'))!.error!.message, /may have committed/)
+    mesh.resume(4)
+  })
+})
+
+/** "top" has the child "middle", whose children are "good", "bad" and one for an absent agent, which it does not await. */
+async function familyMesh() {
+  const kit = await jobsMesh()
+  const runs: string[] = []
+  const state = { isDown: true }
+  const node = kit.mesh.nodes[4]!
+  await node.agent('top', {
+    receive: async (_, ctx) => {
+      await ctx.step('plan', () => runs.push('plan'))
+      return ctx.child('middle', 'middle', null, { type: 'work', maxRetries: 0 })
+    }
+  })
+  await node.agent('middle', {
+    receive: async (_, ctx) => {
+      ctx.child('idle', 'absent', null).catch(() => {})
+      for (const name of ['good', 'bad']) await ctx.child(name, 'leaf', name, { maxRetries: 0 })
+    }
+  })
+  await node.agent('leaf', {
+    receive: ({ data }, ctx) => {
+      runs.push(data as string)
+      if (data === 'bad' && state.isDown) ctx.term()
+    }
+  })
+  await kit.front.send('top', 1, { ...ONCE, id: 'a' })
+  await assert.rejects(kit.jobs.result('top', 'a'))
+  state.isDown = false
+  const states = async (agent: string) => (await collect(kit.jobs.list({ agent }))).map((job) => job.state)
+  return { ...kit, runs, states }
+}
+
+describe('a family of replicated jobs', () => {
+  const retries: Record<string, (kit: Awaited<ReturnType<typeof familyMesh>>) => Promise<unknown>> = {
+    'retry()': ({ jobs }) => jobs.retry('top', 'a'),
+    rerun: ({ front }) => front.send('top', 1, { ...ONCE, id: 'a', rerun: true }),
+    'retryAll() of the parent': async ({ jobs }) => assert.equal(await jobs.retryAll({ agent: 'top' }), 1),
+    'retryAll() of all': async ({ jobs }) =>
+      assert.deepEqual([await jobs.retryAll({ dryRun: true }), await jobs.retryAll({})], [3, 3])
+  }
+  for (const [name, retry] of Object.entries(retries)) {
+    it(`repeats only its failed descendants after ${name}`, async () => {
+      await using kit = await familyMesh()
+      await retry(kit)
+      await kit.jobs.result('top', 'a')
+      assert.deepEqual(kit.runs, ['plan', 'good', 'bad', 'bad'])
+    })
+  }
+
+  for (const isBulk of [false, true]) {
+    it(`starts afresh with discardSteps in ${isBulk ? 'retryAll()' : 'retry()'}, and leaves its old children`, async () => {
+      await using kit = await familyMesh()
+      const { jobs, states } = kit
+      if (isBulk) assert.equal(await jobs.retryAll({ discardSteps: true }), 1)
+      else assert.ok(await jobs.retry('top', 'a', { discardSteps: true }))
+      await jobs.result('top', 'a')
+      assert.equal(await jobs.retryAll({}), 0)
+      assert.deepEqual(kit.runs, ['plan', 'good', 'bad', 'plan', 'good', 'bad'])
+      assert.deepEqual(await states('absent'), ['waiting', 'cancelled'])
+      assert.equal((await idsOf(jobs, { parent: { agent: 'top', id: 'a' } })).length, 1)
+    })
+  }
+
+  it('is listed by parent, counted in full when cancelled, and not purged under an unfinished parent', async () => {
+    await using kit = await jobsMesh()
+    const { jobs, front, mesh } = kit
+    await mesh.nodes[4]!.agent('leaf', { receive: () => 1 })
+    await mesh.nodes[4]!.agent('top', {
+      receive: (_, ctx) => Promise.all(numbers(120).map((name) => ctx.child(name, +name < 10 ? 'absent' : 'leaf', 1)))
+    })
+    await front.send('top', 1, { ...REPLICATED, id: 'a' })
+    const parent = { agent: 'top', id: 'a' }
+    await kit.until(async () => (await idsOf(jobs, { parent, state: 'succeeded' })).length === 110)
+    const children = await collect(jobs.list({ parent }))
+    assert.deepEqual([...children.map(({ id }) => id), 'a'], await idsOf(jobs))
+    assert.deepEqual(children[0]!.parent, parent)
+    assert.deepEqual([await jobs.purge({ dryRun: true }), await jobs.purge({})], [0, 0])
+    assert.equal(await jobs.cancelAll({}), 11)
+    assert.deepEqual([await jobs.purge({ parent }), await jobs.purge({})], [120, 1])
+  })
+
+  it("is open to its root's owner, and its children to the next host of their parent", async () => {
+    const mesh = await createMesh({ nodes: 5, disks: true, controlPlane: { voters: [0] } })
+    await using _ = { [Symbol.asyncDispose]: () => mesh.stop() }
+    const [voter, first, second, shop, other] = mesh.nodes as [Node, Node, Node, Node, Node]
+    const allow = (action: 'vote' | 'host' | 'send', from: unknown, to: string) =>
+      ({ effect: 'allow', action, from: String(from), to }) as const
+    // Like a catch-all rule in a mesh with roles, this lets a node host a name without owning that name's jobs.
+    const binds = mock.method(Policy.prototype, 'binds', () => false)
+    using _binds = { [Symbol.dispose]: () => binds.mock.restore() }
+    const hosts = [first, second].map(({ peerId }) => allow('host', peerId, '*'))
+    const rules = [allow('vote', voter.peerId, 'control-plane'), allow('send', '*', '*'), ...hosts]
+    for (const node of mesh.nodes) node.authority.use(rules)
+    const top: Parameters<Node['agent']>[1] = { receive: (_, ctx) => ctx.child('one', 'leaf', 1) }
+    await first.agent('top', top)
+    await (await shop.agent('shop')).send('top', 1, { ...REPLICATED, id: 'a' })
+    await (await other.agent('other')).send('absent', 1, { ...REPLICATED, id: 'own' })
+    await mesh.advance(2_000)
+    const { id } = (await collect(shop.jobs.list({ agent: 'leaf' })))[0]!
+    const { forbidden } = voter.counters()
+    assert.deepEqual([(await shop.jobs.counts()).length, await shop.jobs.cancelAll({ dryRun: true })], [2, 2])
+    assert.deepEqual([await other.jobs.cancelAll({}), await other.jobs.purge({})], [1, 1])
+    assert.deepEqual(
+      [await idsOf(other.jobs, { parent: { agent: 'top', id: 'a' } }), await idsOf(second.jobs)],
+      [[], []]
+    )
+    assert.equal((await shop.jobs.get('leaf', id))!.state, 'waiting')
+    assert.equal(voter.counters().forbidden, forbidden)
+    await assert.rejects(other.jobs.result('leaf', id), { code: 'ERR_FORBIDDEN' })
+    await assert.rejects(second.jobs.cancel('leaf', id), { code: 'ERR_FORBIDDEN' })
+    mesh.crash(1)
+    await second.agent('top', top)
+    await mesh.advance(15_000)
+    await second.agent('leaf', { receive: () => 'done' })
+    assert.equal(await shop.jobs.result('top', 'a', { timeout: 60_000 }), 'done')
   })
 })

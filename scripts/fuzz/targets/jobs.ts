@@ -119,6 +119,7 @@ export const jobs: readonly Target[] = [
     inputs: [
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false }, Uint8Array.of(0)),
       encodeCall({ op: 'list', agent: 'worker', state: 'failed', before: [1, 2], caller: 'x' }),
+      encodeCall({ op: 'scan', action: 'retry', parent: ['a', 'b'], idPrefix: 'x', since: 1, index: 2, dryRun: true }),
       encodeCall({ op: 'schedule', name: 's', ...timing }, definition.job),
       encodeCall({ op: 'pages', pages: [1, 2] })
     ]

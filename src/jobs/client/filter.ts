@@ -1,30 +1,17 @@
 /** Validates the filter of `list()`, `failures()` and the bulk calls. */
 
 import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
-import { JOB_STATES, type ScanAction, type WireFilter } from '../../../protocols/replicated-jobs/messages.ts'
+import { SCAN_STATES, type Scan, type WireFilter } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption, optionError } from '../../base/core/option-errors.ts'
 import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
-import type { JobFilter, JobState } from '../types.ts'
+import type { JobFilter } from '../types.ts'
 
 const TEXTS = ['agent', 'type', 'errorCode', 'idPrefix'] as const
 const KEYS = [...TEXTS, 'state', 'parent', 'since', 'until'] as const
-const BULK = ['dryRun', 'onProgress']
 
-/** The states that each call accepts, and its options besides the filter. */
-const ACCEPTED: Record<ScanAction, [states: readonly JobState[], options: string[]]> = {
-  list: [JOB_STATES, ['after']],
-  failures: [['failed'], []],
-  retry: [
-    ['failed', 'cancelled'],
-    [...BULK, 'discardSteps']
-  ],
-  cancel: [['scheduled', 'waiting', 'running'], BULK],
-  purge: [['succeeded', 'failed', 'cancelled'], BULK]
-}
-
-/** Throws `ERR_CONFIG`, so that a mistake never selects more jobs than were meant. */
-export function filterOf(action: ScanAction, options: JobFilter): WireFilter {
-  const [states, others] = ACCEPTED[action]
+/** `others` are the call's further options. Throws `ERR_CONFIG`, so that a mistake never selects more jobs than were meant. */
+export function filterOf(action: Scan['action'], options: JobFilter, ...others: string[]): WireFilter {
+  const states = SCAN_STATES[action]
   if (Object.prototype.toString.call(options) !== '[object Object]')
     throw invalidOption('filter', 'an object, such as { agent }. To select all jobs, pass {}.')
   checkWaitKeys(options, ...KEYS, ...others)

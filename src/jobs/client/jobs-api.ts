@@ -185,7 +185,7 @@ export class JobsApi implements TurnJobs {
   }
 
   list(options: ListJobsOptions = {}): AsyncIterable<JobRecord> {
-    const filter = filterOf('list', options)
+    const filter = filterOf('list', options, 'after')
     return this.#list(filter, { ...options }, options.after === undefined ? undefined : positionOf(options.after))
   }
 
@@ -273,7 +273,7 @@ export class JobsApi implements TurnJobs {
 
   /** Each page is counted before it is changed. That count stands in for an answer that was lost. */
   async #changeAll(action: 'retry' | 'cancel' | 'purge', options: BulkJobOptions & RetryJobOptions): Promise<number> {
-    const filter = filterOf(action, options)
+    const filter = filterOf(action, options, 'dryRun', 'onProgress', ...(action === 'retry' ? ['discardSteps'] : []))
     const { onProgress = () => {} } = options
     if (typeof onProgress !== 'function') throw invalidOption('onProgress', 'a function')
     const dryRun = flagOf('dryRun', options.dryRun)

@@ -70,11 +70,11 @@ export class JobControl {
     const effects: Effect[] = []
     const restarted = new Set<number>()
     const visit = async (row: number): Promise<boolean> => {
-      const mayRetry = (job: StoredJob): boolean => scan.matchesRow(row) && this.#hasFailed(row) && !problemOf(job)
+      const mayRetry = (job: StoredJob): boolean => scan.matchesRow(row) && !problemOf(job)
       if (call.action !== 'retry')
         await this.#read(row, (job) => scan.matchesRow(row) && effects.push(this.#remove(row, job, call)))
-      else if (!(await this.#isAbandoned(row, restarted)))
-        if ((await this.#retry(row, call, mayRetry, effects, scan)) && call.discardSteps) restarted.add(row)
+      else if (await this.#isAbandoned(row, restarted)) return false
+      else if ((await this.#retry(row, call, mayRetry, effects, scan)) && call.discardSteps) restarted.add(row)
       return effects.length >= PAGE_JOBS
     }
     const before = await queries.scan(isWanted, () => scan.run(visit))

@@ -1,6 +1,6 @@
 /** Goes through one page of the jobs that match a filter. */
 
-import type { Position, Scan, ScanAction, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import { type Position, SCAN_STATES, type Scan, type WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobOrigin } from '../access.ts'
 import { NONE } from '../core/rows.ts'
@@ -11,16 +11,9 @@ import type { JobRights } from './job-rights.ts'
 const PAGE_ROWS = 200_000
 const PAGE_MS = 250
 const SLICE_MS = 3
-const MAX_CACHED_CHARACTERS = 400
-
-/** The states that a filter without one selects. */
-const STATES: Record<ScanAction, readonly WireState[] | undefined> = {
-  list: undefined,
-  failures: ['failed'],
-  retry: ['failed'],
-  cancel: ['scheduled', 'waiting', 'running'],
-  purge: ['succeeded', 'failed', 'cancelled']
-}
+/** A summary takes about 200 bytes. A full cache keeps its entries, or each scan would replace them all. */
+const MAX_SUMMARIES = 262_144
+const MAX_SUMMARY_LENGTH = 400
 
 /** What the filter and the access rules need from a job's pages. */
 export interface JobSummary extends JobOrigin {
@@ -38,14 +31,13 @@ export interface JobScanComponents {
 }
 
 /** Returns a function to await between the steps of long work. */
-export function pacer(clock: Clock): () => Promise<void> | undefined {
-  let turnAt = clock.monotonic() + SLICE_MS
-  return () =>
-    clock.monotonic() < turnAt
-      ? undefined
-      : new Promise<void>((resolve) => clock.endOfTurn(resolve)).then(
-          () => void (turnAt = clock.monotonic() + SLICE_MS)
-        )
+export function pacer(clock: Clock): () => Promise<void> {
+  let turnedAt = clock.monotonic()
+  return async () => {
+    if (clock.monotonic() < turnedAt + SLICE_MS) return
+    await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+    turnedAt = clock.monotonic()
+  }
 }
 
 export class JobScan {
@@ -80,9 +72,9 @@ export class JobScan {
   *#positions(): Generator<Position> {
     const { table } = this.#components.state
     const { rows } = table
-    const { action, parent, before, through } = this.#call
-    const sign = action === 'retry' ? 1 : -1
-    const follows = (row: number, sequence?: number): boolean => sign * (rows.sequence[row]! - sequence!) > 0
+    const sign = this.#call.action === 'retry' ? 1 : -1
+    const { parent, before, through = sign * Number.POSITIVE_INFINITY } = this.#call
+    const follows = (row: number, sequence: number): boolean => sign * (rows.sequence[row]! - sequence) > 0
     const next = (row: number): number => (sign > 0 ? rows.newer : rows.older)[row]!
     const after = ([hint, sequence]: Position): number => {
       if (sequence > 0 && rows.sequence[hint] === sequence) return next(hint)
@@ -110,7 +102,8 @@ export class JobScan {
     const { action, agent, type, state: wanted, errorCode, idPrefix, index = Number.POSITIVE_INFINITY } = this.#call
     const flow = table.flowOf(row)
     if (agent !== undefined && flow.agent !== agent) return false
-    if ((wanted ?? stateOf(row)) !== stateOf(row) || (!wanted && STATES[action]?.includes(stateOf(row)) === false))
+    const found = stateOf(row)
+    if (!SCAN_STATES[action].includes(found) || found !== (wanted ?? (action === 'retry' ? 'failed' : found)))
       return false
     if (table.rows.hasOnlyId(row) && (action !== 'purge' || (errorCode ?? idPrefix) !== undefined)) return false
     if (page[row]! > index || (table.isFinished(row) && (updatePage[row]! > index || !this.#isInPeriod(endsAt[row]!))))
@@ -134,17 +127,11 @@ export class JobScan {
 
   #summarize(row: number, stored: StoredJob): JobSummary {
     const { state, summaries, stateOf } = this.#components
-    const {
-      job: { id },
-      attributes: { source },
-      tick,
-      submittedAt,
-      unreadable
-    } = stored
+    const { job, attributes, tick, submittedAt, unreadable } = stored
     const code = state.errorOf(row, stored)?.code
-    const summary = { id, code, submittedAt, attributes: { source }, tick: tick && true }
-    const isShort = (id + code + source).length <= MAX_CACHED_CHARACTERS
-    if (isShort && unreadable === undefined && stateOf(row) === 'failed') summaries.set(row, summary)
+    const summary = { id: job.id, code, submittedAt, attributes: { source: attributes.source }, tick: tick && true }
+    const fits = summaries.size < MAX_SUMMARIES && (job.id + code + attributes.source).length <= MAX_SUMMARY_LENGTH
+    if (fits && unreadable === undefined && stateOf(row) === 'failed') summaries.set(row, summary)
     return summary
   }
 

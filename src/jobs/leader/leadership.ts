@@ -144,7 +144,7 @@ export class Leadership implements TableObserver {
         this.#proposer.requireVoters('This call or option')
         if (call.action === 'list') return queries.scan(isWanted, () => queries.list(peer, call))
         if (call.action === 'failures') return queries.scan(isWanted, () => queries.failures(peer, call))
-        await this.#confirm()
+        if (call.index === undefined) await this.#confirm()
         return this.#control.many(peer, { ...call, index: call.index ?? this.#replica.applied }, isWanted)
       case 'counts':
         return queries.scan(isWanted, () => queries.counts(queries.rights(peer, call)))

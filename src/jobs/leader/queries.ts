@@ -18,7 +18,6 @@ import {
   type WireRecord,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobAccess } from '../access.ts'
@@ -47,8 +46,6 @@ interface Check {
 
 const LIST_RECORDS = 100
 const PAGE_GROUPS = 500
-/** About as many failed jobs as the default `limits.finishedJobBytes` keeps. */
-const MAX_SUMMARIES = 262_144
 const LISTED_VALUE_BYTES = 4_096
 const POLL_PARTS = 1_024
 const POLL_BYTES = 1_048_576
@@ -71,7 +68,7 @@ export class Queries {
   readonly #groups = new Map<string, () => void>()
   readonly #reads = new Limiter(MAX_READING)
   readonly #scans = new Limiter(1)
-  readonly #summaries = new BoundedMap<number, JobSummary>(MAX_SUMMARIES)
+  readonly #summaries = new Map<number, JobSummary>()
 
   constructor(components: QueriesComponents) {
     this.#components = components

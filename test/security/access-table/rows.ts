@@ -302,6 +302,20 @@ export const ROWS: Record<string, Row> = {
     ...NO_TASK,
     dashboard: (user, id) => user.dashboard('retryJob', { agent: 'shared.absent', id })
   },
+  'retry a job without its steps': {
+    covers: ['jobs restart'],
+    allowed: OWNER_AND_ADMIN,
+    given: job('cancelled'),
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.retry('shared.absent', id, { discardSteps: true })
+  },
+  'cancel jobs by a filter': {
+    covers: ['jobs scan'],
+    allowed: OWNER_AND_ADMIN,
+    given: job('waiting'),
+    ...ONLY_API,
+    api: async ({ node }, id) => (await node.jobs.cancelAll({ idPrefix: id })) === 1
+  },
   /** An admin also needs the right to submit the job. */
   'replace a schedule': {
     covers: ['jobs schedule'],
