@@ -33,7 +33,7 @@ const FIELDS: CallProtocol<Call>['fields'] = {
   resync: { epoch: isCount },
   pages: { pages: counts(1, MAX_PAGES) },
   get: { ...ADDRESS, data: isFlag, steps: optional(isFlag) },
-  steps: { ...ADDRESS, from: isCount },
+  steps: { ...ADDRESS, attempt: isCount, from: isCount },
   cancel: ADDRESS,
   restart: ADDRESS,
   retry: { ...ADDRESS, finishedAt: optional(isCount) },

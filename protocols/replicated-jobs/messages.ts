@@ -260,6 +260,8 @@ export interface StepsReply {
   /** The number and charged size of all steps. */
   readonly count: number
   readonly bytes: number
+  /** There is no room for another step, so the worker need not pay for one. */
+  readonly isFull: boolean
   /** The next steps, encoded. One that is lost is empty. */
   readonly steps: readonly Uint8Array[]
 }
@@ -375,7 +377,7 @@ export type Call = Actor &
     | { readonly op: 'pages'; readonly pages: readonly number[] }
     | ({ readonly op: 'get'; readonly data: boolean; readonly steps?: boolean | undefined } & JobAddress)
     /** A worker loads the steps of its run, from this position on. */
-    | ({ readonly op: 'steps'; readonly from: number } & JobAddress)
+    | ({ readonly op: 'steps'; readonly attempt: number; readonly from: number } & JobAddress)
     | ({ readonly op: 'cancel' } & JobAddress)
     /** A `retry` that discards the job's steps. */
     | ({ readonly op: 'restart' } & JobAddress)

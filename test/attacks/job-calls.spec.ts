@@ -5,7 +5,7 @@ import { writeBatch } from '../../protocols/replicated-jobs/batch-codec.ts'
 import { JOB_CALLS } from '../../protocols/replicated-jobs/call-codec.ts'
 import { Admission, MAX_FLOWS, MAX_ITEMS, Verdict } from '../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
-import type { Call, ReportReply } from '../../protocols/replicated-jobs/messages.ts'
+import type { Call, Parent, ReportReply } from '../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../protocols/replicated-jobs/report-codec.ts'
 import { RESERVE } from '../../src/base/core/fair-share.ts'
 import { CallChannel } from '../../src/consensus/paged/call-channel.ts'
@@ -18,10 +18,10 @@ import { type NodeInternals, openInternals } from '../kit/node-internals.ts'
 const timeout = 120_000
 const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 
-function submission(batches: readonly AttributeSet[], jobs = 1): Uint8Array {
+function submission(batches: readonly AttributeSet[], jobs = 1, parent?: Parent): Uint8Array {
   const body = new ByteWriter()
   for (const attributes of batches) {
-    const job = { time: 1, delay: 0, at: 0, ttl: undefined, key: undefined, extra: undefined, ...NO_VALUE }
+    const job = { time: 1, delay: 0, at: 0, ttl: undefined, key: undefined, extra: undefined, parent, ...NO_VALUE }
     const batch = new ByteWriter(256)
     writeBatch(
       batch,
@@ -105,6 +105,15 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
       (answers as { code: string }[]).slice(0, -1).map(({ code }) => code),
       ['ERR_UNTRUSTED', 'ERR_UNTRUSTED', 'ERR_UNSUPPORTED']
     )
+  })
+
+  it('refuses the steps of a job, and a child in its name, to a node that may not host its agent', async () => {
+    const parent = { agent: 'worker', id: 'a', sequence: 1, attempt: 1 }
+    await assert.rejects(call({ op: 'steps', ...parent, from: 0 }), FORBIDDEN)
+    const [answer] = (await call({ op: 'submit' }, submission([attributes('public.a')], 1, parent))) as {
+      code: string
+    }[]
+    assert.equal(answer!.code, 'ERR_FORBIDDEN')
   })
 
   it('refuses pages, polls and reads in the name of a gateway caller', async () => {

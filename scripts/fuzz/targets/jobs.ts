@@ -18,6 +18,7 @@ import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../..
 import { type Batch, type Section, UPDATE_KINDS } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
+import { encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
 import { Ticks } from '../../../src/jobs/schedules/ticks.ts'
@@ -74,12 +75,19 @@ function checkTicks(bytes: Uint8Array): void {
 
 const command = encodeCommand(1, limits, sections)
 const evicting = encodeCommand(1, { ...limits, finishedBytes: 0, progressBytes: 9 }, sections)
+const step = encodeStep({ key: 'k', name: 'plan', isChild: false, ms: 5, value })
+const child = encodeBatch({ ...batch, jobs: [{ ...job, id: 'a/b', parent: address }] })
+const family = encodeCommand(1, { ...limits, progressBytes: 9 }, [
+  sections[0]!,
+  { kind: 'batch', owner: 'w', zone: '', batch: child },
+  { kind: 'step', ...address, setbacks: undefined, code: 1, data: step }
+])
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
 export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch)] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
-  target({ name: 'job command', read: snapshotAfter, inputs: [command, evicting] }),
+  target({ name: 'job command', read: snapshotAfter, inputs: [command, evicting, family] }),
   target({
     name: 'job waits',
     read: decodeWaits,
@@ -89,7 +97,7 @@ export const jobs: readonly Target[] = [
   target({
     name: 'job snapshot',
     read: decodeTable,
-    inputs: [command, evicting].map(snapshotAfter),
+    inputs: [command, evicting, family].map(snapshotAfter),
     codes: ['ERR_CORRUPT']
   }),
   target({
@@ -97,7 +105,7 @@ export const jobs: readonly Target[] = [
     read: decodeRuns,
     inputs: [
       encodeRuns([
-        { ...run, phase: 'running', outcome: undefined },
+        { ...run, phase: 'running', outcome: undefined, steps: { first: 0, unsaved: [step], isWaiting: false } },
         { ...run, phase: 'ended', outcome: { ok: true, result: value, error: undefined } },
         { ...run, phase: 'ended', outcome: { ok: false, error, trace, delay: 5 } }
       ])

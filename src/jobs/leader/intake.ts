@@ -14,32 +14,21 @@ import type {
   Admissions,
   Batch,
   ExistingJob,
-  Parent,
   Submission,
   SubmitReply,
   Submitter
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { ATTEMPT_OVER } from '../../agent/job.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
-import type { JobAccess } from '../access.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
-import { STEP_CALLS } from '../records.ts'
-import type { JobState, StoredJob } from '../replica/job-state.ts'
+import type { StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
-import type { JobDispatcher } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
-import type { JobProposer } from './proposer.ts'
+import { checkAttempt, type StepComponents } from './step-reader.ts'
 
-export interface IntakeComponents {
-  readonly state: JobState
-  readonly proposer: JobProposer
-  readonly dispatcher: JobDispatcher
-  readonly access: JobAccess
+export interface IntakeComponents extends StepComponents {
   readonly decoding: DecodeLimit
   readonly messageBytes: number
-  /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
-  confirm(): Promise<void>
 }
 
 /** The table knows only that an id is taken. Comparing the data needs its page, so the leader does that afterwards. */
@@ -67,7 +56,7 @@ export class Intake {
       const refusal = isFull ? proposer.refusal(state, bytes.length, owned) : undefined
       try {
         const submitter = this.check(peer, batch.attributes, batch.jobs)
-        for (const { parent } of batch.jobs) if (parent !== undefined) this.#checkParent(peer, parent)
+        for (const { parent } of batch.jobs) if (parent !== undefined) checkAttempt(this.#components, peer, parent)
         if (refusal !== undefined) return { batch, first: 0, applied: this.#refuse(batch, refusal) }
         return { batch, first: proposer.addBatch(submitter, bytes, batch.jobs.length), applied: proposer.committed }
       } catch (error) {
@@ -88,15 +77,6 @@ export class Intake {
       admissions.push(results)
     }
     return [...admissions, existing]
-  }
-
-  /** Only the current attempt of a job may submit its children. The table checks that the job is unfinished. */
-  #checkParent(peer: string, { agent, id, attempt }: Parent): void {
-    const { state, proposer, access, dispatcher } = this.#components
-    if (!access.mayHost(peer, agent)) throw new MeshError('ERR_FORBIDDEN', `${peer} may not host agent "${agent}".`)
-    proposer.requireUpgrade(STEP_CALLS)
-    const row = state.table.find(agent, id)
-    if (!state.table.isQueued(row) || dispatcher.get(row)?.accepts(peer, attempt) === false) throw ATTEMPT_OVER
   }
 
   /** Answers a batch from the table alone. Throws the refusal unless some of its ids are taken. */

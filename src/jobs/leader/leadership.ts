@@ -22,6 +22,7 @@ import { listPauses, type PauseCallsComponents, setPause } from './pause-calls.t
 import type { JobProposer } from './proposer.ts'
 import { Queries } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
+import { loadSteps, type StepComponents } from './step-reader.ts'
 import { WorkerRoster } from './worker-roster.ts'
 
 export interface LeadershipComponents {
@@ -59,6 +60,7 @@ export class Leadership implements TableObserver {
   readonly #intake: Intake
   readonly #control: JobControl
   readonly #reports: ReportHandler
+  readonly #steps: StepComponents
   readonly #ticker: Ticker
   readonly #schedules: ScheduleCalls
   readonly #pausing: PauseCallsComponents
@@ -97,7 +99,8 @@ export class Leadership implements TableObserver {
     const shared = { clock, state, proposer, roster, dispatcher, access, emit }
     this.#feeder = new Feeder(shared)
     this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes, confirm: this.#confirm })
-    this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading, confirm: this.#confirm })
+    this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
+    this.#steps = { ...shared, confirm: this.#confirm }
     this.queries = new Queries({ ...shared, confirm: this.#confirm })
     this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
     this.#pausing = { ...shared, queries: this.queries, confirm: this.#confirm }
@@ -131,7 +134,7 @@ export class Leadership implements TableObserver {
         await this.#confirm()
         return { epoch: this.#epoch, serial: call.serial }
       case 'steps':
-        return this.#reports.steps(peer, call)
+        return loadSteps(this.#steps, peer, call)
       case 'get':
         return queries.get(peer, call, isWanted)
       case 'poll':

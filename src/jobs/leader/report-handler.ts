@@ -2,28 +2,18 @@
 
 import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
-import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_STEP_BYTES, RECORD_OVERHEAD, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type {
-  Call,
-  ReportHeader,
-  ReportReply,
-  RunOutcome,
-  RunReport,
-  StepsReply
-} from '../../../protocols/replicated-jobs/messages.ts'
+import type { ReportHeader, ReportReply, RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import type { JobAccess } from '../access.ts'
 import { NONE, Status } from '../core/rows.ts'
-import { noJob, STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
 import type { JobProposer } from './proposer.ts'
-import { stepsFrom } from './step-reader.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 const MAX_WORKERS = 65_536
@@ -39,8 +29,6 @@ export interface ReportHandlerComponents {
   readonly access: JobAccess
   /** Throws if the leadership has ended. */
   checkLeading(): void
-  /** Resolves once the table has everything that was committed before the call. */
-  confirm(): Promise<void>
 }
 
 /** Where the table says whether it has taken a step of the run at `position`. */
@@ -197,18 +185,6 @@ export class ReportHandler {
       dispatcher.record(send, 'running')
     }
     return true
-  }
-
-  /** Serves a worker that is about to run its first step. */
-  async steps(peer: string, { agent, id, from }: Extract<Call, { op: 'steps' }>): Promise<StepsReply> {
-    const { state, proposer, access, confirm } = this.#components
-    if (!access.mayHost(peer, agent)) throw new MeshError('ERR_FORBIDDEN', `${peer} may not host agent "${agent}".`)
-    proposer.requireUpgrade(STEP_CALLS)
-    // The previous attempt may have steps on their way into the log.
-    await Promise.all([state.version === 1 ? proposer.tick() : proposer.committed, confirm()])
-    const row = state.table.find(agent, id)
-    if (row === NONE) throw noJob(agent, id)
-    return stepsFrom(state, row, from)
   }
 
   #end(send: JobSend, outcome: RunOutcome): void {

@@ -2,10 +2,15 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
-import type { JobStep, StepsReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
+import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Call, JobStep, Parent, StepsReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import type { JobAccess } from '../access.ts'
 import { Steps } from '../core/steps.ts'
+import { STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
+import type { JobDispatcher } from './job-dispatcher.ts'
+import type { JobProposer } from './proposer.ts'
 
 const REPLY_STEPS = 1_024
 const REPLY_BYTES = 1_048_576
@@ -13,11 +18,52 @@ const SHOWN_STEPS = 1_000
 /** The pages that are read at a time. */
 const READ_AHEAD = 16
 
-/** The reply to a worker. Throws `ERR_STORAGE` if an absent voter may have a step that this one cannot read. */
-export async function stepsFrom(state: JobState, row: number, from: number): Promise<StepsReply> {
+export interface StepComponents {
+  readonly state: JobState
+  readonly proposer: JobProposer
+  readonly access: JobAccess
+  readonly dispatcher: JobDispatcher
+  /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
+  confirm(): Promise<void>
+}
+
+/** Only the current attempt of a job may load its steps or submit its children. Returns the job's row. */
+export function checkAttempt(
+  components: StepComponents,
+  peer: string,
+  { agent, id, attempt }: Omit<Parent, 'sequence'>
+): number {
+  const { state, proposer, access, dispatcher } = components
+  if (!access.mayHost(peer, agent)) throw new MeshError('ERR_FORBIDDEN', `${peer} may not host agent "${agent}".`)
+  proposer.requireUpgrade(STEP_CALLS)
+  const row = state.table.find(agent, id)
+  if (state.table.isQueued(row) && dispatcher.get(row)?.accepts(peer, attempt) !== false) return row
+  throw new MeshError('ERR_ABORTED', `Job "${id}" was cancelled, or another worker has it now.`)
+}
+
+/** Throws `ERR_STORAGE` if an absent voter may have a step that this one cannot read. */
+export async function loadSteps(
+  components: StepComponents,
+  peer: string,
+  call: Extract<Call, { op: 'steps' }>
+): Promise<StepsReply> {
+  const { state, proposer, access, confirm } = components
+  const { agent, from } = call
+  if (access.mayHost(peer, agent)) proposer.requireUpgrade(STEP_CALLS)
+  // The previous attempt may have steps on their way into the log.
+  await Promise.all([state.version === 1 ? proposer.tick() : proposer.committed, confirm()])
+  const row = checkAttempt(components, peer, call)
+  const isFull = !proposer.hasRoomForSteps(agent, RECORD_OVERHEAD)
   const steps = state.table.steps.get(row) ?? new Steps()
   const { generation, bytes, length: count } = steps
-  const reply = { sequence: state.table.rows.sequence[row]!, generation, bytes, count, steps: [] as Uint8Array[] }
+  const reply = {
+    sequence: state.table.rows.sequence[row]!,
+    generation,
+    bytes,
+    count,
+    isFull,
+    steps: [] as Uint8Array[]
+  }
   let size = 0
   for await (const found of read(state, steps, from, Math.min(count, from + REPLY_STEPS))) {
     if (found instanceof MeshError) throw found

@@ -28,6 +28,7 @@ import { CommitRecords, runKey } from './commit-records.ts'
 import { JobCall } from './job-call.ts'
 import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
+import { NO_ROOM } from './step-store.ts'
 
 export interface JobWorkerComponents {
   readonly clock: Clock
@@ -248,7 +249,7 @@ export class JobWorker implements RunHost {
       if (!this.records.has(run.key)) this.#withdraw(run)
     } else if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
       const store = run.steps?.store
-      if (verdict === Verdict.full) store?.refuse(noRoomForSteps(run.agent))
+      if (verdict === Verdict.full) store?.refuse(NO_ROOM)
       else if (steps !== undefined) store?.saved(steps.first + steps.unsaved.length)
       run.releaseParts(firstPart + parts.length)
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
@@ -324,8 +325,8 @@ export class JobWorker implements RunHost {
     else this.#reporter.reportSoon(run)
   }
 
-  readSteps({ agent, id }: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
-    const reply = this.#components.client.call({ op: 'steps', agent, id, from }, () => !signal.aborted)
+  readSteps({ agent, id, attempt }: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
+    const reply = this.#components.client.call({ op: 'steps', agent, id, attempt, from }, () => !signal.aborted)
     return (reply as Promise<StepsReply>).catch(needsNewLeader(STEP_CALLS))
   }
 
@@ -341,11 +342,6 @@ export class JobWorker implements RunHost {
   resultDropped({ agent, id }: ReportedRun, { code, message }: RemoteErrorShape): void {
     this.#components.emit({ kind: 'job-result-dropped', agent, id, code, message })
   }
-}
-
-function noRoomForSteps(agent: string): MeshError {
-  const summary = `The voters have no room for more steps, and agent "${agent}" has used its share.`
-  return new MeshError('ERR_QUEUE_FULL', `${summary} Raise limits.jobBacklogBytes, and check their disk space.`)
 }
 
 function isBlocked(run: ReportedRun): run is JobRun & { blockedMs: number } {

@@ -6,6 +6,11 @@ import type { StepsReply, StoredStep, Value } from '../../../protocols/replicate
 import { decodeStep, encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { formatSize } from '../../base/units.ts'
 
+export const NO_ROOM: MeshError = new MeshError(
+  'ERR_QUEUE_FULL',
+  "The voters have no room for more steps, and the job's agent has used its share. Raise limits.jobBacklogBytes, and check their disk space."
+)
+
 export interface KnownStep {
   readonly position: number
   readonly value: Value
@@ -34,6 +39,7 @@ export class StepStore {
         this.#known.set(key, { position, value })
       }
       this.bytes = reply.bytes
+      if (reply.isFull) this.refusal ??= NO_ROOM
       if (this.first >= reply.count) return reply
     }
   }
