@@ -8,7 +8,8 @@ import type { CallProtocol } from '../paged-groups/messages.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES, MAX_WAITS, REPLICATED_JOBS } from './constants.ts'
 import { type Call, JOB_STATES, OVERLAPS, SCAN_STATES, type Wait } from './messages.ts'
 
-const ACTOR = { noAdmin: optional(isFlag) }
+const FLAG = optional(isFlag)
+const ACTOR = { noAdmin: FLAG }
 const CALLERS = { ...ACTOR, callers: optional((names) => Array.isArray(names) && names.every(isText)) }
 const isName = (text: unknown): boolean => isText(text) && Buffer.byteLength(text as string) <= MAX_ID_BYTES
 const ADDRESS = { ...ACTOR, agent: isText, id: isText }
@@ -28,22 +29,16 @@ const FIELDS: CallProtocol<Call>['fields'] = {
     ephemeral: isFlag,
     blocked: optional((runs) => Array.isArray(runs) && runs.length <= MAX_ITEMS && runs.every(counts(3, 3))),
     stateful: optional(counts(0, MAX_ITEMS)),
-    recalls: optional(isFlag)
+    recalls: FLAG
   },
   resync: { epoch: isCount },
   pages: { pages: counts(1, MAX_PAGES) },
-  get: { ...ADDRESS, data: isFlag, steps: optional(isFlag) },
+  get: { ...ADDRESS, data: isFlag, steps: FLAG },
   steps: { ...ADDRESS, attempt: isCount, from: isCount },
   cancel: ADDRESS,
   restart: ADDRESS,
   retry: { ...ADDRESS, finishedAt: optional(isCount) },
-  poll: {
-    ...ADDRESS,
-    after: optional(isCount),
-    seen: optional(isText),
-    note: optional(isFlag),
-    pauses: optional(isFlag)
-  },
+  poll: { ...ADDRESS, after: optional(isCount), seen: optional(isText), note: FLAG, pauses: FLAG },
   wait: { group: isCount },
   list: { ...LISTED, turnsOf: optional(isText) },
   scan: {
@@ -57,8 +52,8 @@ const FIELDS: CallProtocol<Call>['fields'] = {
     until: optional(isCount),
     through: optional(isCount),
     index: optional(isCount),
-    dryRun: optional(isFlag),
-    discardSteps: optional(isFlag)
+    dryRun: FLAG,
+    discardSteps: FLAG
   },
   counts: ACTOR,
   schedule: {

@@ -9,18 +9,10 @@ import { readCode, readDataOf, writeValue } from './fields.ts'
 import { type Command, type CommandLimits, type Section, type Setbacks, UPDATE_KINDS, type Update } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
-/** `address` sets the agent and worker of the updates that follow. Each kind of update has a tag from `update` on, and one from `alias` on. */
-const Tag = {
-  batch: 0,
-  address: 1,
-  worker: 2,
-  reach: 3,
-  schedule: 4,
-  tick: 5,
-  pause: 6,
-  update: 16,
-  alias: 32
-} as const
+/** `address` sets the agent and worker of the updates that follow. */
+const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6 } as const
+/** Each kind of update has a tag from `byId` on, and one from `byAlias` on. */
+const UpdateTag = { byId: 16, byAlias: 32 } as const
 
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(
@@ -41,8 +33,7 @@ export function encodeCommand(
       out.text(section.owner).text(section.zone).bytes(section.batch)
     } else if (section.kind === 'schedule') writeScheduleChange(out.number(Tag.schedule), section)
     else if (section.kind === 'reach') out.number(Tag.reach).text(section.flow).number(section.reach)
-    else if (section.kind === 'pause')
-      out.number(Tag.pause).text(section.agent).text(section.type).text(section.owner).number(Number(section.paused))
+    else if (section.kind === 'pause') out.number(Tag.pause).text(section.agent).text(section.type).text(section.owner)
     else if (section.kind === 'worker')
       out.number(Tag.worker).text(section.agent).text(section.peer).number(Number(section.present))
     else {
@@ -56,7 +47,7 @@ export function encodeCommand(
 
 function writeUpdate(out: ByteWriter, update: Update): void {
   const { kind, id, sequence, attempt, amount, setbacks } = update
-  out.number((update.isAlias ? Tag.alias : Tag.update) + UPDATE_KINDS.indexOf(kind)).text(id)
+  out.number((update.isAlias ? UpdateTag.byAlias : UpdateTag.byId) + UPDATE_KINDS.indexOf(kind)).text(id)
   out.number(sequence).number(attempt).number(amount)
   out.bytes(setbacks === undefined ? EMPTY : packMap({ ...setbacks }))
   writeValue(out, update)
@@ -93,8 +84,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
       worker = text()
     } else if (tag === Tag.worker)
       items.push({ kind: 'worker', agent: text(), peer: text(), present: input.number(1) === 1 })
-    else if (tag === Tag.pause && version > 1)
-      items.push({ kind: 'pause', agent: text(), type: text(), owner: text(), paused: input.number(1) === 1 })
+    else if (tag === Tag.pause) items.push({ kind: 'pause', agent: text(), type: text(), owner: text() })
     else if (tag === Tag.reach) items.push({ kind: 'reach', flow: text(), reach: input.number() })
     else items.push(readUpdate(input, tag, agent, worker))
   }
@@ -102,7 +92,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 }
 
 function readUpdate(input: ByteReader, tag: number, agent: string, worker: string): Update {
-  const kind = UPDATE_KINDS[tag - (tag < Tag.alias ? Tag.update : Tag.alias)]
+  const kind = UPDATE_KINDS[tag - (tag < UpdateTag.byAlias ? UpdateTag.byId : UpdateTag.byAlias)]
   if (kind === undefined) throw malformed('a section')
   const id = input.text(MAX_TEXT_BYTES)
   const sequence = input.number()

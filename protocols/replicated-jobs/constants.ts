@@ -13,6 +13,9 @@ export const JOBS_GROUP = 'jobs'
 /** The highest version of commands and snapshots. */
 export const COMMAND_VERSION = 2
 
+/** The calls of a client that need this release on every voter. */
+export const NEW_CALLS: readonly string[] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
+
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
 /** The combinations of agent, type and priority that may have jobs at one time. */

@@ -153,8 +153,8 @@ export interface Pause {
   readonly since: number
 }
 
-/** Only version 2 has it. */
-export type PauseChange = Omit<Pause, 'since'> & { readonly kind: 'pause'; readonly paused: boolean }
+/** An empty `owner` lifts the pause. Only version 2 has it. */
+export type PauseChange = Omit<Pause, 'since'> & { readonly kind: 'pause' }
 
 export interface SubmittedJob extends Submitter {
   readonly kind: 'job'
@@ -416,6 +416,8 @@ export type Call = Actor &
     | { readonly op: 'pause'; readonly agent: string; readonly type?: string | undefined; readonly paused: boolean }
     | { readonly op: 'pauses' }
   )
+
+export type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 
 /** A job's record with its values still encoded. */
 export interface WireRecord extends JobAddress {

@@ -102,8 +102,7 @@ export class JobAccess {
     const from = { peer: self, zone: authority.zoneOf(self) }
     const isAdmin = (except: NameTest): boolean =>
       policy.decideForHost('admin', from, CONTROL_PLANE, (name) => except(name) || !policy.binds(name, from)).allowed
-    const callers =
-      op === 'schedule' || op === 'pause' || op === 'pauses' ? policy.namesOf(from).filter(isCallers) : undefined
+    const callers = ['schedule', 'pause', 'pauses'].includes(op) ? policy.namesOf(from).filter(isCallers) : undefined
     return { callers, noAdmin: (isAdmin(() => false) && !isAdmin(isCallers)) || undefined }
   }
 
@@ -170,14 +169,12 @@ export class JobAccess {
   pauser(peer: string, actor: Actor, agent: string): string {
     const { authority } = this.#components
     const from = { peer, certificate: actor.caller }
-    if (this.mayPause(peer, actor, agent))
-      return (actor.caller ?? authority.roles?.roleOf(peer) ?? peer).slice(0, MAX_NAME_BYTES)
+    const owner = actor.caller || authority.roles?.roleOf(peer) || peer
+    if (this.mayPause(peer, actor, agent)) return owner.slice(0, MAX_NAME_BYTES)
     authority.report(forbidden({ action: 'admin', from, to: agent, type: undefined, rule: undefined }))
-    const remedy = this.hasRules
-      ? 'Add that rule on the voters.'
-      : 'Without access rules, only a node can do it: use "phoenix jobs".'
-    const problem = `A pause affects all jobs of agent "${agent}", so it needs "admin" on that name or on "${CONTROL_PLANE}".`
-    throw new MeshError('ERR_FORBIDDEN', `${problem} ${remedy}`)
+    const need = `an access rule that allows "admin" on "${agent}" or "${CONTROL_PLANE}"`
+    const remedy = this.hasRules ? '' : ' Without rules, use a node or "phoenix jobs" instead of a gateway.'
+    throw new MeshError('ERR_FORBIDDEN', `A pause holds the jobs of all owners, so it needs ${need}.${remedy}`)
   }
 
   /** Narrows a reader to the owners that may have the turns of the submitter `name`. */

@@ -10,18 +10,10 @@ export type JobEvent =
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */
   | { kind: 'job-unreadable'; agent: string; code: string; message: string }
   /**
-   * Raised on the leader when `peer`, or its outside `caller`, has paused jobs. The `silent` workers have not confirmed it
-   * in time, and may still start the jobs that they hold.
+   * Raised on the leader. `by` is the name of an outside caller, or else the node's role or peer ID. The `silent` workers
+   * have not confirmed the pause in time, and may still start the jobs that they hold.
    */
-  | {
-      kind: 'jobs-paused'
-      agent: string
-      type: string | undefined
-      peer: string
-      caller: string | undefined
-      silent: string[]
-    }
-  | { kind: 'jobs-resumed'; agent: string; type: string | undefined; peer: string; caller: string | undefined }
+  | { kind: 'jobs-paused' | 'jobs-resumed'; agent: string; type: string | undefined; by: string; silent: string[] }
   /** Raised on the leader when the tick `at` fires late, in place of `count` earlier ones. It counts up to 1,000. */
   | { kind: 'schedule-missed'; name: string; count: number; since: number; at: number }
   /** Raised on the leader when a tick submits no job. `lastJob` is the id of the schedule's previous job. */

@@ -62,8 +62,9 @@ describe('budgets: schedules', () => {
     }
     const access = { scheduleSource: (peer: string) => sourceOf(peer, 'schedule'), reader: () => READS_ALL }
     const intake = { check: (owner: string) => ({ owner, zone: '' }) }
-    const rest = { clock: { now: () => 0 }, confirm: async () => {}, changed() {}, emit() {} }
-    const lead = (): ScheduleCalls => new ScheduleCalls({ schedules, proposer, access, intake, ...rest } as never)
+    const rest = { clock: { now: () => 0 }, confirm: async () => {}, ticker: { review() {} }, emit() {} }
+    const lead = (): ScheduleCalls =>
+      new ScheduleCalls({ state: { table: { schedules } }, proposer, access, intake, ...rest } as never)
     let calls = lead()
     const declare = (owner: string, name: string): Promise<unknown> => {
       const { job, ...call } = definition(owner, owner, 60_000)

@@ -23,7 +23,7 @@ async function pauseMesh({ kind = 'handle', workers = 1 } = {}) {
     Promise.all(range(count).map((i) => front.send('worker', i, { ...REPLICATED, id: `j${i}`, ...options(i) })))
   const counts = async () => (await jobs.counts())[0]!
   const eventsOf = <K extends NodeEvent['kind']>(wanted: K) =>
-    kit.events.filter((event): event is Extract<NodeEvent, { kind: K }> => event.kind === wanted)
+    kit.events.filter((event): event is NodeEvent & { kind: K } => event.kind === wanted)
   const assertStill = async (ms: number): Promise<void> => {
     const before = [starts.length, eventsOf('jobs-waiting').length]
     await mesh.advance(ms)
@@ -93,7 +93,7 @@ describe('pausing replicated jobs', () => {
     const began = mesh.now
     await jobs.pause('worker')
     assert.ok(mesh.now - began < 2_000)
-    const by = { agent: 'worker', type: undefined, peer: String(mesh.nodes[3]!.peerId), caller: undefined }
+    const by = { agent: 'worker', type: undefined, by: String(mesh.nodes[3]!.peerId) }
     await kit.assertStill(15_000)
     assert.partialDeepStrictEqual(kit.eventsOf('jobs-paused'), [{ ...by, silent: [dead] }])
     assert.equal((await kit.counts()).running, 0)
@@ -153,9 +153,7 @@ describe('pausing replicated jobs', () => {
     )
     await kit.until(() => seen.length === 2, 500)
     assert.partialDeepStrictEqual(await kit.counts(), { waiting: 3, scheduled: 1, paused: 3 })
-    const { values } = mesh.nodes[await kit.leader()]!.metrics().find(
-      ({ name }) => name === 'phoenix_replicated_jobs'
-    )!
+    const { values } = mesh.nodes[await kit.leader()]!.metrics().find(({ name }) => name === 'phoenix_replicated_jobs')!
     const shown = values.filter(({ value }) => value > 0).map(({ labels, value }) => [labels!['state'], value])
     assert.deepEqual(Object.fromEntries(shown), { waiting: 1, paused: 3 })
     await assert.rejects(jobs.result('worker', 'j0', { timeout: 100 }), /still waiting \(paused\)/)

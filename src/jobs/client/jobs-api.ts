@@ -5,6 +5,7 @@ import type { Payload, Priority } from '../../../protocols/envelope/message.ts'
 import { readDataWithin } from '../../../protocols/envelope/read-data.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { type ErrorCode, MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type {
   BulkReply,
@@ -64,8 +65,6 @@ export interface JobsApiComponents {
   waits(): JobWaits
 }
 
-/** The calls that a leader of 0.2.0 does not know. */
-const NEW_CALLS: readonly Call['op'][] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
 const FINAL_STATES: readonly string[] = ['succeeded', 'failed', 'cancelled']
 
 /** A node that has just started needs a moment to hear of the control plane. */

@@ -24,9 +24,9 @@ export class PauseTable {
   }
 
   /** Returns a `PauseResult`. */
-  change({ agent, type, owner, paused }: PauseChange, since: number): number {
+  change({ agent, type, owner }: PauseChange, since: number): number {
     const byType = this.#pauses.get(agent) ?? new Map<string, Pause>()
-    if (paused) {
+    if (owner !== '') {
       if (byType.has(type)) return PauseResult.unchanged
       if (!this.#owners.fits(MAX_PAUSES, owner)) return PauseResult.full
       this.put({ agent, type, owner, since })

@@ -186,10 +186,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const changed = this.#sends.values().filter((send) => send.isParked !== table.isPaused(send.row))
     for (const send of changed.toArray()) {
       if (send.gone || send.holder !== undefined) continue
-      if (send.isParked) {
-        send.isParked = false
-        this.ready(send)
-      } else this.#park(send)
+      if (send.isParked) this.ready(send)
+      else this.#park(send)
     }
   }
 
@@ -210,7 +208,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#sends.set(send.row, send)
     this.#runner.add(send)
     Object.assign(send, { window, ticket, attempts, bytes: former.bytes, isParked: true })
-    this.#unload(send)
   }
 
   // ---- what workers report -----------------------------------------------------------------------------------------
@@ -436,10 +433,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.fail(send, BLOCKS_WORKERS)
       return
     }
-    if (this.#components.state.table.isPaused(send.row)) {
-      this.#park(send)
-      return
-    }
+    // It is in none of the runner's queues now, so it needs no copy.
+    send.isParked = this.#components.state.table.isPaused(send.row)
+    if (send.isParked) return
     if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
     if (!this.#runner.begin(send)) return
     if (send.hasData) this.#runner.route(send)
@@ -576,10 +572,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   #announce(kind: 'job-failed' | 'job-unfinished', { template, id, attempts, error }: JobSend, index: number): void {
     const { proposer, emit } = this.#components
     const event = { kind, agent: template.name, id, attempts, code: error!.code, message: error!.message }
-    proposer.committed.then(
-      ({ results }) => results[index] === 1 && emit(event),
-      () => {}
-    )
+    proposer.onApplied(index, (result) => result === 1 && emit(event))
   }
 }
 

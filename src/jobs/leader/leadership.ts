@@ -2,6 +2,7 @@
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, CommandLimits } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { CallChannel } from '../../consensus/paged/call-channel.ts'
@@ -18,7 +19,7 @@ import { Intake } from './intake.ts'
 import { JobControl } from './job-control.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
 import { JobTemplates } from './job-send.ts'
-import { listPauses, type PauseCallsComponents, setPause } from './pause-calls.ts'
+import { listPauses, type PauseComponents, setPause } from './pause-calls.ts'
 import type { JobProposer } from './proposer.ts'
 import { Queries } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
@@ -63,7 +64,7 @@ export class Leadership implements TableObserver {
   readonly #steps: StepComponents
   readonly #ticker: Ticker
   readonly #schedules: ScheduleCalls
-  readonly #pausing: PauseCallsComponents
+  readonly #pausing: PauseComponents
   #timer: Timer | undefined
   #sweeping = false
   /** Monotonic ms. */
@@ -96,17 +97,16 @@ export class Leadership implements TableObserver {
     }))
     const templates = new JobTemplates(self, epoch, limits, access)
     const dispatcher = (this.#dispatcher = new JobDispatcher({ sending, state, proposer, templates, roster, emit }))
-    const shared = { clock, state, proposer, roster, dispatcher, access, emit }
+    const shared = { clock, state, proposer, roster, dispatcher, access, emit, confirm: this.#confirm }
     this.#feeder = new Feeder(shared)
-    this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes, confirm: this.#confirm })
+    this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes })
     this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
-    this.#steps = { ...shared, confirm: this.#confirm }
-    this.queries = new Queries({ ...shared, confirm: this.#confirm })
+    this.queries = new Queries(shared)
+    this.#steps = shared
     this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
-    this.#pausing = { ...shared, queries: this.queries, confirm: this.#confirm }
-    const { schedules } = state.table
-    const ticker = (this.#ticker = new Ticker({ ...shared, schedules }))
-    this.#schedules = new ScheduleCalls({ ...shared, schedules, intake: this.#intake, confirm: this.#confirm, ticker })
+    this.#pausing = { ...shared, queries: this.queries }
+    const ticker = (this.#ticker = new Ticker(shared))
+    this.#schedules = new ScheduleCalls({ ...shared, intake: this.#intake, ticker })
     ticker.review()
     state.table.observer = this
     this.#tick()
@@ -125,6 +125,7 @@ export class Leadership implements TableObserver {
     const { queries } = this
     if (ADDING_CALLS.has(call.op) && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
+    if (NEW_CALLS.includes(call.op)) this.#proposer.requireVoters('This call or option')
     switch (call.op) {
       case 'submit':
         return this.#intake.submit(peer, body)
@@ -144,7 +145,6 @@ export class Leadership implements TableObserver {
       case 'list':
         return queries.scan(isWanted, () => queries.list(peer, { ...call, action: 'list' }))
       case 'scan':
-        this.#proposer.requireVoters('This call or option')
         if (call.action === 'list') return queries.scan(isWanted, () => queries.list(peer, call))
         if (call.action === 'failures') return queries.scan(isWanted, () => queries.failures(peer, call))
         if (call.index === undefined) await this.#confirm()
@@ -263,7 +263,7 @@ export class Leadership implements TableObserver {
     this.#ticker.stop()
     this.#feeder.stop()
     this.#dispatcher.stop()
-    this.queries.stop()
+    this.queries.wake()
   }
 
   // ---- TableObserver -----------------------------------------------------------------------------------------------

@@ -71,6 +71,11 @@ export class JobProposer extends Proposer<Section> {
     )
   }
 
+  /** Passes on the result of the item that was just added at `index`, unless the leadership ends first. */
+  onApplied(index: number, use: (result: number) => unknown): void {
+    this.committed.then(({ results }) => use(results[index]!)).catch(() => {})
+  }
+
   /** Returns the index of the first job in the results of `committed`. */
   addBatch({ owner, zone }: Submitter, batch: Uint8Array, jobs: number, tick?: Tick): number {
     return this.addSection({ kind: 'batch', owner, zone, batch, tick }, jobs, batch.length)

@@ -7,7 +7,7 @@ import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
   type Actor,
-  type Call,
+  type CallOf,
   JOB_STATES,
   type ListReply,
   type PollReply,
@@ -31,7 +31,6 @@ import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
 import { describeSteps } from './step-reader.ts'
 
-type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 type FlowCounts = Pick<Flow, 'agent' | 'type' | 'counts'>
 
 export interface FailuresReply extends Pick<ListReply, 'before'> {
@@ -79,12 +78,8 @@ export class Queries {
     if (this.#watchers.size > 0) for (const [{ hasNews }, end] of this.#watchers.get(row) ?? []) if (hasNews()) end()
   }
 
-  /** Call when a pause has begun or ended. */
-  review(): void {
-    for (const row of this.#watchers.keys()) this.changed(row)
-  }
-
-  stop(): void {
+  /** Ends all held calls. Those without news are made again. */
+  wake(): void {
     for (const watchers of this.#watchers.values()) for (const end of watchers.values()) end()
   }
 
@@ -260,7 +255,8 @@ export class Queries {
 
   /** The flows in which a pause holds jobs of the reader. */
   pausedFlows(rights: JobRights): FlowCounts[] {
-    return [...this.#countsByFlow(rights)].filter((flow) => this.#pausedIn(flow) > 0)
+    const flows = this.#components.state.table.pauses.size === 0 ? [] : [...this.#countsByFlow(rights)]
+    return flows.filter((flow) => this.#pausedIn(flow) > 0)
   }
 
   #pausedIn(flow: FlowCounts): number {

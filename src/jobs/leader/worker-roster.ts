@@ -29,7 +29,7 @@ export class WorkerRoster {
   readonly since: number
   readonly #components: WorkerRosterComponents
   /** The workers whose complete report is due, and until when in monotonic ms. At first those of earlier leaders. */
-  readonly #silent = new Map<string, number>()
+  readonly silent: Map<string, number> = new Map()
   readonly #asking = new Set<string>()
   /** Changes that are not committed yet, by agent and peer. */
   readonly #joining = new Map<string, Promise<boolean>>()
@@ -41,33 +41,29 @@ export class WorkerRoster {
     this.#components = components
     this.since = this.#sweptAt = components.sending.clock.monotonic()
     for (const peers of components.table.workers.values())
-      for (const peer of peers) this.#silent.set(peer, this.since + components.lease)
+      for (const peer of peers) this.silent.set(peer, this.since + components.lease)
   }
 
   /** Whether a worker that has not reported may still hold jobs of the agent. */
   awaits(agent: string): boolean {
-    if (this.#silent.size === 0) return false
+    if (this.silent.size === 0) return false
     return (
       this.#components.table.workers
         .get(agent)
         ?.values()
-        .some((peer) => this.#silent.has(peer)) === true
+        .some((peer) => this.silent.has(peer)) === true
     )
-  }
-
-  isSilent(peer: string): boolean {
-    return this.#silent.has(peer)
   }
 
   /** Asks the worker for a complete report now, unless one is due already. */
   expect(peer: string): void {
-    if (this.#silent.has(peer)) return
-    this.#silent.set(peer, this.#components.sending.clock.monotonic() + this.#components.lease)
+    if (this.silent.has(peer)) return
+    this.silent.set(peer, this.#components.sending.clock.monotonic() + this.#components.lease)
     this.#components.resync(peer).catch(() => {})
   }
 
   reported(peer: string): void {
-    if (this.#silent.delete(peer)) this.#components.changed()
+    if (this.silent.delete(peer)) this.#components.changed()
   }
 
   reports(agent: string, peer: string): boolean {
@@ -106,7 +102,7 @@ export class WorkerRoster {
 
   /** `holders` lists the agent and worker of each job that a worker holds. */
   tick(now: number, holders: () => Iterable<[agent: string, peer: string]>): void {
-    if (this.#silent.size > 0) this.#ask(now)
+    if (this.silent.size > 0) this.#ask(now)
     else if (now - this.#sweptAt >= SWEEP_MS) {
       this.#sweptAt = now
       this.#sweep(holders)
@@ -114,10 +110,10 @@ export class WorkerRoster {
   }
 
   #ask(now: number): void {
-    for (const [peer, until] of this.#silent) if (now >= until) this.reported(peer)
+    for (const [peer, until] of this.silent) if (now >= until) this.reported(peer)
     if (now - this.#askedAt < RESYNC_MS) return
     this.#askedAt = now
-    for (const peer of this.#silent.keys()) {
+    for (const peer of this.silent.keys()) {
       if (this.#asking.has(peer)) continue
       const answered = (): boolean => this.#asking.delete(peer)
       this.#asking.add(peer)

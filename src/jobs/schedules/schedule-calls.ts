@@ -7,38 +7,23 @@ import {
   MAX_SCHEDULES,
   ScheduleResult
 } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, Schedule, ScheduleDefinition, Value } from '../../../protocols/replicated-jobs/messages.ts'
-import type { Clock } from '../../base/ports.ts'
-import type { JobAccess, MayRead } from '../access.ts'
+import type { CallOf, Schedule, ScheduleDefinition, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { MayRead } from '../access.ts'
 import { NONE } from '../core/rows.ts'
-import type { ScheduleTable } from '../core/schedule-table.ts'
-import type { JobEvent } from '../events.ts'
+import type { FeederComponents } from '../leader/feeder.ts'
 import type { Intake } from '../leader/intake.ts'
-import type { JobProposer } from '../leader/proposer.ts'
-import type { JobState } from '../replica/job-state.ts'
+import type { QueriesComponents } from '../leader/queries.ts'
 import type { ScheduleRecord } from '../types.ts'
 import { checkScheduleName, firstTick } from './declaration.ts'
 import { ScheduleBudget } from './schedule-budget.ts'
 import { attributesOf, checkScheduleSize, decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 import type { Ticker } from './ticker.ts'
 
-type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 type WireSchedule = Omit<ScheduleRecord, 'data'> & { readonly data?: Value }
 
 const PAGE_RECORDS = { schedules: 200, definitions: 32 }
 
-export interface ScheduleCallsComponents {
-  readonly clock: Clock
-  readonly schedules: ScheduleTable
-  readonly state: JobState
-  readonly ticker: Ticker
-  readonly proposer: JobProposer
-  readonly intake: Intake
-  readonly access: JobAccess
-  /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
-  confirm(): Promise<void>
-  emit(event: JobEvent): void
-}
+export type ScheduleCallsComponents = FeederComponents & QueriesComponents & { intake: Intake; ticker: Ticker }
 
 export interface SchedulesReply {
   readonly records: readonly WireSchedule[]
@@ -58,18 +43,18 @@ export class ScheduleCalls {
   get #budget(): ScheduleBudget {
     if (this.#account !== undefined) return this.#account
     this.#account = new ScheduleBudget()
-    for (const { definition } of this.#components.schedules.values()) this.#account.add(definition)
+    for (const { definition } of this.#components.state.table.schedules.values()) this.#account.add(definition)
     return this.#account
   }
 
   async declare(peer: string, call: CallOf<'schedule'>, body: Uint8Array): Promise<WireSchedule> {
-    const { schedules, intake, access, confirm, emit } = this.#components
+    const { state, intake, access, confirm, emit } = this.#components
     const { name, cron, timezone, overlap } = call
     checkScheduleName(name)
     checkScheduleSize(name, body)
     const declared = decodeScheduledJob(body)
     await confirm()
-    const known = schedules.get(name)
+    const known = state.table.schedules.get(name)
     const before = known?.definition
     const source = access.scheduleSource(peer, call, declared.attributes, before && attributesOf(before).source)
     const job = { ...declared, attributes: { ...declared.attributes, source } }
@@ -105,10 +90,9 @@ export class ScheduleCalls {
   async run(peer: string, call: CallOf<'run'>): Promise<{ agent: string; id: string }> {
     const { clock, state, proposer, ticker, confirm } = this.#components
     await confirm()
-    proposer.requireVoters('Running a schedule')
     const schedule = this.#own(peer, call)
     if (schedule === undefined)
-      throw new MeshError('ERR_NO_JOB', `There is no schedule "${call.name}". jobs.schedules() lists them.`)
+      throw new MeshError('ERR_NO_JOB', `There is no schedule "${call.name}". Declare it first.`)
     const { name, revision, nextAt, definition, last } = schedule
     const id = `${name}@run-${call.nonce.toString(36)}`
     const agent = last?.id === id ? last.agent : attributesOf(definition).routing!.target!
@@ -128,20 +112,19 @@ export class ScheduleCalls {
 
   /** Call within `Queries.scan`. */
   list(peer: string, { op, after, ...actor }: CallOf<'schedules' | 'definitions'>): SchedulesReply {
-    const { schedules, access, proposer } = this.#components
-    if (op === 'definitions') proposer.requireVoters("Reading a schedule's data")
+    const { state, access } = this.#components
     const mayRead = access.reader(peer, actor)
-    const found = [...schedules.values()]
+    const found = [...state.table.schedules.values()]
       .filter(({ name, definition }) => (after === undefined || name > after) && isReadable(definition, mayRead))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-    const records = found.slice(0, PAGE_RECORDS[op]).map(op === 'definitions' ? recordWithData : recordOf)
+    const records = found.slice(0, PAGE_RECORDS[op]).map((one) => recordOf(one, op === 'definitions'))
     return { records, more: found.length > records.length }
   }
 
   /** Throws `ERR_FORBIDDEN` for another owner's schedule, whatever its definition. */
   #own(peer: string, { name, ...actor }: CallOf<'schedule' | 'unschedule' | 'run'>): Schedule | undefined {
-    const { schedules, access } = this.#components
-    const known = schedules.get(name)
+    const { state, access } = this.#components
+    const known = state.table.schedules.get(name)
     if (known === undefined || isReadable(known.definition, access.reader(peer, actor))) return known
     throw access.notOwner(peer, actor.caller, `Schedule "${name}"`)
   }
@@ -168,27 +151,13 @@ function isReadable(definition: ScheduleDefinition, mayRead: MayRead): boolean {
   return mayRead(definition.owner, { attributes: attributesOf(definition), tick: true })
 }
 
-function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>): WireSchedule {
+function recordOf({ name, definition, nextAt, last }: Omit<Schedule, 'revision'>, withData = false): WireSchedule {
   const { cron, timezone, overlap, owner } = definition
   const { routing, type } = attributesOf(definition)
-  const agent = routing!.target!
-  return {
-    name,
-    cron,
-    timezone,
-    agent,
-    type,
-    overlap,
-    owner,
-    nextAt: nextAt || undefined,
-    lastAt: last?.at,
-    lastJob: last?.id
-  }
-}
-
-function recordWithData(schedule: Schedule): WireSchedule {
-  const { code, data } = decodeScheduledJob(schedule.definition.job)
-  return { ...recordOf(schedule), data: { code, data } }
+  const ticks = { nextAt: nextAt || undefined, lastAt: last?.at, lastJob: last?.id }
+  const job = withData ? decodeScheduledJob(definition.job) : undefined
+  const data = job && { data: { code: job.code, data: job.data } }
+  return { name, cron, timezone, agent: routing!.target!, type, overlap, owner, ...ticks, ...data }
 }
 
 function keepsChanging(name: string): MeshError {

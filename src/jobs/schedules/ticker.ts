@@ -3,14 +3,10 @@
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import { Admission, ScheduleResult } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Schedule } from '../../../protocols/replicated-jobs/messages.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import type { Timer } from '../../base/ports.ts'
 import { NONE, Status } from '../core/rows.ts'
-import type { ScheduleTable } from '../core/schedule-table.ts'
 import type { JobEvent } from '../events.ts'
-import type { JobDispatcher } from '../leader/job-dispatcher.ts'
-import type { JobProposer } from '../leader/proposer.ts'
-import type { WorkerRoster } from '../leader/worker-roster.ts'
-import type { JobState } from '../replica/job-state.ts'
+import type { FeederComponents } from '../leader/feeder.ts'
 import { payersOf } from './schedule-budget.ts'
 import { decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 import { Ticks } from './ticks.ts'
@@ -30,32 +26,22 @@ const SKIP_REASONS: Readonly<Record<number, SkipReason>> = {
   [Admission.tooManyFlows]: 'backlog-full'
 }
 
-export interface TickerComponents {
-  readonly clock: Clock
-  readonly schedules: ScheduleTable
-  readonly state: JobState
-  readonly dispatcher: JobDispatcher
-  readonly roster: WorkerRoster
-  readonly proposer: Pick<JobProposer, 'addBatch' | 'committed'>
-  emit(event: JobEvent): void
-}
-
 /** Invariant: one round of ticks is being committed at a time. Without schedules there is no timer. */
 export class Ticker {
-  readonly #components: TickerComponents
+  readonly #components: FeederComponents
   /** The revisions that this node cannot evaluate, for example because it lacks a time zone. */
   readonly #stalled = new WeakSet<Schedule>()
   #timer: Timer | undefined
   #firing = false
   #stopped = false
 
-  constructor(components: TickerComponents) {
+  constructor(components: FeederComponents) {
     this.#components = components
   }
 
   /** Call at the start, and when a schedule has changed. */
   review(): void {
-    if (this.#components.schedules.size > 0) this.#sleep(0)
+    if (this.#components.state.table.schedules.size > 0) this.#sleep(0)
   }
 
   stop(): void {
@@ -70,11 +56,11 @@ export class Ticker {
   }
 
   #wake(): void {
-    const { clock, schedules } = this.#components
+    const { clock, state } = this.#components
     const now = clock.now()
     const due: Schedule[] = []
     let next = Number.POSITIVE_INFINITY
-    for (const schedule of schedules.values()) {
+    for (const schedule of state.table.schedules.values()) {
       if (schedule.nextAt === 0 || this.#stalled.has(schedule)) continue
       if (schedule.nextAt <= now) due.push(schedule)
       else next = Math.min(next, schedule.nextAt)
@@ -113,22 +99,19 @@ export class Ticker {
    * takes its place, so the schedule still has one unfinished job.
    */
   async cancelOutdated(schedule: Schedule): Promise<void> {
-    const { schedules, state, dispatcher, proposer, emit } = this.#components
+    const { state, dispatcher, proposer, emit } = this.#components
     const { name, definition, last } = schedule
     if (definition.overlap !== 'skip' || last === undefined) return
     const { agent, id } = last
     const row = state.table.find(agent, id)
     if (row === NONE || !this.#isIdle(row, agent)) return
     await state.read(row, (stored) => {
-      if (this.#stopped || schedules.get(name) !== schedule || stored.job.id !== id || !this.#isIdle(row, agent)) return
+      if (this.#stopped || state.table.schedules.get(name) !== schedule || !this.#isIdle(row, agent)) return
       // Once the record has expired, any sender may have taken its id.
-      if (stored.job.time !== last.at) return
+      if (stored.job.id !== id || stored.job.time !== last.at) return
       if (isSameJob({ ...stored.job, attributes: stored.attributes }, decodeScheduledJob(definition.job))) return
       const index = dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored))
-      proposer.committed.then(
-        ({ results }) => results[index] === 1 && emit({ kind: 'schedule-job-replaced', name, agent, id }),
-        () => {}
-      )
+      proposer.onApplied(index, (result) => result === 1 && emit({ kind: 'schedule-job-replaced', name, agent, id }))
     })
   }
 
@@ -147,16 +130,12 @@ export class Ticker {
     const id = `${name}@${new Date(at).toISOString().replace('.000', '')}`
     const batch = encodeScheduledJob(decodeScheduledJob(definition.job), id, at)
     const index = proposer.addBatch(definition, batch, 1, { name, revision, at, nextAt: ticks.after(at) ?? 0 })
-    const report = (result: number): void => {
+    proposer.onApplied(index, (result) => {
       if (result === ScheduleResult.stale) return
       if (missed > 0) emit({ kind: 'schedule-missed', name, count: missed, since, at })
       const reason = SKIP_REASONS[result]
       if (reason !== undefined) emit({ kind: 'schedule-skipped', name, at, reason, lastJob: last?.id })
-    }
-    proposer.committed.then(
-      ({ results }) => report(results[index]!),
-      () => {}
-    )
+    })
   }
 }
 
