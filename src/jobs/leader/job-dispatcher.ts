@@ -92,10 +92,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     for (const { template, holder } of this.#sends.values()) if (holder !== undefined) yield [template.name, holder]
   }
 
-  /** Whether the job is loaded, and the pool of its type is failing. */
+  /** Whether the job is loaded and not paused, and the pool of its type is failing. */
   isFailing(row: number, now: number): boolean {
     const send = this.#sends.get(row)
-    return send !== undefined && this.#components.sending.router.isFailing(send.template, now)
+    return send?.isParked === false && this.#components.sending.router.isFailing(send.template, now)
   }
 
   /** Builds the send of a job. It is in no queue yet. */
