@@ -42,6 +42,7 @@ describe('a payload that every voter lacks', () => {
     assert.match(listed!.id, /^unreadable-/)
     assert.equal((await call(jobs.get('late', listed!.id)))?.state, 'failed')
     assert.equal(await call(jobs.get('filler', listed!.id)), undefined)
+    assert.deepEqual([await call(jobs.retryAll({})), await call(jobs.purge({ errorCode: 'ERR_STORAGE' }))], [0, 1])
     assert.equal(cluster.ran.length, 1)
   })
 
