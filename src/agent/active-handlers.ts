@@ -4,7 +4,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { IntrusiveSet, type IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { Clock, Timer } from '../base/ports.ts'
-import type { Inbound } from '../messaging/inbound.ts'
+import type { Inbound, JobOutput } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import type { ReceiveContext } from './context.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
@@ -23,6 +23,11 @@ export interface ActiveCall extends IntrusiveSetMember, SendingRun {
   /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
   phase: 'handler' | 'stream' | 'reply'
   readonly call: Pick<ServedCall, 'streamed' | 'interrupt' | 'job'>
+}
+
+/** Undefined unless the run is that of a replicated job. */
+export function jobOf(run: ReceiveContext | ActiveCall): JobOutput | undefined {
+  return ('call' in run ? run.call : run.inbound).job
 }
 
 export class ActiveHandlers {

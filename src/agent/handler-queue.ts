@@ -9,7 +9,7 @@ import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
 import { Prefetch } from '../delivery/core/prefetch.ts'
 import type { JobOutput } from '../messaging/inbound.ts'
 import type { ProtectionGate } from '../security/protection-gate.ts'
-import type { ActiveHandlers } from './active-handlers.ts'
+import { type ActiveHandlers, jobOf } from './active-handlers.ts'
 import {
   ATTEMPT_OVER,
   INTERRUPTED,
@@ -356,8 +356,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
 
   /** Refuses the reservations, and lets the running replicated jobs move before their next step. */
   #handOver(): void {
-    for (const run of this.#host.handling.all())
-      if (run.owner === this) ('call' in run ? run.call : run.inbound).job?.leave()
+    for (const run of this.#host.handling.all()) if (run.owner === this) jobOf(run)?.leave()
     if (this.reservations.length + this.offered === 0) return
     const error = new MeshError('ERR_STOPPED', `Agent "${this.#host.name}" is closing on this node.`)
     this.#host.offers.refuseReservations(this, error)

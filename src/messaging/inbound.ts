@@ -37,6 +37,7 @@ export interface JobOutput {
   slot: RunSlot | undefined
   /** `signal` is that of the handler. Undefined for the turn of a task, which stores no steps. */
   stepRunner(signal: AbortSignal): StepRunner | undefined
+  readonly steps: { readonly willWait: boolean } | undefined
   /** The worker is stopping. The job moves before its next step. */
   leave(): void
   /** Throws `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT`. */

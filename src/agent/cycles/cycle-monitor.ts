@@ -9,6 +9,7 @@ import type { Clock, Timer } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { ReceiptLog } from '../../messaging/receipt.ts'
 import type { ActiveCall, ActiveHandlers } from '../active-handlers.ts'
+import { jobOf } from '../active-handlers.ts'
 import { ReceiveContext } from '../context.ts'
 import type { AgentEvent } from '../events.ts'
 import type { AgentRegistry } from '../host/registry.ts'
@@ -126,7 +127,7 @@ export class CycleMonitor {
           request,
           type: optionalHash(type),
           except: type === undefined ? siblings.map((other) => hashText(other.type!)) : [],
-          full: queue.saturated && waiting.length === all.length,
+          full: queue.saturated && waiting.length === all.length && !all.some((run) => jobOf(run)?.steps?.willWait),
           runs: waiting.map((run) => describeRun(run, waits.get(run)!.map(describe)))
         })
       }

@@ -60,7 +60,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   readonly #abort = new AbortController()
   #loaded: Promise<{ origin: string; parent: Parent }> | undefined
   #active = 0
-  readonly #open = new Set<Step>()
+  /** Each call has its own signal, because adding a listener takes time in proportion to the existing ones. */
+  readonly #open = new Map<Step, AbortController>()
   /** The errors that a retry would only pay for again. */
   readonly #final = new Set<unknown>()
   /** The end of the run, while it waits for active calls. */
@@ -83,6 +84,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return this.#waiting !== undefined && this.#host.clock.monotonic() - this.#waiting.since >= WAITING_MS
   }
 
+  /** Whether the run has its slot, but gives it up once its active calls have ended. */
+  get willWait(): boolean {
+    return this.#waiting === undefined && this.#open.size > this.#active
+  }
+
   /** Whether the handler has ended before its steps. */
   get lingers(): boolean {
     return this.#end !== undefined
@@ -97,16 +103,19 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   }
 
   child(step: Step, submit: SubmitChild): Promise<unknown> {
-    return this.#call(step, true, async (context, parent) => this.#wait((await submit(context, parent))()))
+    return this.#call(step, true, async (context, parent) =>
+      this.#wait((await submit(context, parent))(), context.signal)
+    )
   }
 
   async #call(step: Step, isChild: boolean, work: (context: StepContext, parent: Parent) => unknown): Promise<unknown> {
-    const { signal } = this.#abort
+    const controller = new AbortController()
+    const { signal } = controller
     const outer = step.outer!
-    signal.throwIfAborted()
+    this.#abort.signal.throwIfAborted()
     if (this.#end !== undefined) throw ATTEMPT_OVER
     this.#count(outer, 1)
-    this.#open.add(step)
+    this.#open.set(step, controller)
     try {
       const { origin, parent } = await (this.#loaded ??= this.#load())
       const key = step.keyIn(origin)
@@ -114,7 +123,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
       const isNew = known === undefined
       if (known === undefined) {
         await this.#resume()
-        if (this.#run.isLeaving && this.#run.mayRestart) await this.#wait(new Promise(() => {}))
+        if (this.#run.isLeaving && this.#run.mayRestart) await this.#wait(new Promise(() => {}), signal)
         if (this.store.refusal !== undefined) throw this.store.refusal
         const startedAt = this.#host.clock.monotonic()
         const value = await work({ signal, idempotencyKey: key }, parent)
@@ -197,11 +206,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return promise
   }
 
-  async #wait(promise: Promise<unknown>): Promise<unknown> {
+  async #wait(promise: Promise<unknown>, signal: AbortSignal): Promise<unknown> {
     this.#active--
     this.review()
     try {
-      return await abortable(promise, this.#abort.signal)
+      return await abortable(promise, signal)
     } finally {
       this.#active++
     }
@@ -267,7 +276,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     this.#run.slot?.close()
     void this.#resume()
     this.store.abort(reason)
-    this.#abort.abort(reason)
+    for (const controller of [this.#abort, ...this.#open.values()]) controller.abort(reason)
     end?.timer.cancel()
     end?.finish()
   }
