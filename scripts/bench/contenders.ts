@@ -1,4 +1,4 @@
-import { loadPeer, PEERS } from './harness/peer-clients.ts'
+import { loadPeer, loadSoloPeer, PEERS } from './harness/peer-clients.ts'
 import type { Contender, Solo } from './harness/types.ts'
 
 /** The implementations under test. Each is loaded by name, only in the process that runs it. */
@@ -56,6 +56,9 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   validator: async () => (await import('./ours/contracts.ts')).validatedRequests,
   jobs: async () => (await import('./ours/jobs/backlog.ts')).backlog,
   waiters: async () => (await import('./ours/jobs/waiters.ts')).waiters,
+  steps: async () => (await import('./ours/jobs/steps.ts')).steps,
+  sends: async () => (await import('./ours/jobs/steps.ts')).sends,
+  dbos: () => loadSoloPeer('dbos'),
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours
 }

@@ -96,8 +96,10 @@ describe('the generated tables of docs/speed.md', () => {
     )
   })
 
-  it('are repeated in the README for every comparison with another system', () => {
+  it('are repeated in the README for every measured comparison with another system', () => {
     const compared = new Set(Object.values(SIDE_BY_SIDE).flatMap((table) => table.map(([id]) => caseOf(id))))
+    for (const [, name] of page.matchAll(/^\| `(.+?)` \|.*\| (?:not measured|skipped: .*?) \|/gm))
+      compared.delete(name!)
     assert.equal(headlines(readme).length, compared.size)
     for (const [workload, mesh, peer] of headlines(readme)) {
       for (const text of [`| ${workload} | ${mesh} (`, `| ${peer} (`])

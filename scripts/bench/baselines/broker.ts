@@ -1,6 +1,6 @@
 /** Starts third-party brokers and drives load against them. */
 
-import { spawn } from 'node:child_process'
+import { type SpawnOptions, spawn } from 'node:child_process'
 import { accessSync, constants, existsSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { delimiter, join } from 'node:path'
@@ -13,6 +13,8 @@ export interface Broker {
   args(port: number, path: string): string[]
   /** Variables to add to this process's environment. */
   env?(port: number, path: string): NodeJS.ProcessEnv
+  /** Default: the current user, and SIGKILL. */
+  options?: Pick<SpawnOptions, 'uid' | 'gid' | 'killSignal'>
 }
 
 export interface RunningBroker {
@@ -50,13 +52,17 @@ export function folderOf(command: string): string | undefined {
 }
 
 /** Starts a broker, which is stopped when this process exits. */
-export async function startBroker({ command, args, env }: Broker): Promise<RunningBroker> {
+export async function startBroker({ command, args, env, options }: Broker): Promise<RunningBroker> {
   const { path, remove } = folder()
   const port = await freePort()
-  const child = spawn(command, args(port, path), { stdio: 'ignore', env: { ...process.env, ...env?.(port, path) } })
+  const child = spawn(command, args(port, path), {
+    ...options,
+    stdio: 'ignore',
+    env: { ...process.env, ...env?.(port, path) }
+  })
   const stop = (): void => {
     process.off('exit', stop)
-    child.kill('SIGKILL')
+    child.kill(options?.killSignal ?? 'SIGKILL')
     remove()
   }
   // The broker must stop writing before its folder is removed.

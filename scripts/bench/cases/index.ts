@@ -29,6 +29,7 @@ import { lonePublish, overlayPublish, publish } from './publish.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
 import { releaseCases } from './release.ts'
 import { replicatedBacklog, replicatedJobs, replicatedWaiters } from './replicated-jobs.ts'
+import { replicatedSteps } from './replicated-steps.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { requests } from './requests.ts'
 import { spilling } from './spill.ts'
@@ -90,6 +91,7 @@ export const cases: readonly Case[] = [
   replicatedJobs,
   ...replicatedBacklog,
   replicatedWaiters,
+  ...replicatedSteps,
   replicatedTopics,
   ...largeMeshes,
   ...erlang,

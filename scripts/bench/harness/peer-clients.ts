@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import type { Contender } from './types.ts'
+import type { Contender, Solo } from './types.ts'
 
 const FOLDER = new URL('../peers/', import.meta.url)
 /** A copy of the lock file that was installed last. */
@@ -19,7 +19,7 @@ export const PEERS = [
 export function installPeerClients(): void {
   const lock = readFileSync(new URL('package-lock.json', FOLDER), 'utf8')
   if (existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === lock) return
-  console.error('Installing the clients of NATS, RabbitMQ, gRPC and ZeroMQ in scripts/bench/peers.')
+  console.error('Installing the clients of NATS, RabbitMQ, DBOS, gRPC and ZeroMQ in scripts/bench/peers.')
   execFileSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: FOLDER, stdio: ['ignore', 2, 2] })
   writeFileSync(INSTALLED, lock)
 }
@@ -27,4 +27,9 @@ export function installPeerClients(): void {
 export async function loadPeer(name: string): Promise<Contender> {
   const module: { contender: Contender } = await import(new URL(`${name}.ts`, FOLDER).href)
   return module.contender
+}
+
+export async function loadSoloPeer(name: string): Promise<Solo> {
+  const module: { solo: Solo } = await import(new URL(`${name}.ts`, FOLDER).href)
+  return module.solo
 }

@@ -46,6 +46,7 @@ export type Pattern =
   | 'consensus-compaction'
   | 'replicated-jobs'
   | 'replicated-backlog'
+  | 'replicated-steps'
   | 'replicated-topics'
   | 'large-mesh'
   | 'startup'
@@ -73,7 +74,7 @@ export interface Job {
   copies?: number
   /** Requests or unacknowledged messages outstanding at once; records of one fdatasync. */
   inFlight: number
-  /** Number of nodes, agents, subscriptions or consensus groups, depending on the pattern. */
+  /** Number of nodes, agents, subscriptions, consensus groups or steps, depending on the pattern. */
   size: number
   /** Voters per consensus group. Default 3. */
   voters?: number

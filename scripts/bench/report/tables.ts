@@ -10,6 +10,7 @@ export const DOCUMENTED_RUNS = 3
 const NATS = 'NATS over TLS'
 const GRPC = 'gRPC stream'
 const ZEROMQ = 'ZeroMQ CURVE'
+const DBOS = 'DBOS on PostgreSQL'
 const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
 const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'JetStream, synced' }
 
@@ -47,6 +48,10 @@ export const SIDE_BY_SIDE: Tables = {
     ['consensus-etcd/etcd', 'Raft proposals', 'etcd'],
     ['consensus-lone-etcd/etcd', 'One Raft proposal at a time', 'etcd'],
     ['consensus-reads-etcd/etcd', 'Linearizable reads', 'etcd']
+  ],
+  steps: [
+    ['replicated-steps/dbos', 'Steps of jobs', DBOS],
+    ['replicated-steps-lone/dbos', 'One step at a time', DBOS]
   ]
 }
 
@@ -60,7 +65,8 @@ export const BOUNDS: Tables = {
     ['control-64KiB/idle', 'A control request during bulk traffic', 'An idle link'],
     ['http1-requests/bare-http1', 'JSON requests through the HTTP gateway', 'A bare `node:http` server'],
     ['mcp-tool-calls/mcp-sdk', 'Tool calls through the MCP bridge and one hop', "The SDK's own server"]
-  ]
+  ],
+  commit: [['replicated-steps-commit/sends', 'One step at a time', 'One replicated `send()`']]
 }
 
 /** The mesh with an option against the mesh without it. These show only the ratio, so that no rate stands twice. */
