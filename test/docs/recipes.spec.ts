@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { defineAgent, type Receiver } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 import { collect, jobsMesh } from '../jobs/kit.ts'
+import { recipeHandler } from './recipe-handler.ts'
 
 const REPLICATED = { durable: 'replicated' } as const
 const MINUTE = 60_000
@@ -100,112 +101,62 @@ describe('the recipes under failures [slow]', () => {
     assert.deepEqual(await chat.state.get('ada'), ['next'])
   })
 
-  it('applies an early or timely approval once, and refuses a late one', async () => {
+  it('drafts and asks once while it waits for a verdict, and publishes with one key if its worker dies', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
-    const drafted: string[] = []
-    const published: string[] = []
-    let stalled = false
-    const model = (post: string): string => {
-      drafted.push(post)
-      return post
-    }
-    const editor = (diesAfter?: string): Record<string, Receiver> => ({
-      draft: async ({ data: { post } }, ctx) => {
-        const draft = (await ctx.state.get(post)) ?? { text: model(post) }
-        await ctx.commit([{ type: 'put', key: post, value: draft }])
-        stalled = post === diesAfter
-        return stalled ? never() : draft.text
-      },
-      decide: async ({ data: { post, verdict } }, ctx) => {
-        const draft = await ctx.state.get(post)
-        if (draft === undefined) return ctx.term('The draft has expired or failed.')
-        if (draft.verdict !== undefined) return draft.verdict
-        if (verdict === 'approved') published.push(draft.text)
-        await ctx.commit([{ type: 'put', key: post, value: { verdict } }])
-        return verdict
-      },
-      expire: ({ data: { post } }, ctx) => ctx.commit([{ type: 'delete', key: post }])
+    const verdicts = new Map<string, string>()
+    const calls: string[] = []
+    const keys: string[] = []
+    const post = recipeHandler('post', {
+      verdicts,
+      model: (topic: string) => calls.push(`draft ${topic}`),
+      askReviewer: (id: string) => void calls.push(`ask ${id}`),
+      publish: (_: unknown, key: string) => (keys.push(key) === 1 ? never() : undefined)
     })
-    const step = (type: string, post: string, data = {}, delay = 0) =>
-      front.send(
-        'editor',
-        { post, ...data },
-        { ...REPLICATED, maxRetries: 10, type, key: post, id: `${post}/${type}`, delay }
-      )
-    const approve = (post: string) => step('decide', post, { verdict: 'approved' })
-    const posts = ['late', 'timely', 'early']
-    for (const post of posts) {
-      await step('expire', post, {}, 10_000)
-      await step('draft', post)
-    }
-    await approve('early')
-    await mesh.nodes[4]!.agent('editor', { coordinated: true, receive: editor('early') })
-    await until(() => stalled)
+    await mesh.nodes[4]!.agent('editor', { receive: { post } })
+    await front.send('editor', 'tea', { ...REPLICATED, type: 'post', id: 'post', ttl: 5_000, maxRetries: 0 })
+    await assert.rejects(jobs.result('editor', 'post'), { code: 'ERR_TTL' })
+
+    await jobs.retry('editor', 'post')
+    await mesh.advance(2_000)
+    assert.notEqual((await jobs.get('editor', 'post'))!.state, 'failed')
+    verdicts.set('post', 'approved')
+    await until(() => keys.length === 1)
+    await mesh.nodes[5]!.agent('editor', { receive: { post } })
     mesh.crash(4)
-
-    await approve('timely')
-    assert.equal((await approve('timely')).status, 'duplicate')
-    await assert.rejects(step('decide', 'timely', { verdict: 'rejected' }), { code: 'ERR_ID_REUSED' })
-    await mesh.advance(11_000)
-    await approve('late')
-    const agent = await mesh.nodes[5]!.agent('editor', { coordinated: true, receive: editor() })
-    const verdicts = await Promise.all(
-      posts.map((post) => jobs.result('editor', `${post}/decide`).catch(({ message }) => message))
-    )
-    assert.deepEqual(verdicts, ['The draft has expired or failed.', 'approved', 'approved'])
-    assert.deepEqual(drafted, posts)
-    assert.deepEqual(published.toSorted(), ['early', 'timely'])
-    for (const post of posts) await jobs.result('editor', `${post}/expire`)
-    assert.deepEqual(await collect(agent.state.entries()), [])
+    await until(async () => (await jobs.get('editor', 'post'))!.state !== 'running')
+    await jobs.retry('editor', 'post')
+    assert.equal(await jobs.result('editor', 'post'), 'approved')
+    assert.deepEqual(calls, ['draft tea', 'ask post'])
+    assert.deepEqual(keys, [keys[0], keys[0]])
   })
 
-  it('applies an early decision once it and its failed draft are retried', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
-    let isModelDown = true
-    const receive: Record<string, Receiver> = {
-      draft: (_, ctx) => (isModelDown ? ctx.nak() : ctx.commit([{ type: 'put', key: 'post', value: 'text' }])),
-      decide: async (_, ctx) => (await ctx.state.get('post')) ?? ctx.term('The draft has expired or failed.')
-    }
-    for (const type of ['draft', 'decide'])
-      await front.send('editor', null, { ...REPLICATED, type, key: 'post', id: type, maxRetries: 0 })
-    await mesh.nodes[4]!.agent('editor', { coordinated: true, receive })
-    await assert.rejects(jobs.result('editor', 'decide'), /expired or failed/)
-    isModelDown = false
-    for (const id of ['draft', 'decide']) assert.equal(await jobs.retry('editor', id), true)
-    assert.equal(await jobs.result('editor', 'decide'), 'text')
-  })
-
-  it('writes each digest of each tick once, after an empty pool and a worker that dies while it submits', async () => {
+  it('repeats only the digests in flight when a worker dies, and only the failed ones on a retry', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, jobs, until } = kit
     const written: string[] = []
-    const start = async (i: number, diesAt?: string): Promise<void> => {
-      const planner = await mesh.nodes[i]!.agent('planner')
-      await mesh.nodes[i]!.agent('digests', {
-        receive: {
-          night: async ({ time }) => {
-            for (const customer of ['ada', 'grace']) {
-              if (customer === diesAt) await never()
-              await planner.send('digests', customer, { ...REPLICATED, type: 'write', id: `${time}/${customer}` })
-            }
-          },
-          write: ({ id }) => void written.push(id)
-        }
-      })
+    let isRefused = true
+    const night = recipeHandler('night', { customers: () => ['ada', 'grace', 'joan'] })
+    const start = (i: number, diesAt?: string): Promise<unknown> => {
+      const write: Receiver = ({ data }, ctx) => {
+        written.push(data)
+        if (data === diesAt) return never()
+        return data === 'joan' && isRefused ? ctx.term('The model refused.') : data
+      }
+      return mesh.nodes[i]!.agent('digests', { receive: { night, write } })
     }
-    const count = async (state: 'waiting' | 'succeeded'): Promise<number> => (await jobs.counts())[0]?.[state] ?? 0
-    await jobs.schedule('nightly', { cron: '*/5 * * * * *', agent: 'digests', type: 'night', overlap: 'allow' })
-    await until(async () => (await count('waiting')) === 2)
-    await jobs.unschedule('nightly')
+    await jobs.schedule('nightly', { cron: '0 2 * * *', agent: 'digests', type: 'night', overlap: 'allow' })
+    const { id } = await jobs.runSchedule('nightly')
     await start(4, 'grace')
-    await until(async () => (await count('succeeded')) === 1)
+    await until(() => written.includes('grace'))
+    await mesh.advance(500)
     mesh.crash(4)
     await start(5)
-    await until(async () => (await count('succeeded')) === 6)
-    assert.equal(written.length, 4)
-    assert.equal(new Set(written).size, 4)
+    await assert.rejects(jobs.result('digests', id), /refused/)
+    isRefused = false
+    await jobs.retry('digests', id)
+    assert.deepEqual(await jobs.result('digests', id), ['ada', 'grace', 'joan'])
+    assert.deepEqual(written.toSorted(), ['ada', 'grace', 'grace', 'joan', 'joan'])
   })
 
   it('keeps the quota and spends no retry while every worker is replaced, and then killed', async () => {
@@ -216,10 +167,10 @@ describe('the recipes under failures [slow]', () => {
     const start = async (i: number): Promise<void> => {
       const worker = mesh.nodes[i]!
       worker.rateLimits.create('model', { capacity, refillRate, distributed: true })
-      const ask: Receiver = async (_, ctx) => {
-        await worker.rateLimits.acquire('model', 1, { wait: true, signal: ctx.signal })
-        if (calls.push(mesh.now) % 10 === 0) ctx.postpone(1_000)
+      const model = (): void => {
+        if (calls.push(mesh.now) % 10 === 0) throw Object.assign(new Error('Too many requests.'), { status: 429 })
       }
+      const ask = recipeHandler('ask', { worker, model })
       await worker.agent('assistant', { receive: { ask: [ask, { concurrency: 2 }] } })
     }
     const ids = Array.from({ length: 60 }, (_, i) => `ask-${i}`)
