@@ -324,6 +324,18 @@ describe('children', () => {
     )
   })
 
+  it('start behind more parents than a sender has in flight or a worker keeps [slow]', async function () {
+    this.timeout(300_000)
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs, until } = kit
+    let runs = 0
+    const work = ({ data }, ctx) => ++runs && data && ctx.child('leaf', 'worker', 0, { type: 'work' })
+    await Promise.all(Array.from({ length: 4_200 }, () => front.send('worker', 1, { ...REPLICATED, maxRetries: 0 })))
+    await mesh.nodes[4]!.agent('worker', { handle: { work } })
+    await until(async () => (await jobs.counts())[0]!.succeeded === 8_400)
+    assert.ok(runs > 8_400 && runs < 8_800, `${runs} runs`)
+  })
+
   it('are found again by a parent that has moved, also with a large result', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit

@@ -51,6 +51,14 @@ export class AttemptSender<S extends PendingSend> {
     }
   }
 
+  /** The attempt waits for later messages, which the concurrency limit must not keep back. */
+  unlimit(attempt: Attempt<S>): void {
+    const { router, links } = this.#components
+    if (attempt.ended || !attempt.isLimited) return
+    attempt.isLimited = false
+    router.answered(attempt.member, limitTypeOf(attempt.send.template), links.turn.monotonic)
+  }
+
   /** Reports the end of an attempt, once. `error` is undefined for a success. `outcome` overrides the derived one. */
   end(attempt: Attempt<S>, error: unknown, outcome?: CallOutcome): void {
     if (attempt.ended) return
@@ -65,7 +73,14 @@ export class AttemptSender<S extends PendingSend> {
     if (send.mark !== undefined && answered) order.settle(send.mark, true)
     pools.ended(template, send.ticket, member)
     if (takenBack) pools.returned(send, member, attempt.previousMark)
-    router.ended(member, limitTypeOf(template), outcome ?? this.#outcomeOf(attempt, error), now, began, error)
+    router.ended(
+      member,
+      attempt.isLimited ? limitTypeOf(template) : undefined,
+      outcome ?? this.#outcomeOf(attempt, error),
+      now,
+      began,
+      error
+    )
     const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
     if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)

@@ -34,6 +34,8 @@ export class Attempt<S extends Attempted> implements Tracked {
   loss: 'closed' | 'silent' | undefined
   /** Its result has been reported to the router. */
   ended = false
+  /** It counts towards the sender's concurrency limit. */
+  isLimited = true
   way: SendPath
   readonly #listener: AttemptListener<S>
 

@@ -40,7 +40,7 @@ export class Intake {
   }
 
   async submit(peer: string, body: Uint8Array): Promise<SubmitReply> {
-    const { state, proposer, confirm } = this.#components
+    const { state, proposer, dispatcher, confirm } = this.#components
     let total = 0
     const batches = splitBatches(body, MAX_ITEMS).map((bytes) => {
       const batch = decodeBatch(bytes)
@@ -56,7 +56,8 @@ export class Intake {
       const refusal = isFull ? proposer.refusal(state, bytes.length, owned) : undefined
       try {
         const submitter = this.check(peer, batch.attributes, batch.jobs)
-        for (const { parent } of batch.jobs) if (parent !== undefined) checkAttempt(this.#components, peer, parent)
+        for (const { parent } of batch.jobs)
+          if (parent !== undefined) dispatcher.awaitsChild(checkAttempt(this.#components, peer, parent))
         if (refusal !== undefined) return { batch, first: 0, applied: this.#refuse(batch, refusal) }
         return { batch, first: proposer.addBatch(submitter, bytes, batch.jobs.length), applied: proposer.committed }
       } catch (error) {

@@ -253,6 +253,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
   }
 
+  /** The job has submitted a child. */
+  awaitsChild(row: number): void {
+    const attempt = this.#sends.get(row)?.attempt
+    if (attempt !== undefined) this.#runner.sender.unlimit(attempt)
+  }
+
   claimed(send: JobSend, ephemeral: boolean): void {
     const { router } = this.#components.sending
     send.bound = ephemeral ? 'ephemeral' : 'persistent'
