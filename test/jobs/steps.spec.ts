@@ -45,11 +45,12 @@ for (const kind of ['receive', 'handle'] as const) {
       await using kit = await jobsMesh({ workers: 3 })
       const { mesh, front, jobs, until, events } = kit
       const calls: number[] = []
+      const errors: string[] = []
       const handler = async (_, ctx) => {
         for (let i = 0; i < 4; i++) {
           // The fallback must not become the job's result.
           const paid = ctx.step('outer', () => ctx.step('call', () => calls.push(i) && mesh.sleep(2_000)))
-          if (await paid.catch(() => 'fallback')) return 'fallback'
+          if (await paid.catch(({ code }) => errors.push(code))) return 'fallback'
         }
         return 'done'
       }
@@ -65,6 +66,7 @@ for (const kind of ['receive', 'handle'] as const) {
       await serve(mesh.nodes[6], handler)
       assert.equal(await jobs.result('worker', id), 'done')
       assert.deepEqual(calls, [0, 1, 2, 3])
+      assert.deepEqual(errors, ['ERR_STOPPED', 'ERR_STOPPED'])
       const { history } = (await jobs.get('worker', id))!
       assert.deepEqual(
         history!.map(({ outcome }) => outcome),
@@ -334,6 +336,25 @@ describe('children', () => {
     await mesh.nodes[4]!.agent('worker', { handle: { work } })
     await until(async () => (await jobs.counts())[0]!.succeeded === 8_400)
     assert.ok(runs > 8_400 && runs < 8_800, `${runs} runs`)
+  })
+
+  it('with large results reach a retry in their first order, so the steps after them keep their values', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    const read = ({ data }) => mesh.sleep(data).then(() => new Uint8Array(100_000 + data))
+    await mesh.nodes[3]!.agent('reader', { handle: { '*': read } })
+    const work = async (_, ctx) => {
+      const measure = async (ms) => {
+        const text = await ctx.child('read', 'reader', ms)
+        return ctx.step('measure', () => text.length)
+      }
+      const lengths = await Promise.all([300, 200, 100].map(measure))
+      assert.ok(ctx.attempt > 1)
+      return lengths
+    }
+    await mesh.nodes[4]!.agent('worker', { receive: { work } })
+    const { id } = await front.send('worker', 1, REPLICATED)
+    assert.deepEqual(await jobs.result('worker', id), [100_300, 100_200, 100_100])
   })
 
   it('are found again by a parent that has moved, also with a large result', async () => {

@@ -14,8 +14,8 @@ import { encodeValue } from '../values.ts'
 import type { RunAddress } from './commit-records.ts'
 import { type KnownStep, StepStore } from './step-store.ts'
 
-/** A child's result up to this size is also stored as a step, so that a retry of the parent needs no call for it. */
-const KEPT_RESULT_BYTES = 65_536
+/** Up to this size of all steps, a child's result is stored as a step too. That keeps its place in `#inOrder`. */
+const KEPT_RESULT_BYTES = MAX_STEP_BYTES / 2
 /** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
 const PARENT_BYTES = 65_536
@@ -167,7 +167,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const { clock, messageBytes } = this.#host
     try {
       const value = encodeValue(result, `value of step "${step.name}"`, messageBytes)
-      if (isChild && (value.data.length > KEPT_RESULT_BYTES || this.store.bytes > MAX_STEP_BYTES / 2)) return undefined
+      if (isChild && this.store.bytes + value.data.length > KEPT_RESULT_BYTES) return undefined
       const saved = this.store.add({
         key,
         name: step.name,
@@ -239,8 +239,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const run = this.#run
     const host = this.#host
     const bytes = PARENT_BYTES + run.bytes + this.store.bytes
-    if (run.isLeaving && run.mayRestart) run.slot?.interrupt(HANDED_OVER)
-    else if (this.#waiting !== undefined) return
+    if (run.isLeaving && run.mayRestart) {
+      this.abort(HANDED_OVER)
+      run.slot?.interrupt(HANDED_OVER)
+    } else if (this.#waiting !== undefined) return
     else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
       this.abort(POSTPONED)
       run.refuse(POSTPONED, POSTPONE_MS)
