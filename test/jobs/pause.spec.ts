@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict'
-import type { NodeEvent, SendOptions } from '../../src/index.ts'
+import { MAX_PAUSES, PauseResult } from '../../protocols/replicated-jobs/constants.ts'
+import type { Node, NodeEvent, SendOptions } from '../../src/index.ts'
+import { JobTable } from '../../src/jobs/core/job-table.ts'
+import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
+import type { Rule } from '../../src/security/authorization/core/types.ts'
 import { jobsMesh, REPLICATED } from './kit.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
@@ -68,6 +72,48 @@ describe('pausing replicated jobs', () => {
     })
   }
 
+  it('returns exactly-once jobs that were claimed in advance, so that they outlast their worker', async () => {
+    await using kit = await pauseMesh({ workers: 2 })
+    const { mesh, jobs } = kit
+    const runs: number[] = []
+    const work = async ({ data }: { data: number }): Promise<void> => {
+      runs.push(data)
+      await mesh.sleep(data === 12 ? 3_000 : 1)
+    }
+    await mesh.nodes[4]!.agent('worker', { receive: { work: [work, { concurrency: 1 }] } })
+    await kit.send(40, () => ({ delivery: 'exactly-once' }))
+    await kit.until(() => runs.length === 13)
+    await jobs.pause('worker')
+    await mesh.advance(4_000)
+    assert.equal(runs.length, 13)
+    await mesh.crash(4)
+    await mesh.nodes[5]!.agent('worker', { receive: { work } })
+    await jobs.resume('worker')
+    await kit.until(async () => (await kit.counts()).succeeded === 40, 20_000)
+    assert.deepEqual(new Set(runs), new Set(range(40)))
+    assert.equal(runs.length, 40)
+  })
+
+  it('holds a large job that a stopping worker hands back, with its steps', async () => {
+    await using kit = await pauseMesh({ workers: 2 })
+    const { mesh, jobs } = kit
+    const steps: number[] = []
+    const work = async ({ data }, ctx): Promise<number> => {
+      for (const i of range(5)) await ctx.step('think', () => mesh.sleep(1_000).then(() => steps.push(i)))
+      return data.length
+    }
+    await mesh.nodes[4]!.agent('worker', { handle: { work } })
+    await kit.front.send('worker', new Uint8Array(300_000), { ...REPLICATED, id: 'long' })
+    await kit.until(() => steps.length === 1)
+    await jobs.pause('worker')
+    await mesh.nodes[5]!.agent('worker', { handle: { work } })
+    await mesh.run(mesh.nodes[4]!.stop())
+    await kit.assertStill(6_000)
+    assert.deepEqual([steps, (await jobs.get('worker', 'long'))!.paused], [[0, 1], true])
+    await jobs.resume('worker')
+    assert.deepEqual([await jobs.result('worker', 'long'), steps], [300_000, range(5)])
+  })
+
   it('holds retries and the probes of a failing pool', async () => {
     await using kit = await pauseMesh({ workers: 2 })
     kit.state.isBroken = true
@@ -135,6 +181,51 @@ describe('pausing replicated jobs', () => {
     await kit.jobs.resume('worker')
     await kit.until(() => kit.starts.length === 80)
     assert.deepEqual([kit.starts, kit.state.aborts], [range(80), 0])
+  })
+
+  it('needs admin on the agent or the control plane, and is shown to the owners of its jobs', async () => {
+    await using kit = await pauseMesh({ workers: 2 })
+    const [owner, team, admin] = kit.mesh.nodes.slice(3) as [Node, Node, Node]
+    const allow = (action: Rule['action'], { peerId }: Node, to: string): Rule => ({
+      effect: 'allow',
+      action,
+      from: String(peerId),
+      to
+    })
+    const rules = kit.mesh.nodes.slice(0, 3).map((voter) => allow('vote', voter, 'control-plane'))
+    rules.push(allow('send', owner, 'worker'), allow('admin', team, 'worker'), allow('admin', admin, 'control-plane'))
+    for (const node of kit.mesh.nodes) node.authority.use(rules)
+    const forbidden = { code: 'ERR_FORBIDDEN', message: /allows "admin" on "\w+" or "control-plane"/ }
+    await kit.send(1)
+    await assert.rejects(owner.jobs.pause('worker'), forbidden)
+    await assert.rejects(team.jobs.pause('other'), forbidden)
+    for (const type of ['work', 'secret']) assert.equal(await team.jobs.pause('worker', { type }), true)
+    assert.equal(await admin.jobs.pause('other'), true)
+    await assert.rejects(owner.jobs.resume('worker'), forbidden)
+    const shown = async ({ jobs }: Node) => (await jobs.pauses()).map(({ agent, type }) => type ?? agent)
+    assert.deepEqual(await Promise.all([owner, team, admin].map(shown)), [
+      ['work'],
+      ['secret', 'work'],
+      ['other', 'secret', 'work']
+    ])
+    assert.deepEqual([(await kit.counts()).paused, await team.jobs.counts()], [1, []])
+    assert.equal(await admin.jobs.resume('worker'), true)
+  })
+
+  it('keeps room for other owners, also after a snapshot', () => {
+    const limits = { backlog: 1, backlogBytes: 1, retention: 1, finishedBytes: 1, ttl: 1, progressBytes: 1 }
+    let table = new JobTable()
+    const set = (agent: string, type: string, owner: string): number | undefined =>
+      table.apply({ time: 7, limits, items: [{ kind: 'pause', agent, type, owner }] }, 1)[0]
+    for (const i of range(MAX_PAUSES)) assert.equal(set('busy', `t${i}`, 'heavy'), PauseResult.changed)
+    const before = table.pauses.values()
+    table = decodeTable(encodeTable({ table, fragments: [] })).table
+    assert.deepEqual(table.pauses.values(), before)
+    assert.deepEqual([set('more', '', 'heavy'), set('quiet', '', 'light')], [PauseResult.full, PauseResult.changed])
+    assert.deepEqual(
+      [set('busy', '', ''), set('more', '', 'heavy'), table.pauses.size],
+      [PauseResult.changed, PauseResult.changed, 2]
+    )
   })
 
   it('pauses one type or all, and tells watchers and metrics', async () => {

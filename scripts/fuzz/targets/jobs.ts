@@ -80,6 +80,8 @@ const child = encodeBatch({ ...batch, jobs: [{ ...job, id: 'a/b', parent: addres
 const family = encodeCommand(1, { ...limits, progressBytes: 9 }, [
   sections[0]!,
   { kind: 'batch', owner: 'w', zone: '', batch: child },
+  { kind: 'pause', agent: 'worker', type: 'work', owner: 'p' },
+  { kind: 'pause', agent: 'other', type: '', owner: '' },
   { kind: 'step', ...address, setbacks: undefined, code: 1, data: step }
 ])
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }

@@ -176,6 +176,72 @@ describe('schedules', () => {
     )
   })
 
+  it('show their data on request, a page at a time', async () => {
+    await using kit = await scheduleMesh()
+    const values = Array.from({ length: 40 }, (_, i) => [undefined, null, { i }, new Uint8Array(60_000).fill(i)][i % 4])
+    await Promise.all(
+      values.map((data, i) => kit.jobs.schedule(`s${100 + i}`, { cron: '@yearly', agent: 'report', data }))
+    )
+    const shown = await kit.jobs.schedules({ data: true })
+    assert.deepEqual(
+      shown.map(({ data }) => data),
+      values
+    )
+    assert.deepEqual(
+      await kit.jobs.schedules(),
+      shown.map(({ data: _, ...record }) => record)
+    )
+  })
+
+  it('run now without moving their ticks, and heed overlap', async () => {
+    await using kit = await scheduleMesh()
+    const { jobs, runs } = kit
+    const yearly = { cron: '@yearly', agent: 'report', type: 'work', data: 1 }
+    await assert.rejects(jobs.runSchedule('s'), { code: 'ERR_NO_JOB', message: /no schedule "s"/ })
+    const { nextAt } = await jobs.schedule('s', yearly)
+    const first = await jobs.runSchedule('s')
+    await assert.rejects(jobs.runSchedule('s'), { code: 'ERR_CONFLICT', message: new RegExp(first.id) })
+    await jobs.schedule('s', { ...yearly, data: 2 })
+    const corrected = await jobs.runSchedule('s')
+    assert.equal((await jobs.get('report', first.id))!.state, 'cancelled')
+    await jobs.schedule('s', { ...yearly, data: 3, overlap: 'allow' })
+    const both = await Promise.all([jobs.runSchedule('s'), jobs.runSchedule('s')])
+    assert.equal((await jobs.schedules())[0]!.nextAt, nextAt)
+    await kit.work()
+    await kit.until(() => runs.length === 3)
+    assert.deepEqual(
+      runs.map(({ data }) => data),
+      [2, 3, 3]
+    )
+    assert.deepEqual(runs.map(({ id }) => id).sort(), [corrected, ...both].map(({ id }) => id).sort())
+  })
+
+  it('run once when the answer is lost', async () => {
+    await using kit = await scheduleMesh()
+    const { mesh, jobs, runs } = kit
+    await kit.work()
+    await jobs.schedule('s', { cron: '@yearly', agent: 'report', type: 'work', overlap: 'allow' })
+    const leader = await kit.leader()
+    mesh.block(leader, 3)
+    const running = jobs.runSchedule('s', { timeout: 60_000 })
+    await kit.until(() => runs.length === 1)
+    await mesh.nodes[4]!.jobs.runSchedule('s')
+    await mesh.crash(leader)
+    assert.deepEqual(await running, { agent: 'report', id: runs[0]!.id })
+    assert.equal((await collect(jobs.list())).length, 2)
+  })
+
+  it('store a tick under a pause', async () => {
+    await using kit = await scheduleMesh()
+    await kit.work()
+    await kit.jobs.pause('report')
+    await kit.jobs.schedule('tick', EVERY_5_S)
+    await kit.mesh.advance(11_000)
+    assert.deepEqual([kit.runs, (await kit.jobs.counts())[0]!.paused], [[], 1])
+    await kit.jobs.resume('report')
+    await kit.until(() => kit.runs.length === 1, 500)
+  })
+
   it('refuse invalid declarations', async () => {
     await using kit = await scheduleMesh()
     const { jobs } = kit

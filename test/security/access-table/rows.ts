@@ -336,6 +336,37 @@ export const ROWS: Record<string, Row> = {
     ...NO_TASK,
     dashboard: async (user, id) => has(await user.dashboard('schedules'), id)
   },
+  "read a schedule's data": {
+    covers: ['jobs definitions'],
+    allowed: OWNER_AND_ADMIN,
+    given: schedule,
+    ...ONLY_API,
+    api: async ({ node }, id) => has(await node.jobs.schedules({ data: true }), id)
+  },
+  'run a schedule': {
+    covers: ['jobs run'],
+    allowed: OWNER_AND_ADMIN,
+    given: schedule,
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.runSchedule(id)
+  },
+  'pause an agent': {
+    covers: ['jobs pause'],
+    allowed: ['admin'],
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.pause(`shared.${id}`),
+    http: ({ http }, id) => http('PUT', `/replicated/pauses/shared.${id}`)
+  },
+  'list the pauses of a job': {
+    covers: ['jobs pauses'],
+    allowed: OWNER_AND_ADMIN,
+    given: async ({ agent }, id, _, { voter }) => {
+      await voter.jobs.pause(`shared.${id}`)
+      return void (await agent.send(`shared.${id}`, 1, REPLICATED))
+    },
+    ...ONLY_API,
+    api: async ({ node }, id) => has(await node.jobs.pauses(), id)
+  },
   'delete a schedule': {
     covers: ['jobs unschedule'],
     allowed: OWNER_AND_ADMIN,

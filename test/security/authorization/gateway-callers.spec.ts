@@ -18,6 +18,7 @@ const RULES = [
   ...['app', 'ops', 'web', '@oauth.>'].map((name) => allow('host', 'web', name)),
   ...['app', '@oauth.>'].map((name) => allow('send', name, 'worker')),
   allow('send', 'web', 'worker', 'work'),
+  allow('admin', 'app', 'of-app'),
   ...['ops', '@oauth.root'].map((name) => allow('*', name, 'control-plane'))
 ]
 const tokenOf = (caller: string): string => caller.padEnd(16, '-')
@@ -83,6 +84,17 @@ describe('authority: a gateway and its callers', function () {
     assert.deepEqual(await web.jobs.schedules(), [])
     assert.ok((await collect(web.jobs.list())).every((job) => job.id !== id))
     assert.equal((await http('ops', 'POST', `jobs/worker/${id}/cancel`)).status, 204)
+  })
+
+  it("lets a caller pause its own agent, but not the gateway's program", async () => {
+    const status = async (caller: string, agent: string) => (await http(caller, 'PUT', `pauses/${agent}`)).status
+    assert.deepEqual(
+      [await status('app', 'of-app'), await status('app', 'worker'), await status('web', 'of-app')],
+      [200, 403, 403]
+    )
+    for (const agent of ['of-app', 'control-plane']) await assert.rejects(web.jobs.resume(agent), FORBIDDEN)
+    assert.deepEqual(await web.jobs.pauses(), [])
+    assert.deepEqual(await (await http('ops', 'DELETE', 'pauses/of-app')).json(), { changed: true })
   })
 
   it('keeps the jobs of a role from the caller with its name', async () => {
