@@ -33,7 +33,7 @@ function timeOf(key: string, time: number | Date | undefined): number | undefine
   return ms
 }
 
-export function checkText(key: string, text: unknown): void {
-  if (typeof text !== 'string' || text === '' || !text.isWellFormed() || Buffer.byteLength(text) > MAX_ID_BYTES)
-    throw invalidOption(key, `a string of 1 to ${MAX_ID_BYTES} bytes`)
+export function checkText(key: string, text: unknown, maxBytes: number = MAX_ID_BYTES): void {
+  if (typeof text !== 'string' || text === '' || !text.isWellFormed() || Buffer.byteLength(text) > maxBytes)
+    throw invalidOption(key, `a string of 1 to ${maxBytes} bytes`)
 }

@@ -29,7 +29,7 @@ import type { WaitOptions } from '../../messaging/types.ts'
 import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/job-control.ts'
 import type { FailuresReply } from '../leader/queries.ts'
-import { needsNewLeader, noJob, seenOf } from '../records.ts'
+import { isFinished, needsNewLeader, noJob, seenOf } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
 import type { TurnJobs, TurnPage, TurnQuery, TurnRecord } from '../turns.ts'
@@ -65,8 +65,6 @@ export interface JobsApiComponents {
   waits(): JobWaits
 }
 
-const FINAL_STATES: readonly string[] = ['succeeded', 'failed', 'cancelled']
-
 /** A node that has just started needs a moment to hear of the control plane. */
 const DISCOVERY_MS = 2_000
 const DISCOVERY_POLL_MS = 50
@@ -83,9 +81,7 @@ export class JobsApi implements TurnJobs {
 
   async get(agent: string, id: string, options: GetJobOptions = {}): Promise<JobRecord | undefined> {
     checkCall(agent, id, options, 'data', 'steps')
-    const { data = false, steps = false } = options
-    if (typeof data !== 'boolean') throw invalidOption('data', 'true or false')
-    if (typeof steps !== 'boolean') throw invalidOption('steps', 'true or false')
+    const [data, steps] = [flagOf('data', options.data), flagOf('steps', options.steps)]
     const record = (await this.#call({ op: 'get', agent, id, data, steps }, options)) as WireRecord | undefined
     return record && this.#recordOf(record)
   }
@@ -144,7 +140,7 @@ export class JobsApi implements TurnJobs {
     for (;;) {
       const { record, parts, last, dropped = 0 } = await poll(sequence)
       const { state } = record
-      const isFinal = FINAL_STATES.includes(state)
+      const isFinal = isFinished(state)
       if (!isFinal && seenOf(record) !== reported) yield { kind: 'state', sequence, state, job: this.#recordOf(record) }
       reported = seenOf(record)
       for (const part of parts) {
@@ -239,7 +235,7 @@ export class JobsApi implements TurnJobs {
     checkOptions(options, 'discardSteps')
     const { discardSteps, ...wait } = options
     const op = flagOf('discardSteps', discardSteps) ? 'restart' : 'retry'
-    return this.#control(op, agent, id, wait, (state) => !FINAL_STATES.includes(state))
+    return this.#control(op, agent, id, wait, (state) => !isFinished(state))
   }
 
   async failures(options: JobFilter = {}): Promise<JobFailureGroup[]> {
@@ -312,7 +308,7 @@ export class JobsApi implements TurnJobs {
     agent: string,
     id: string,
     options: WaitOptions,
-    isDone: (state: string) => boolean
+    isDone: (state: JobRecord['state']) => boolean
   ): Promise<boolean> {
     checkCall(agent, id, options)
     let inDoubt = false

@@ -4,12 +4,8 @@ import { toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Flow } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
-import type { JobEvent } from '../events.ts'
-import type { JobState } from '../replica/job-state.ts'
-import type { JobDispatcher } from './job-dispatcher.ts'
+import type { JobDispatcher, JobDispatcherComponents } from './job-dispatcher.ts'
 import type { Occupancy } from './job-send.ts'
-import type { JobProposer } from './proposer.ts'
-import type { WorkerRoster } from './worker-roster.ts'
 
 /** The loaded jobs that have not started: of one flow, and of all flows together. Each flow gets the minimum. */
 const FLOW_JOBS = 1_024
@@ -22,13 +18,9 @@ const UNREADABLE_RETRY_MS = 5_000
 /** The newest jobs that a failing flow loads beyond its window each second. Retries come after them in the queue. */
 const NEWEST = { jobs: 8, intervalMs: 1_000, scannedRows: 8 * FLOW_JOBS }
 
-export interface FeederComponents {
+export interface FeederComponents extends Omit<JobDispatcherComponents, 'sending' | 'templates'> {
   readonly clock: Clock
-  readonly state: JobState
-  readonly proposer: JobProposer
-  readonly roster: WorkerRoster
   readonly dispatcher: JobDispatcher
-  emit(event: JobEvent): void
 }
 
 class Window implements Occupancy {

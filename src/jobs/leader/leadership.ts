@@ -23,7 +23,7 @@ import { listPauses, type PauseComponents, setPause } from './pause-calls.ts'
 import type { JobProposer } from './proposer.ts'
 import { Queries } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
-import { loadSteps, type StepComponents } from './step-reader.ts'
+import { loadSteps } from './step-reader.ts'
 import { WorkerRoster } from './worker-roster.ts'
 
 export interface LeadershipComponents {
@@ -61,10 +61,9 @@ export class Leadership implements TableObserver {
   readonly #intake: Intake
   readonly #control: JobControl
   readonly #reports: ReportHandler
-  readonly #steps: StepComponents
   readonly #ticker: Ticker
   readonly #schedules: ScheduleCalls
-  readonly #pausing: PauseComponents
+  readonly #shared: PauseComponents
   #timer: Timer | undefined
   #sweeping = false
   /** Monotonic ms. */
@@ -102,9 +101,8 @@ export class Leadership implements TableObserver {
     this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes })
     this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
     this.queries = new Queries(shared)
-    this.#steps = shared
     this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
-    this.#pausing = { ...shared, queries: this.queries }
+    this.#shared = { ...shared, queries: this.queries }
     const ticker = (this.#ticker = new Ticker(shared))
     this.#schedules = new ScheduleCalls({ ...shared, intake: this.#intake, ticker })
     ticker.review()
@@ -135,7 +133,7 @@ export class Leadership implements TableObserver {
         await this.#confirm()
         return { epoch: this.#epoch, serial: call.serial }
       case 'steps':
-        return loadSteps(this.#steps, peer, call)
+        return loadSteps(this.#shared, peer, call)
       case 'get':
         return queries.get(peer, call, isWanted)
       case 'poll':
@@ -166,9 +164,9 @@ export class Leadership implements TableObserver {
       case 'run':
         return this.#schedules.run(peer, call)
       case 'pause':
-        return setPause(this.#pausing, peer, call)
+        return setPause(this.#shared, peer, call)
       case 'pauses':
-        return queries.scan(isWanted, () => listPauses(this.#pausing, peer, call))
+        return queries.scan(isWanted, () => listPauses(this.#shared, peer, call))
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }

@@ -46,13 +46,8 @@ export class WorkerRoster {
 
   /** Whether a worker that has not reported may still hold jobs of the agent. */
   awaits(agent: string): boolean {
-    if (this.silent.size === 0) return false
-    return (
-      this.#components.table.workers
-        .get(agent)
-        ?.values()
-        .some((peer) => this.silent.has(peer)) === true
-    )
+    const peers = this.silent.size === 0 ? undefined : this.#components.table.workers.get(agent)
+    return peers?.values().some((peer) => this.silent.has(peer)) === true
   }
 
   /** Asks the worker for a complete report now, unless one is due already. */

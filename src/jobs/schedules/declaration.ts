@@ -6,6 +6,7 @@ import { invalidOption, optionError } from '../../base/core/option-errors.ts'
 import { checkObject } from '../../consensus/options.ts'
 import { checkMessage, checkWaitKeys } from '../../messaging/options.ts'
 import type { Templates } from '../../messaging/templates.ts'
+import { checkText } from '../client/filter.ts'
 import type { ScheduledJobOptions, ScheduleOptions } from '../types.ts'
 import { encodeValue } from '../values.ts'
 import { checkScheduleSize, encodeScheduledJob } from './scheduled-job.ts'
@@ -40,9 +41,7 @@ export function declarationOf(
 }
 
 export function checkScheduleName(name: unknown): void {
-  const isText = typeof name === 'string' && name !== '' && name.isWellFormed()
-  if (!isText || Buffer.byteLength(name) > MAX_SCHEDULE_NAME_BYTES)
-    throw invalidOption('name', `a string of 1 to ${MAX_SCHEDULE_NAME_BYTES} bytes`)
+  checkText('name', name, MAX_SCHEDULE_NAME_BYTES)
 }
 
 /** The first tick after `time`. An expression without one is a mistake, such as 30 February. */
