@@ -5,7 +5,15 @@
 
 import type { AgentDescription } from '../../protocols/discovery/messages.ts'
 import type { PositionRecord } from '../../protocols/replicated-topics/messages.ts'
-import type { JobCounts, JobRecord, JobState, ScheduleRecord } from '../jobs/types.ts'
+import type {
+  JobCounts,
+  JobFailureGroup,
+  JobPause,
+  JobRecord,
+  JobState,
+  JobStep,
+  ScheduleRecord
+} from '../jobs/types.ts'
 import type {
   DeadLetterPage,
   JobReportPage,
@@ -31,19 +39,26 @@ export interface Calls {
   replay(params: { peer: string; id: string }): 'delivered' | 'pending'
   drop(params: { peer: string; id: string }): null
   jobCounts(params: Record<string, never>): JobCounts[]
-  /** `after` is the `next` of the previous page. An `id` must match exactly. */
-  jobs(params: {
-    agent: string | undefined
-    state: JobState | undefined
-    id: string | undefined
-    after: string | undefined
-  }): JobPage
+  /** `after` is the `next` of the previous page. */
+  jobs(params: Pick<JobQuery, 'agent' | 'state' | 'id'> & { after: string | undefined }): JobPage
+  /** A separate call, because a node of 0.2.0 would ignore the other filters in `jobs`. */
+  filteredJobs(params: JobQuery & { after: string | undefined }): JobPage
   job(params: JobName): JobDetails | null
+  jobTimeline(params: JobName): JobTimeline
   jobData(params: JobName): Preview | null
   /** Both return false if the job's state does not allow the action. */
   cancelJob(params: JobName): boolean
-  retryJob(params: JobName): boolean
+  retryJob(params: JobName & { discardSteps: boolean }): boolean
+  jobFailures(params: JobQuery): JobFailureGroup[]
+  /** A dry run of `changeJobs`. */
+  countJobs(params: BulkChange): number
+  pauses(params: Record<string, never>): JobPause[]
+  /** Returns whether it changed anything. */
+  setPaused(params: Queue & { isPaused: boolean }): boolean
   schedules(params: Record<string, never>): ScheduleRecord[]
+  scheduleData(params: { name: string }): Preview | null
+  runSchedule(params: { name: string }): JobName
+  unschedule(params: { name: string }): boolean
   ordinaryJobs(params: Omit<JobReportQuery, 'limit'>): JobReportPage
   /** The positions that match the filter, highest lag first. `total` includes those that do not fit. */
   positions(params: { filter: string | undefined }): { positions: PositionRecord[]; total: number }
@@ -51,6 +66,20 @@ export interface Calls {
 }
 
 type JobName = Pick<JobRecord, 'agent' | 'id'>
+
+/** A `JobFilter` as the user has typed it. `id` is the prefix. */
+export type JobQuery = { state?: JobState | undefined } & {
+  [Key in 'agent' | 'id' | 'type' | 'errorCode' | 'since' | 'until' | 'parentAgent' | 'parentId']?: string | undefined
+}
+
+export type Queue = Pick<JobPause, 'agent' | 'type'>
+
+export type BulkChange = JobQuery & { action: 'retry' | 'cancel' | 'purge' }
+
+export interface JobTimeline {
+  steps: readonly JobStep[]
+  children: JobPage
+}
 
 /** A replicated job without its data and result. */
 export interface JobSummary extends Omit<JobRecord, 'data' | 'progress' | 'result' | 'truncated'> {
@@ -65,13 +94,15 @@ export interface JobPage {
   jobs: JobSummary[]
   /** Set if there are older jobs. */
   next?: string | undefined
-  /** Set if a search has not covered every agent. */
-  isPartial?: boolean
+  /** Says why the page may lack some of the matching jobs. */
+  warning?: string
 }
 
 export interface Streams {
   send(params: SendParameters): SendEvent
   tail(params: { pattern: string }): TailEvent
+  /** Yields the number of jobs that have been changed so far, and last the total. */
+  changeJobs(params: BulkChange): number
 }
 
 export interface SendParameters {

@@ -22,15 +22,33 @@ describe("the dashboard's job operations", () => {
       operations[name]!(params, new AbortController().signal)
     const job = { agent: 'worker', id: 'job' }
 
-    assert.deepEqual([await call('dashboardJobCounts'), await call('dashboardJobs')], [[], { jobs: [] }])
-    for (const name of ['dashboardJobs', 'dashboardJob', 'dashboardJobData', 'dashboardCancelJob', 'dashboardRetryJob'])
+    assert.deepEqual([await call('dashboardJobCounts'), await call('dashboardJobs', job)], [[], { jobs: [] }])
+    for (const name of ['dashboardJob', 'dashboardJobData', 'dashboardCancelJob', 'dashboardRetryJob'])
       await assert.rejects(call(name, job), { code: 'ERR_FORBIDDEN' }, name)
+    await assert.rejects(call('dashboardJobTimeline', job), { code: 'ERR_FORBIDDEN' })
+    await assert.rejects(call('dashboardSetPaused', { agent: 'worker', isPaused: true }), { code: 'ERR_FORBIDDEN' })
+    assert.equal(await call('dashboardCountJobs', { action: 'cancel' }), 0)
+    assert.deepEqual(
+      await Array.fromAsync(await call('dashboardChangeJobs', { action: 'cancel' })).then((all) => all.at(-1)),
+      0
+    )
     assert.equal((await jobs.get('worker', 'job'))!.state, 'waiting')
 
     for (const node of mesh.nodes.slice(0, 3))
       node.authority.use([...rules, allow('admin', peers[4]!, 'control-plane')])
     assert.equal((await call('dashboardJobs', { id: 'job' })).jobs[0].owner, 'front')
     assert.deepEqual(await call('dashboardJobData', job), { text: '"secret"', cut: 0 })
+    assert.equal(await call('dashboardCountJobs', { action: 'cancel' }), 1)
+    await assert.rejects(call('dashboardCountJobs', { action: 'cancel', agnet: 'other' }), { code: 'ERR_USAGE' })
     assert.equal(await call('dashboardCancelJob', job), true)
+  })
+
+  it('list a complete id before the newer jobs that begin with it', async () => {
+    await using kit = await jobsMesh()
+    for (const id of ['job', ...Array.from({ length: 25 }, (_, i) => `job${i}`)])
+      await kit.front.send('worker', 1, { ...REPLICATED, id })
+    const operations = dashboardJobOperations(kit.jobs, () => assert.fail('No observer is needed.'))
+    const page: Payload = await operations['dashboardJobs']!({ id: 'job' }, new AbortController().signal)
+    assert.deepEqual([page.jobs[0].id, page.jobs[1].id, page.jobs.length], ['job', 'job24', 21])
   })
 })

@@ -18,6 +18,7 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
   const stack = new AsyncDisposableStack()
   const errors: string[] = []
   const responses: Promise<string>[] = []
+  const calls: string[] = []
   let node: Node
   let voters: Node[]
   let front: Agent
@@ -45,6 +46,7 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     front = await node.agent('front')
     const worker = await node.agent('worker')
     worker.receive('hang', () => new Promise<void>(() => {}))
+    worker.receive('refuse', () => Promise.reject(new Error('refused')))
     worker.handle('render', async ({ id }, ctx) => {
       if ((id.startsWith('broken') && isBroken) || (id === 'flaky' && ctx.attempt === 1)) throw new Error(MARKUP)
       ctx.progress({ done: 1, total: 4, note: MARKUP })
@@ -57,6 +59,7 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     page.setDefaultTimeout(WAIT.timeout)
     page.on('pageerror', (error) => errors.push(String(error)))
     page.on('console', (message) => /Content Security|Trusted/.test(message.text()) && errors.push(message.text()))
+    page.on('request', (request) => calls.push(new URL(request.url()).pathname))
     page.on('response', (response) => responses.push(response.text().catch(() => '')))
   })
 
@@ -72,6 +75,11 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     await front.send('worker', SECRET, { id: `later ${MARKUP}`, delay: 3_600_000 })
     await page.goto(url)
     await page.getByText('Live', { exact: true }).waitFor()
+    await page.getByText('Dead letters', { exact: true }).last().waitFor()
+    assert.deepEqual(
+      calls.filter((name) => /job|pause/i.test(name)),
+      []
+    )
     await page.keyboard.press('8')
     await row('hung', 'Ordinary jobs').getByText('Running').waitFor()
     await row(`later ${MARKUP}`, 'Ordinary jobs').getByText('Scheduled').waitFor()
@@ -178,18 +186,117 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     await tab('Succeeded 4').waitFor()
   })
 
-  it('lists the schedules', async () => {
-    await node.jobs.schedule('nightly', { cron: '0 2 29 2 *', timezone: 'Europe/Dublin', agent: 'worker', ...WAIT })
+  it('shows the data of a schedule, runs it and deletes it', async () => {
+    const schedule = { cron: '0 2 29 2 *', timezone: 'Europe/Dublin', agent: 'worker', type: 'render' }
+    await node.jobs.schedule('nightly', { ...schedule, data: `report ${MARKUP}`, ...WAIT })
     await row('nightly', 'Schedules').getByText('Europe/Dublin').waitFor()
+    assert.ok(!(await Promise.all(responses)).some((text) => text.includes('report <')))
+    await button('Show data of nightly').click()
+    await card('Schedules').getByText(`report ${MARKUP}`).waitFor()
+    await button('Run now nightly').click()
+    await page.getByRole('status').filter({ hasText: 'Submitted' }).getByRole('link').click()
+    await card('Result').waitFor()
+    await page.goBack()
+    await button('Delete nightly').click()
+    await button('Delete schedule').click()
+    await page.getByText('No schedules').waitFor()
+  })
+
+  it('leads from the front page to failed jobs, pauses their queue and retries them by error', async () => {
+    isBroken = true
+    const fail = (id: string, type: string) => submit('worker', id, { type, maxRetries: 0 })
+    await Promise.all(Array.from({ length: 204 }, (_, i) => fail(`broken-x${i}`, 'render')))
+    await fail('other', 'refuse')
+    await open('topology')
+    await page
+      .locator('.stats div')
+      .filter({ has: tab('Waiting jobs') })
+      .getByText('30')
+      .waitFor()
+    await tab('worker has 205 failed jobs').click()
+    const group = row('204 failed', 'Failed jobs by error')
+    await group.getByText(MARKUP).waitFor()
+    await button('Pause worker (render)').click()
+    await button('Resume worker (render)').waitFor()
+    isBroken = false
+    await group.getByRole('button', { name: 'Retry all' }).press('Enter')
+    await button('Retry 204 jobs').press('Enter')
+    await page.getByText('204 jobs queued again. Dismiss').waitFor()
+    assert.equal(await stateOf('worker', 'other'), 'failed')
+
+    await open('topology')
+    await page.getByRole('link', { name: 'worker (render) has been paused' }).click()
+    await row('broken-x').getByText('Waiting, paused').first().waitFor()
+    await button('Resume worker (render)').click()
+    await until('the jobs succeed', async () => (await stateOf('worker', 'broken-x203')) === 'succeeded')
+  })
+
+  it('keeps the filter in the URL, and cancels and purges only what matches', async () => {
+    await open('jobs?agent=absent')
+    await page.getByLabel('Find jobs by ID prefix').fill('queued-11')
+    await page.getByLabel('Since').fill('soon')
+    await card('Replicated jobs').getByText('must be an age').waitFor()
+    await page.getByLabel('Since').fill('1h')
+    await page.reload()
+    assert.equal(await page.getByLabel('Since').inputValue(), '1h')
+    await button('Purge all matching jobs').click()
+    await page.getByText('There is no job to purge.').waitFor()
+    assert.ok(await button('Purge 0 jobs').isDisabled())
+    await page.keyboard.press('Escape')
+    await button('Cancel all matching jobs').click()
+    await button('Cancel 10 jobs').click()
+    await tab('Cancelled 10').waitFor()
+    await button('Purge all matching jobs').click()
+    await button('Purge 10 jobs').click()
+    await tab('All 20').waitFor()
+  })
+
+  it('shows a thousand steps and the children on a timeline, and retries with or without them', async () => {
+    let runs = 0
+    const planner = await node.agent('planner')
+    planner.handle('plan', async (_, ctx) => {
+      await ctx.step(MARKUP, () => ++runs)
+      await ctx.child('read', 'worker', null, { type: 'render' })
+      await Promise.all(Array.from({ length: 998 }, (_, i) => ctx.step('turn', () => i)))
+      throw new Error(MARKUP)
+    })
+    const failsAfter = (attempts: number) =>
+      until(`attempt ${attempts} fails`, async () => {
+        const job = await node.jobs.get('planner', 'plan', WAIT)
+        return job?.history?.filter(({ outcome }) => outcome === 'failed').length === attempts
+      })
+    await submit('planner', 'plan', { type: 'plan', maxRetries: 0 })
+    await failsAfter(1)
+    await open('jobs?agent=planner&job=plan')
+    await row(MARKUP, 'Timeline').waitFor()
+    await row('Attempt', 'Timeline').getByText('failed').waitFor()
+    await page.getByLabel('Filter by kind').fill('turn#998')
+    await row('turn#998', 'Timeline').waitFor()
+    await page.getByLabel('Filter by kind').fill('child')
+    await row('Succeeded', 'Timeline').getByRole('link', { name: 'read', exact: true }).click()
+    await card('Record').getByRole('link', { name: 'plan', exact: true }).click()
+    await button('Retry plan').click()
+    await failsAfter(2)
+    assert.equal(runs, 1)
+    await button('Retry without steps').click()
+    await button('Discard steps and retry').click()
+    await failsAfter(3)
+    assert.equal(runs, 2)
+    await tab('All children').click()
+    await page.getByLabel('Parent ID').waitFor()
+    await row('plan/read').waitFor()
+    assert.equal(await card('Replicated jobs').locator('tbody tr').count(), 1)
   })
 
   it('keeps the last jobs and explains a lost quorum', async () => {
-    await open('jobs')
+    await open('jobs?filter=flaky')
+    await page.mouse.move(0, 0)
     await row('flaky').waitFor()
     await Promise.all(voters.slice(1).map((voter) => voter.stop({ drain: false })))
     await page.getByRole('alert').getByText('No quorum', { exact: true }).waitFor()
     await until('a single alert', async () => (await page.getByRole('alert').count()) === 1)
     await row('flaky').waitFor()
+    await open('jobs')
     await row('hung', 'Ordinary jobs').waitFor()
   })
 })

@@ -8,6 +8,7 @@ import { Empty, Loading, Notice } from './components/basics.tsx'
 import { ThemeSelect } from './components/theme-select.tsx'
 import { type Polled, usePoll } from './hooks.ts'
 import { clock, count, sentence } from './model/format.ts'
+import type { JobTotals } from './model/jobs.ts'
 import { Mesh } from './model/mesh.ts'
 import { type Problem, problemsOf } from './model/problems.ts'
 import { href, useRoute, type ViewName } from './route.ts'
@@ -40,12 +41,14 @@ const VIEWS: View[] = [
 ]
 
 const POLL_MS = 1_000
+const JOBS_POLL_MS = 5_000
 const VIEWER = crypto.randomUUID()
 
 export function App() {
   const { view: name, query } = useRoute()
   const { value: mesh, failure } = useMesh()
-  const problems = useMemo(() => (mesh ? problemsOf(mesh) : []), [mesh])
+  const jobs = useJobTotals(mesh)
+  const problems = useMemo(() => (mesh ? problemsOf(mesh, jobs) : []), [mesh, jobs])
   const view = VIEWS.find((each) => each.name === name)
   const page = `${name} ${query.name ?? ''} ${query.trace ?? ''} ${query.job ?? ''}`
   useShortcuts()
@@ -70,7 +73,7 @@ export function App() {
         {mesh && view && (
           <div class={failure ? 'view stale' : 'view'}>
             <ErrorBoundary key={page}>
-              <view.Content mesh={mesh} problems={problems} query={query} />
+              <view.Content mesh={mesh} problems={problems} jobs={jobs} query={query} />
             </ErrorBoundary>
           </div>
         )}
@@ -92,6 +95,18 @@ function useMesh(): Polled<Mesh> {
     document.addEventListener('visibilitychange', () => document.hidden || polled.refresh())
   }, [])
   return polled
+}
+
+/** Asks only if a node reports the jobs group, because a call without a control plane waits for its timeout. */
+function useJobTotals(mesh: Mesh | undefined): JobTotals | undefined {
+  const hasJobs = mesh?.snapshot.groups.some(({ name }) => name === 'control-plane/jobs')
+  const { value, failure } = usePoll(`jobs ${hasJobs}`, JOBS_POLL_MS, async (signal) => {
+    if (!hasJobs) return undefined
+    const counts = await call('jobCounts', {}, { signal })
+    // A control plane of 0.2.0 has counts, but no pauses.
+    return { counts, pauses: await call('pauses', {}, { signal }).catch(() => []) }
+  })
+  return failure ? undefined : value
 }
 
 /** The digits open the views, and a slash focuses the view's filter. */
@@ -135,8 +150,8 @@ function Sidebar({ current, mesh, problems, failure }: SidebarProps) {
               title={`${worst ? 'Needs attention. ' : ''}Shortcut: ${index + 1}`}
             >
               {view.title}
-              {mesh && view.size && (
-                <span class={worst ? `size status ${worst.tone}` : 'size'}>{count(view.size(mesh))}</span>
+              {mesh && (view.size || worst) && (
+                <span class={worst ? `size status ${worst.tone}` : 'size'}>{view.size && count(view.size(mesh))}</span>
               )}
             </a>
           )

@@ -5,6 +5,8 @@ import { call, failureOf } from './client.ts'
 
 const CALL_TIMEOUT_MS = 15_000
 
+type Load<T> = (signal: AbortSignal) => Promise<T>
+
 export interface Polled<T> {
   /** The last result, which is kept while later calls fail. */
   value: T | undefined
@@ -12,8 +14,11 @@ export interface Polled<T> {
   refresh(): void
 }
 
-/** Calls `load` again `interval` ms after each result. A new `key` discards the result. `Infinity` loads once. */
-export function usePoll<T>(key: string, interval: number, load: (signal: AbortSignal) => Promise<T>): Polled<T> {
+/**
+ * Calls `load` again `interval` ms after each result. A new `key` discards the result, and a new `revision` reloads it.
+ * `Infinity` loads once, and leaves the timeout to the node.
+ */
+export function usePoll<T>(key: string, interval: number, load: Load<T>, revision = 0): Polled<T> {
   const [state, setState] = useState<{ key: string; value?: T | undefined; failure?: Failure }>({ key })
   const [round, setRound] = useState(0)
   useEffect(() => {
@@ -21,7 +26,8 @@ export function usePoll<T>(key: string, interval: number, load: (signal: AbortSi
     let timer: ReturnType<typeof setTimeout> | undefined
     const poll = async () => {
       try {
-        const value = await load(AbortSignal.any([ended.signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]))
+        const timeouts = Number.isFinite(interval) ? [AbortSignal.timeout(CALL_TIMEOUT_MS)] : []
+        const value = await load(AbortSignal.any([ended.signal, ...timeouts]))
         if (!ended.signal.aborted) setState({ key, value })
       } catch (error) {
         if (ended.signal.aborted) return
@@ -34,7 +40,7 @@ export function usePoll<T>(key: string, interval: number, load: (signal: AbortSi
       ended.abort()
       clearTimeout(timer)
     }
-  }, [key, round, interval])
+  }, [key, round, interval, revision])
   const { value, failure } = state.key === key ? state : { value: undefined, failure: undefined }
   return { value, failure, refresh: () => setRound((last) => last + 1) }
 }
@@ -42,9 +48,10 @@ export function usePoll<T>(key: string, interval: number, load: (signal: AbortSi
 export function useCall<Name extends keyof Calls>(
   name: Name,
   params: Parameters<Calls[Name]>[0],
-  interval: number
+  interval: number,
+  revision?: number
 ): Polled<ReturnType<Calls[Name]>> {
-  return usePoll(JSON.stringify([name, params]), interval, (signal) => call(name, params, { signal }))
+  return usePoll(JSON.stringify([name, params]), interval, (signal) => call(name, params, { signal }), revision)
 }
 
 /** The width of an element in pixels, or 0 before the first layout. */

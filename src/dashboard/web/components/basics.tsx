@@ -57,7 +57,7 @@ export function Stats({ children }: Parent) {
   return <dl class="stats">{children}</dl>
 }
 
-export function Stat({ label, tone, children }: Parent & { label: string; tone?: Tone | false }) {
+export function Stat({ label, tone, children }: Parent & { label: ComponentChildren; tone?: Tone | false }) {
   return (
     <div>
       <dt>{label}</dt>
@@ -117,8 +117,10 @@ export function Notice({ tone, title, children }: Parent & { tone: Tone; title?:
 }
 
 export function FailureNotice({ failure }: { failure: Failure }) {
+  // An earlier release lacks a part of the page, which is no incident.
+  const isOld = failure.code === 'ERR_UNSUPPORTED'
   return (
-    <Notice tone="bad" title={failure.code}>
+    <Notice tone={isOld ? 'neutral' : 'bad'} title={isOld ? 'Unavailable' : failure.code}>
       {failure.message}
     </Notice>
   )
@@ -141,15 +143,16 @@ export function Loaded<T>({ from, isQuiet = false, children }: LoadedProps<T>) {
   )
 }
 
-/** A search field that is bound to the `filter` parameter of the URL. */
-export function Filter({ label, value = '' }: { label: string; value: string | undefined }) {
+/** A search field that is bound to a parameter of the URL. A change returns to the first page. */
+export function Filter(props: { label: string; value: string | undefined; name?: string; example?: string }) {
+  const { label, value = '', name = 'filter', example = label } = props
   return (
     <input
       type="search"
       aria-label={label}
-      placeholder={label}
+      placeholder={example}
       value={value}
-      onInput={({ currentTarget }) => updateQuery({ filter: currentTarget.value })}
+      onInput={({ currentTarget }) => updateQuery({ [name]: currentTarget.value, after: undefined })}
     />
   )
 }

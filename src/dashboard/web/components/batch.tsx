@@ -1,8 +1,9 @@
-/** Applies an action to several items, and reports its progress in a toast. */
+/** Runs an action, and reports its progress in a toast. */
 
+import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { failureOf } from '../client.ts'
-import { count, plural } from '../model/format.ts'
+import { plural } from '../model/format.ts'
 import type { Tone } from '../model/mesh.ts'
 import { Notice } from './basics.tsx'
 
@@ -12,42 +13,62 @@ interface Result {
   isDone: boolean
 }
 
+interface Outcome {
+  tone: Tone
+  text: ComponentChildren
+}
+
+/** `report` shows the progress, which also precedes the message of a failure. `signal` aborts on "Stop". */
+type Task = (report: (text: string) => void, signal: AbortSignal) => Promise<Outcome>
+
 export interface Batch {
-  outcome: { tone: Tone; text: string } | undefined
+  outcome: Outcome | undefined
   isBusy: boolean
   /** Works through the items one at a time. It stops at the first failure, and when dismissed. */
   run<T>(noun: string, action: string, items: readonly T[], apply: (item: T) => Promise<Result>): Promise<void>
+  /** Unlike `run`, the task continues if the user opens another view. */
+  attempt(action: string, task: Task): Promise<void>
   dismiss(): void
 }
 
 export function useBatch(onDone: () => void): Batch {
   const [outcome, setOutcome] = useState<Batch['outcome']>()
   const [isBusy, setBusy] = useState(false)
-  const isStopped = useRef(false)
+  const stop = useRef(new AbortController())
+  const isMounted = useRef(true)
+  useEffect(() => () => void (isMounted.current = false), [])
   const dismiss = () => {
-    isStopped.current = true
+    stop.current.abort()
     setOutcome(undefined)
   }
-  useEffect(() => dismiss, [])
-  const run: Batch['run'] = async (noun, action, items, apply) => {
-    const results: Result[] = []
-    isStopped.current = false
+  const attempt: Batch['attempt'] = async (action, task) => {
+    const { signal } = (stop.current = new AbortController())
+    let progress = ''
+    const report = (text: string) => setOutcome({ tone: 'neutral', text: `Working… ${(progress = text)}` })
     setBusy(true)
+    report('')
     try {
-      for (const item of items) {
-        if (isStopped.current) break
-        setOutcome({ tone: 'neutral', text: `Working on ${count(results.length + 1)} of ${count(items.length)}…` })
-        results.push(await apply(item))
-      }
-      setOutcome({ tone: results.every(({ isDone }) => isDone) ? 'good' : 'neutral', text: summaryOf(noun, results) })
+      setOutcome(await task(report, signal))
     } catch (error) {
       const { code, message } = failureOf(error)
-      setOutcome({ tone: 'bad', text: `${summaryOf(noun, results)} A ${action} failed with ${code}: ${message}` })
+      if (signal.aborted)
+        setOutcome({ tone: 'neutral', text: `${progress} Stopped. A few more may have been changed.` })
+      else setOutcome({ tone: 'bad', text: `${progress} A ${action} failed with ${code}: ${message}` })
     }
     setBusy(false)
     onDone()
   }
-  return { outcome, isBusy, run, dismiss }
+  const run: Batch['run'] = (noun, action, items, apply) =>
+    attempt(action, async (report, signal) => {
+      const results: Result[] = []
+      for (const item of items) {
+        if (signal.aborted || !isMounted.current) break
+        results.push(await apply(item))
+        report(summaryOf(noun, results))
+      }
+      return { tone: results.every(({ isDone }) => isDone) ? 'good' : 'neutral', text: summaryOf(noun, results) }
+    })
+  return { outcome, isBusy, run, attempt, dismiss }
 }
 
 export function BatchToast({ batch: { outcome, isBusy, dismiss } }: { batch: Batch }) {

@@ -1,11 +1,41 @@
 /** What the Jobs view derives from job records. */
 
-import type { JobState } from '../../../jobs/types.ts'
-import type { JobSummary, Preview } from '../../api.ts'
+import type { JobCounts, JobPause, JobState } from '../../../jobs/types.ts'
+import type { JobQuery, JobSummary, Preview, Queue } from '../../api.ts'
 import { age } from './format.ts'
 import type { Tone } from './mesh.ts'
+import type { Query } from './views.ts'
 
 export type JobAction = 'cancel' | 'retry'
+
+/** What the front page knows about the replicated jobs. */
+export interface JobTotals {
+  counts: readonly JobCounts[]
+  pauses: readonly JobPause[]
+}
+
+/** The labels of the filters that 0.2.0 lacks. */
+export const REFINEMENTS = {
+  type: 'Type',
+  errorCode: 'Error code',
+  since: 'Since',
+  until: 'Until',
+  parentAgent: 'Parent agent',
+  parentId: 'Parent ID'
+}
+
+export function isRefined(filter: JobQuery): boolean {
+  return Object.keys(REFINEMENTS).some((key) => key in filter)
+}
+
+export function filterText(filter: Query): string {
+  const labels = Object.entries({ agent: 'Agent', state: 'State', id: 'ID prefix', ...REFINEMENTS })
+  return labels.flatMap(([key, label]) => (filter[key] ? `${label} "${filter[key]}"` : [])).join(', ') || 'all agents'
+}
+
+export function queueName({ agent, type }: Queue): string {
+  return type === undefined ? agent : `${agent} (${type})`
+}
 
 /** In the order of a job's life. */
 export const JOB_STATES: Record<JobState, { label: string; tone: Tone }> = {

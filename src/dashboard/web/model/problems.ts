@@ -2,6 +2,7 @@
 
 import type { AgentView, GroupView, NodeView } from '../../../monitoring/types.ts'
 import { age, count, plural, sum } from './format.ts'
+import { type JobTotals, queueName } from './jobs.ts'
 import { healthOf, type Mesh, statusOf } from './mesh.ts'
 import type { Query, ViewName } from './views.ts'
 
@@ -28,11 +29,12 @@ const RECENT_SKIP_MS = 600_000
 const MAX_NODES_PER_STATE = 3
 
 /** Errors come before warnings. */
-export function problemsOf(mesh: Mesh): Problem[] {
+export function problemsOf(mesh: Mesh, jobs?: JobTotals): Problem[] {
   const problems = [
     ...nodeProblems(mesh),
     ...mesh.snapshot.groups.flatMap((group) => groupProblems(group, mesh)),
     ...deliveryProblems(mesh),
+    ...(jobs ? jobProblems(jobs, mesh) : []),
     ...mesh.agents.flatMap((agent) => agentProblems(agent, mesh)),
     ...flowProblems(mesh),
     ...skipProblems(mesh)
@@ -82,6 +84,17 @@ function* deliveryProblems(mesh: Mesh): Generator<Problem> {
     if (health === undefined || health.outbox <= held + health.rates.sent) continue
     const text = `has ${plural(health.outbox, 'message')} waiting in its outbox`
     yield { tone: 'warn', subject: node.name, text, view: 'topology', query: { node: node.peer } }
+  }
+}
+
+function* jobProblems({ counts, pauses }: JobTotals, mesh: Mesh): Generator<Problem> {
+  for (const { agent, failed } of counts) {
+    const text = `has ${plural(failed, 'failed job')}`
+    if (failed > 0) yield { tone: 'bad', subject: agent, text, view: 'jobs', query: { agent, state: 'failed' } }
+  }
+  for (const { since, ...query } of pauses) {
+    const text = `has been paused for ${age(mesh.snapshot.at - since)}`
+    yield { tone: 'warn', subject: queueName(query), text, view: 'jobs', query }
   }
 }
 

@@ -1,50 +1,33 @@
-/** The two lists of the Jobs view. */
+/** The lists of the Jobs view. */
 
 import type { JobReport } from '../../../../protocols/monitoring/messages.ts'
-import type { JobState } from '../../../jobs/types.ts'
-import type { JobSummary } from '../../api.ts'
+import type { JobFailureGroup } from '../../../jobs/types.ts'
+import type { Failure, JobPage, JobQuery, JobSummary } from '../../api.ts'
 import { call } from '../client.ts'
 import { Badge, Card, Empty, Loaded, Meter, Notice } from '../components/basics.tsx'
 import { AgentLink, NodeLink, NodeLinks, TraceLink } from '../components/links.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useCall, useHold, usePoll } from '../hooks.ts'
 import { age, count, plural } from '../model/format.ts'
-import { actionOn, shareOf } from '../model/jobs.ts'
-import type { Mesh } from '../model/mesh.ts'
-import { updateQuery } from '../route.ts'
-import { JOB_POLL_MS, type JobActions, JobLink, StateBadge, Time, useJobActions, VERBS } from './job-parts.tsx'
-
-/** Listing ordinary jobs asks every node, so it is repeated less often. */
-const SLOW_POLL_MS = 5_000
-
-export interface JobFilter {
-  agent: string | undefined
-  state: JobState | undefined
-  id: string | undefined
-}
+import { actionOn, isRefined, queueName, shareOf } from '../model/jobs.ts'
+import type { Mesh, Tone } from '../model/mesh.ts'
+import { href, updateQuery } from '../route.ts'
+import { type JobActions, type JobsCardProps, VERBS } from './job-actions.tsx'
+import { JOB_POLL_MS, JobLink, SLOW_POLL_MS, StateBadge, Time } from './job-parts.tsx'
 
 type Row = JobSummary & { hasLeft?: boolean }
 
-interface ReplicatedJobsProps {
-  mesh: Mesh
-  filter: JobFilter
+interface ReplicatedJobsProps extends JobsCardProps {
   /** The cursor of each page after the first, up to the current one. */
   cursors: readonly string[]
-  /** The number of jobs with the filter's agent and state. */
-  total: number
-  /** The view already shows why the control plane does not answer. */
-  isOffline: boolean
-  onChange(): void
+  /** The number of matching jobs, if the counts give it. */
+  total: number | undefined
 }
 
-export function ReplicatedJobs({ mesh, filter, cursors, total, isOffline, onChange }: ReplicatedJobsProps) {
+export function ReplicatedJobs({ mesh, filter, cursors, total, isOffline, actions }: ReplicatedJobsProps) {
   const query = { ...filter, after: cursors.at(-1) }
   const scope = JSON.stringify(query)
-  const polled = useCall('jobs', query, JOB_POLL_MS)
-  const actions = useJobActions(() => {
-    polled.refresh()
-    onChange()
-  })
+  const polled = useCall(isRefined(filter) ? 'filteredJobs' : 'jobs', query, JOB_POLL_MS, actions.revision)
   const latest = polled.value?.jobs ?? []
   const { held, handlers } = useHold(latest.length > 0 ? { scope, latest } : undefined)
   // Rows keep their place under the pointer. The state of one that has left the page is no longer known.
@@ -52,16 +35,16 @@ export function ReplicatedJobs({ mesh, filter, cursors, total, isOffline, onChan
     held?.scope === scope
       ? held.latest.map((job) => latest.find((each) => keyOf(each) === keyOf(job)) ?? { ...job, hasLeft: true })
       : latest
-  const batchButtons = (['retry', 'cancel'] as const).map((action) => {
+  const pageButtons = (['retry', 'cancel'] as const).map((action) => {
     const targets = jobs.filter((job) => !job.hasLeft && actionOn(job) === action)
-    return (
-      targets.length > 1 && (
-        <button key={action} type="button" disabled={actions.isBusy} onClick={() => actions.start(action, targets)}>
-          {VERBS[action]} {count(targets.length)} on this page
-        </button>
-      )
-    )
+    const label = `${VERBS[action]} ${count(targets.length)} on this page`
+    return targets.length > 1 && actions.button(label, '', () => actions.start(action, targets))
   })
+  const { state } = filter
+  const applicable = state ? [actionOn({ state }), actionOn({ state }) !== 'cancel' && 'purge'] : Object.keys(VERBS)
+  const bulkButtons = (['retry', 'cancel', 'purge'] as const)
+    .filter((action) => jobs.length > 0 && applicable.includes(action))
+    .map((action) => actions.bulkButton({ ...filter, action }, 'matching jobs'))
   const isFiltered = Object.values(query).some((value) => value !== undefined)
   const empty = isFiltered ? (
     <Empty title="No replicated job matches" />
@@ -71,22 +54,19 @@ export function ReplicatedJobs({ mesh, filter, cursors, total, isOffline, onChan
     </Empty>
   )
   return (
-    <>
-      <Card title="Replicated jobs" actions={batchButtons}>
-        <Loaded from={polled} isQuiet={isOffline && polled.value !== undefined}>
-          {(result) => (
-            <div class={polled.failure && 'stale'}>
-              <div class="job-list" {...handlers}>
-                <Table rows={jobs} keyOf={keyOf} empty={empty} columns={replicatedColumns(mesh, actions)} />
-              </div>
-              {result.isPartial && <Notice tone="warn">Not every agent was searched. Choose the job's agent.</Notice>}
-              <Pager cursors={cursors} next={result.next} total={total} />
+    <Card title="Replicated jobs" actions={[pageButtons, bulkButtons]}>
+      <Loaded from={polled} isQuiet={isOffline && polled.value !== undefined}>
+        {(result) => (
+          <div class={polled.failure && 'stale'}>
+            <div class="job-list" {...handlers}>
+              <Table rows={jobs} keyOf={keyOf} empty={empty} columns={replicatedColumns(mesh, actions)} />
             </div>
-          )}
-        </Loaded>
-      </Card>
-      {actions.overlay}
-    </>
+            {result.warning && <Notice tone="warn">{result.warning}</Notice>}
+            <Pager cursors={cursors} next={result.next} total={total} />
+          </div>
+        )}
+      </Loaded>
+    </Card>
   )
 }
 
@@ -94,7 +74,7 @@ function keyOf({ agent, id }: Pick<JobSummary, 'agent' | 'id'>): string {
   return JSON.stringify([agent, id])
 }
 
-function Pager({ cursors, next, total }: { cursors: readonly string[]; next: string | undefined; total: number }) {
+function Pager({ cursors, next, total }: Pick<ReplicatedJobsProps, 'cursors' | 'total'> & Pick<JobPage, 'next'>) {
   if (cursors.length === 0 && next === undefined) return null
   const turnTo = (path: readonly string[]) => updateQuery({ after: path.join('_') })
   return (
@@ -102,7 +82,7 @@ function Pager({ cursors, next, total }: { cursors: readonly string[]; next: str
       <button type="button" disabled={cursors.length === 0} onClick={() => turnTo(cursors.slice(0, -1))}>
         Newer
       </button>
-      {`Page ${count(cursors.length + 1)}, ${plural(total, 'job')} in all`}
+      {`Page ${count(cursors.length + 1)}${total === undefined ? '' : `, ${plural(total, 'job')} in all`}`}
       <button type="button" disabled={next === undefined} onClick={() => turnTo([...cursors, next!])}>
         Older
       </button>
@@ -110,7 +90,7 @@ function Pager({ cursors, next, total }: { cursors: readonly string[]; next: str
   )
 }
 
-const AGENT_COLUMN: Column<Pick<JobSummary, 'agent' | 'type'>> = {
+export const AGENT_COLUMN: Column<Pick<JobSummary, 'agent' | 'type'>> = {
   title: 'Agent',
   cell: ({ agent, type }) => (
     <>
@@ -126,12 +106,12 @@ function replicatedColumns(mesh: Mesh, actions: JobActions): Column<Row>[] {
     AGENT_COLUMN,
     {
       title: 'State',
-      cell: ({ state, dueAt, finishedAt, hasLeft }) => {
+      cell: ({ hasLeft, ...job }) => {
         if (hasLeft) return <span class="muted">Left this page</span>
-        const at = state === 'scheduled' ? dueAt : finishedAt
+        const at = job.state === 'scheduled' ? job.dueAt : job.finishedAt
         return (
           <>
-            <StateBadge state={state} />
+            <StateBadge {...job} />
             <small>{at !== undefined && <Time mesh={mesh} at={at} />}</small>
           </>
         )
@@ -159,15 +139,19 @@ function replicatedColumns(mesh: Mesh, actions: JobActions): Column<Row>[] {
   ]
 }
 
+function ErrorText({ code, message, tone }: Failure & { tone: Tone }) {
+  return (
+    <div class="clamped">
+      <Badge tone={tone}>{code}</Badge> {message}
+    </div>
+  )
+}
+
 function Remarks({ job: { error, progress, state } }: { job: JobSummary }) {
   const share = progress && shareOf(progress)
   return (
     <>
-      {error && (
-        <div class="clamped">
-          <Badge tone={state === 'failed' ? 'bad' : 'warn'}>{error.code}</Badge> {error.message}
-        </div>
-      )}
+      {error && <ErrorText {...error} tone={state === 'failed' ? 'bad' : 'warn'} />}
       {progress && state !== 'succeeded' && (
         <div class="clamped">
           <code>{progress.text}</code>
@@ -178,7 +162,32 @@ function Remarks({ job: { error, progress, state } }: { job: JobSummary }) {
   )
 }
 
-export function OrdinaryJobs({ mesh, filter: { agent, state, id } }: { mesh: Mesh; filter: JobFilter }) {
+export function FailureGroups({ mesh, filter, actions }: JobsCardProps) {
+  const polled = useCall('jobFailures', filter, SLOW_POLL_MS, actions.revision)
+  const queryOf = ({ agent, type, code }: JobFailureGroup): JobQuery => ({ ...filter, agent, type, errorCode: code })
+  const linkTo = ({ id, ...query }: JobQuery) => href('jobs', { ...query, state: 'failed', filter: id })
+  const buttons = (group: JobFailureGroup) => [
+    actions.pauseButton(group),
+    actions.bulkButton({ ...queryOf(group), action: 'retry' }, `${group.code} of ${queueName(group)}`)
+  ]
+  const columns: Column<JobFailureGroup>[] = [
+    { title: 'Jobs', cell: (group) => <a href={linkTo(queryOf(group))}>{count(group.count)} failed</a> },
+    AGENT_COLUMN,
+    { title: 'Latest error', kind: 'wrap', cell: (group) => <ErrorText {...group} tone="bad" /> },
+    { title: 'Latest job', cell: ({ agent, lastId }) => <JobLink agent={agent} id={lastId} /> },
+    { title: 'Failed', cell: ({ lastAt }) => <Time mesh={mesh} at={lastAt} /> },
+    { title: 'Actions', kind: 'number', cell: (group) => <span class="actions">{buttons(group)}</span> }
+  ]
+  const keyOf = (group: JobFailureGroup) => JSON.stringify(queryOf(group))
+  const empty = <Empty title="No failed job matches" />
+  return (
+    <Card title="Failed jobs by error">
+      <Loaded from={polled}>{(rows) => <Table {...{ rows, keyOf, columns, empty }} pageSize={5} />}</Loaded>
+    </Card>
+  )
+}
+
+export function OrdinaryJobs({ mesh, filter: { agent, state, id } }: { mesh: Mesh; filter: JobQuery }) {
   const states = (['running', 'scheduled'] as const).filter((each) => (state ?? each) === each)
   const polled = usePoll(JSON.stringify([agent, state, id]), SLOW_POLL_MS, (signal) =>
     Promise.all(states.map((each) => call('ordinaryJobs', { state: each, agent, id }, { signal })))

@@ -1,27 +1,38 @@
 /** The page of one replicated job. */
 
+import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AttemptError, JobAttempt } from '../../../jobs/types.ts'
-import type { JobDetails, Preview } from '../../api.ts'
+import type { JobDetails } from '../../api.ts'
 import { Card, Empty, Facts, Header, Loaded, Meter, Notice } from '../components/basics.tsx'
 import { AgentLink, NodeLink, TraceLink } from '../components/links.tsx'
 import { useCall } from '../hooks.ts'
-import { count, duration, percent, previewText } from '../model/format.ts'
-import { relative, shareOf } from '../model/jobs.ts'
+import { count, duration, percent } from '../model/format.ts'
+import { actionOn, relative, shareOf } from '../model/jobs.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href } from '../route.ts'
-import { JOB_POLL_MS, JobsFailure, StateBadge, useJobActions } from './job-parts.tsx'
+import { useJobActions } from './job-actions.tsx'
+import { Data, JOB_POLL_MS, JobLink, JobsFailure, SLOW_POLL_MS, StateBadge, Value } from './job-parts.tsx'
+import { Timeline } from './job-timeline.tsx'
 
-export function JobPage({ mesh, agent, id }: { mesh: Mesh; agent: string; id: string }) {
-  const polled = useCall('job', { agent, id }, JOB_POLL_MS)
-  const actions = useJobActions(polled.refresh)
+type JobPageProps = { mesh: Mesh; agent: string; id: string; search: string | undefined }
+
+const DISCARD = { confirm: 'Discard steps and retry', isDangerous: true, children: 'Every step will run again.' }
+
+export function JobPage({ mesh, agent, id, search }: JobPageProps) {
+  const actions = useJobActions()
+  const polled = useCall('job', { agent, id }, JOB_POLL_MS, actions.revision)
+  const job = polled.value
+  // A job that has just ended shows its last steps at once.
+  const timeline = useCall('jobTimeline', { agent, id }, SLOW_POLL_MS, job?.finishedAt)
+  const hasSteps = timeline.value && timeline.value.steps.length + timeline.value.children.jobs.length > 0
+  const restart = () => actions.ask(DISCARD, () => actions.perform('retry', [job!], true))
   return (
     <>
       <Header title={id} subtitle={`A replicated job for ${agent}`} back={{ href: href('jobs'), label: 'Jobs' }}>
-        {polled.value && <StateBadge state={polled.value.state} />}
-        {polled.value &&
-          (polled.value.submittedAt > 0 || polled.value.finishedAt === undefined) &&
-          actions.buttonFor(polled.value)}
+        {job && <StateBadge {...job} />}
+        {job && (job.submittedAt > 0 || job.finishedAt === undefined) && actions.buttonFor(job)}
+        {job && hasSteps && actionOn(job) === 'retry' && actions.button('Retry without steps', '', restart)}
       </Header>
       {polled.failure && <JobsFailure failure={polled.failure} isStale={polled.value !== undefined} />}
       <Loaded from={polled} isQuiet>
@@ -31,7 +42,9 @@ export function JobPage({ mesh, agent, id }: { mesh: Mesh; agent: string; id: st
               <Empty title="There is no such job">It was never submitted, or its finished record has expired.</Empty>
             </Card>
           ) : (
-            <Details mesh={mesh} job={job} />
+            <Details mesh={mesh} job={job}>
+              <Timeline job={job} polled={timeline} now={mesh.snapshot.at} search={search} />
+            </Details>
           )
         }
       </Loaded>
@@ -40,7 +53,7 @@ export function JobPage({ mesh, agent, id }: { mesh: Mesh; agent: string; id: st
   )
 }
 
-function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
+function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; children: ComponentChildren }) {
   const { agent, id, state, error, progress, result, finishedAt } = job
   // The submission of an evicted job is unknown.
   const submittedAt = job.submittedAt || undefined
@@ -63,6 +76,8 @@ function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
               facts={{
                 Agent: <AgentLink name={agent} />,
                 Type: <code>{job.type}</code>,
+                Paused: job.paused && <a href={href('jobs', { agent })}>until its queue is resumed</a>,
+                Parent: job.parent && <JobLink {...job.parent} />,
                 Attempts: submittedAt && count(job.attempts),
                 Worker: job.worker && <NodeLink mesh={mesh} peer={job.worker} />,
                 Submitted: time(submittedAt),
@@ -106,10 +121,11 @@ function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
               </button>
             }
           >
-            {showsData ? <Data agent={agent} id={id} /> : <p class="padded muted">The data is loaded on request.</p>}
+            {showsData ? <Data of={{ agent, id }} /> : <p class="padded muted">The data is loaded on request.</p>}
           </Card>
         </div>
       </div>
+      {children}
       {job.history?.toReversed().map((attempt) => (
         <Attempt key={`${attempt.attempt} ${attempt.worker}`} mesh={mesh} of={attempt} />
       ))}
@@ -117,13 +133,8 @@ function Details({ mesh, job }: { mesh: Mesh; job: JobDetails }) {
   )
 }
 
-function Attempt({
-  mesh,
-  of: { attempt, outcome, worker, startedAt, endedAt, error }
-}: {
-  mesh: Mesh
-  of: JobAttempt
-}) {
+function Attempt({ mesh, of }: { mesh: Mesh; of: JobAttempt }) {
+  const { attempt, outcome, worker, startedAt, endedAt, error } = of
   return (
     <Card title={`Attempt ${attempt}: ${outcome}`}>
       <div class="padded">
@@ -143,17 +154,4 @@ function Attempt({
 
 function traceText({ code, message, stack = message, cause }: AttemptError): string {
   return `${code}: ${stack}${cause === undefined ? '' : `\nCaused by ${traceText(cause)}`}`
-}
-
-function Data({ agent, id }: { agent: string; id: string }) {
-  const polled = useCall('jobData', { agent, id }, Number.POSITIVE_INFINITY)
-  return <Loaded from={polled}>{(data) => (data ? <Value of={data} /> : <Empty title="The job has expired" />)}</Loaded>
-}
-
-function Value({ of }: { of: Preview }) {
-  return (
-    <div class="padded">
-      <pre>{previewText(of)}</pre>
-    </div>
-  )
 }

@@ -1,43 +1,48 @@
 /** The Jobs view: counts, filters, replicated and ordinary jobs, and schedules. */
 
 import { useEffect, useState } from 'preact/hooks'
-import type { JobCounts, JobState, ScheduleRecord } from '../../../jobs/types.ts'
-import { Card, Count, Empty, Header, Loaded, Loading } from '../components/basics.tsx'
+import type { JobCounts, JobState } from '../../../jobs/types.ts'
+import type { JobQuery } from '../../api.ts'
+import { Card, Count, FailureNotice, Filter, Header, Loading, Notice } from '../components/basics.tsx'
 import { AgentLink } from '../components/links.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useCall } from '../hooks.ts'
 import { sum } from '../model/format.ts'
-import { JOB_STATES, STATE_NAMES } from '../model/jobs.ts'
-import type { Mesh } from '../model/mesh.ts'
+import { isRefined, JOB_STATES, queueName, REFINEMENTS, STATE_NAMES } from '../model/jobs.ts'
 import { href, updateQuery } from '../route.ts'
 import { JobPage } from './job.tsx'
-import { type JobFilter, OrdinaryJobs, ReplicatedJobs } from './job-lists.tsx'
-import { JOB_POLL_MS, JobLink, JobsFailure, Time } from './job-parts.tsx'
+import { type JobActions, type JobsCardProps, useJobActions } from './job-actions.tsx'
+import { FailureGroups, OrdinaryJobs, ReplicatedJobs } from './job-lists.tsx'
+import { JOB_POLL_MS, JobsFailure, SLOW_POLL_MS } from './job-parts.tsx'
+import { Schedules } from './schedules.tsx'
 import type { ViewProps } from './view.ts'
 
-const SCHEDULES_POLL_MS = 5_000
 /** A search asks every node, so it starts once the user has stopped typing. */
 const TYPING_MS = 300
+const EXAMPLES: Record<string, string> = { since: '2h or 2030-01-31', until: '10m or 2030-01-31' }
 
 export function Jobs({ mesh, query }: ViewProps) {
-  const { agent, job, filter = '', after } = query
-  if (agent !== undefined && job !== undefined) return <JobPage mesh={mesh} agent={agent} id={job} />
+  const { agent, job } = query
+  if (agent === undefined || job === undefined) return <Overview mesh={mesh} query={query} />
+  return <JobPage key={agent} mesh={mesh} agent={agent} id={job} search={query.filter} />
+}
+
+function Overview({ mesh, query }: Pick<ViewProps, 'mesh' | 'query'>) {
+  const { agent } = query
   const state = STATE_NAMES.find((name) => name === query.state)
-  return <Overview mesh={mesh} agent={agent} state={state} search={filter} cursors={after?.split('_') ?? []} />
-}
-
-interface OverviewProps extends Omit<JobFilter, 'id'> {
-  mesh: Mesh
-  search: string
-  cursors: readonly string[]
-}
-
-function Overview({ mesh, agent, state, search, cursors }: OverviewProps) {
-  const counts = useCall('jobCounts', {}, JOB_POLL_MS)
-  const filter = { agent, state, id: useSettled(search.trim()) || undefined }
+  const cursors = query.after?.split('_') ?? []
+  const typed = ['id', ...Object.keys(REFINEMENTS)].map((key) => [key, query[key === 'id' ? 'filter' : key]?.trim()])
+  const settled = useSettled(JSON.stringify(Object.fromEntries(typed.filter(([, text]) => text))))
+  const filter: JobQuery = { agent, state, ...JSON.parse(settled) }
+  const actions = useJobActions()
+  const counts = useCall('jobCounts', {}, JOB_POLL_MS, actions.revision)
+  const selected = counts.value?.filter((each) => (agent ?? each.agent) === each.agent)
+  const props = { mesh, filter, actions, isOffline: counts.failure !== undefined }
+  const total = selected && !isRefined(filter) && !filter.id ? totalOf(selected, state) : undefined
+  const hasFailures = selected && totalOf(selected, 'failed') > 0 && (state ?? 'failed') === 'failed'
+  const linkTo = (name: JobState | undefined) => href('jobs', { ...query, state: name, after: undefined })
   const names = new Set([...(counts.value ?? []).map((each) => each.agent), ...mesh.agents.map(({ name }) => name)])
   if (agent !== undefined) names.add(agent)
-  const selected = counts.value?.filter((each) => (agent ?? each.agent) === each.agent)
   return (
     <>
       <Header title="Jobs" subtitle="Replicated jobs in every state, and ordinary jobs that are running or scheduled.">
@@ -54,44 +59,42 @@ function Overview({ mesh, agent, state, search, cursors }: OverviewProps) {
             </option>
           ))}
         </select>
-        <input
-          type="search"
-          aria-label="Find a job by its full ID"
-          placeholder="Find a job by its full ID"
-          value={search}
-          onInput={({ currentTarget }) => updateQuery({ filter: currentTarget.value, after: undefined })}
-        />
+        <Filter label="Find jobs by ID prefix" value={query.filter} />
+        {selected && agent !== undefined && actions.pauseButton({ agent, type: filter.type })}
       </Header>
-      {counts.failure && <JobsFailure failure={counts.failure} isStale={counts.value !== undefined} />}
-      <StateFilter
-        counts={selected}
-        current={state}
-        linkTo={(name) => href('jobs', { agent, state: name, filter: search })}
-      />
-      {selected !== undefined && (
-        <ReplicatedJobs
-          mesh={mesh}
-          filter={filter}
-          cursors={cursors}
-          total={totalOf(selected, state)}
-          isOffline={counts.failure !== undefined}
-          onChange={counts.refresh}
-        />
-      )}
-      {selected === undefined && !counts.failure && (
+      {counts.failure && <JobsFailure failure={counts.failure} isStale={selected !== undefined} />}
+      {selected && <Pauses {...props} />}
+      <StateFilter counts={selected} current={state} linkTo={linkTo} />
+      <search class="job-filter">
+        {Object.entries(REFINEMENTS).map(([name, label]) => (
+          <div key={name}>
+            {label} <Filter name={name} label={label} example={EXAMPLES[name] ?? 'Any'} value={query[name]} />
+          </div>
+        ))}
+      </search>
+      {hasFailures && !counts.failure && <FailureGroups {...props} />}
+      {selected && <ReplicatedJobs {...props} cursors={cursors} total={total} />}
+      {!selected && !counts.failure && (
         <Card title="Replicated jobs">
           <Loading>Asking the control plane…</Loading>
         </Card>
       )}
-      <OrdinaryJobs mesh={mesh} filter={filter} />
-      {selected !== undefined && (
-        <>
-          {selected.length > 0 && <AgentCounts counts={selected} />}
-          <Schedules mesh={mesh} agent={agent} isOffline={counts.failure !== undefined} />
-        </>
-      )}
+      {!isRefined(filter) && <OrdinaryJobs mesh={mesh} filter={filter} />}
+      {selected && selected.length > 0 && <AgentCounts counts={selected} actions={actions} />}
+      {selected && <Schedules {...props} />}
+      {actions.overlay}
     </>
   )
+}
+
+function Pauses({ actions, isOffline }: JobsCardProps) {
+  const { value = [], failure } = useCall('pauses', {}, SLOW_POLL_MS, actions.revision)
+  if (failure && !isOffline) return <FailureNotice failure={failure} />
+  return value.map((pause) => (
+    <Notice key={queueName(pause)} tone="warn" title={queueName(pause)}>
+      has been paused since {new Date(pause.since).toLocaleString()}. {actions.pauseButton(pause, false)}
+    </Notice>
+  ))
 }
 
 /** The value, once it has not changed for a moment. */
@@ -129,7 +132,7 @@ function StateFilter({ counts, current, linkTo }: StateFilterProps) {
   )
 }
 
-function AgentCounts({ counts }: { counts: readonly JobCounts[] }) {
+function AgentCounts({ counts, actions }: { counts: readonly JobCounts[]; actions: JobActions }) {
   const columnOf = (state: JobState): Column<JobCounts> => ({
     title: JOB_STATES[state].label,
     kind: 'number',
@@ -148,74 +151,11 @@ function AgentCounts({ counts }: { counts: readonly JobCounts[] }) {
         pageSize={15}
         columns={[
           { title: 'Agent', sortBy: ({ agent }) => agent, cell: ({ agent }) => <AgentLink name={agent} /> },
-          ...STATE_NAMES.map(columnOf)
+          ...STATE_NAMES.map(columnOf),
+          { title: 'Paused', number: ({ paused = 0 }) => paused },
+          { title: 'Actions', kind: 'number', cell: ({ agent }) => actions.pauseButton({ agent, type: undefined }) }
         ]}
       />
-    </Card>
-  )
-}
-
-function Schedules({ mesh, agent, isOffline }: { mesh: Mesh; agent: string | undefined; isOffline: boolean }) {
-  const polled = useCall('schedules', {}, SCHEDULES_POLL_MS)
-  const columns: Column<ScheduleRecord>[] = [
-    { title: 'Name', sortBy: ({ name }) => name, cell: ({ name }) => name },
-    {
-      title: 'Cron',
-      cell: ({ cron, timezone }) => (
-        <>
-          <code>{cron}</code>
-          <small>{timezone}</small>
-        </>
-      )
-    },
-    {
-      title: 'Agent',
-      sortBy: (row) => row.agent,
-      cell: (row) => (
-        <>
-          <AgentLink name={row.agent} />
-          <small>{row.type}</small>
-        </>
-      )
-    },
-    { title: 'Overlap', cell: ({ overlap }) => overlap },
-    {
-      title: 'Next',
-      sortBy: ({ nextAt }) => nextAt,
-      cell: ({ nextAt }) => (nextAt === undefined ? 'never' : <Time mesh={mesh} at={nextAt} />)
-    },
-    {
-      title: 'Last job',
-      cell: ({ agent: name, lastAt, lastJob }) =>
-        lastJob === undefined || lastAt === undefined ? (
-          <span class="muted">none yet</span>
-        ) : (
-          <>
-            <JobLink agent={name} id={lastJob} />
-            <small>
-              <Time mesh={mesh} at={lastAt} />
-            </small>
-          </>
-        )
-    }
-  ]
-  return (
-    <Card title="Schedules">
-      <Loaded from={polled} isQuiet={isOffline && polled.value !== undefined}>
-        {(schedules) => (
-          <Table
-            rows={schedules.filter((each) => (agent ?? each.agent) === each.agent)}
-            keyOf={({ name }) => name}
-            columns={columns}
-            pageSize={15}
-            empty={
-              <Empty title={agent === undefined ? 'No schedules' : `No schedules for ${agent}`}>
-                Create a recurring job with <code>node.jobs.schedule()</code>.
-              </Empty>
-            }
-          />
-        )}
-      </Loaded>
     </Card>
   )
 }

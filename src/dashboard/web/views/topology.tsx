@@ -17,9 +17,14 @@ import type { ViewProps } from './view.ts'
 
 const MAX_PROBLEMS = 50
 const MAX_EVENTS = 30
+const JOB_STATS = [
+  { label: 'Failed jobs', key: 'failed', state: 'failed', tone: 'bad' },
+  { label: 'Waiting jobs', key: 'waiting', state: 'waiting', tone: undefined },
+  { label: 'Paused jobs', key: 'paused', state: undefined, tone: 'warn' }
+] as const
 const SEVERITY = { bad: 0, warn: 1, neutral: 2, good: 3 }
 
-export function Topology({ mesh, problems, query }: ViewProps) {
+export function Topology({ mesh, problems, jobs, query }: ViewProps) {
   const selected = mesh.node(query.node)
   const matching = mesh.nodes.filter((node) =>
     matches(query.filter, node.name, node.peer, placeOf(node), statusOf(node).label, ...mesh.agentsOn(node.peer))
@@ -35,7 +40,7 @@ export function Topology({ mesh, problems, query }: ViewProps) {
         <Notice tone="warn">The mesh may have more nodes than the membership view of the observing node holds.</Notice>
       )}
       {query.node !== undefined && !selected && <Notice tone="warn">The linked node is no longer in the mesh.</Notice>}
-      <Summary mesh={mesh} />
+      <Summary mesh={mesh} jobs={jobs} />
       <div class="with-panel">
         <TopologyMap mesh={mesh} selected={selected} matching={matching} filter={query.filter} />
         <div class="panel">
@@ -61,7 +66,7 @@ export function Topology({ mesh, problems, query }: ViewProps) {
   )
 }
 
-function Summary({ mesh }: { mesh: Mesh }) {
+function Summary({ mesh, jobs }: Pick<ViewProps, 'mesh' | 'jobs'>) {
   const expected = mesh.nodes.filter(({ state }) => state !== 'left')
   const down = expected.filter(({ state }) => state === 'failed' || state === 'suspect').length
   const failures = sum(mesh.agents, ({ failureRate }) => failureRate)
@@ -79,6 +84,12 @@ function Summary({ mesh }: { mesh: Mesh }) {
       <Stat label="Dead letters" tone={mesh.deadLetters > 0 && 'bad'}>
         {count(mesh.deadLetters)}
       </Stat>
+      {jobs &&
+        JOB_STATS.map(({ label, key, state, tone }) => (
+          <Stat key={key} label={<a href={href('jobs', { state })}>{label}</a>}>
+            <Count value={sum(jobs.counts, (each) => each[key])} tone={tone} />
+          </Stat>
+        ))}
     </Stats>
   )
 }

@@ -1,0 +1,35 @@
+/** Puts the attempts, steps and children of a job on one timeline. */
+
+import type { JobDetails, JobSummary, JobTimeline } from '../../api.ts'
+import { bytes } from './format.ts'
+
+export interface TimelineRow {
+  kind: 'Attempt' | 'Step' | 'Child'
+  name: string
+  outcome: string
+  /** Undefined if the control plane does not know it. */
+  start: number | undefined
+  end: number
+  child?: JobSummary
+}
+
+/** The attempts come first, so that a thousand steps cannot hide them. The other rows are in the order of their start. */
+export function timelineRows(job: JobDetails, { steps, children }: JobTimeline, now: number): TimelineRow[] {
+  const running = { attempt: job.attempts, outcome: 'running', startedAt: undefined, endedAt: now }
+  const attempts = [...(job.history ?? []), ...(job.state === 'running' ? [running] : [])].map((each): TimelineRow => {
+    const start = each.startedAt ?? steps.find(({ attempt }) => attempt === each.attempt)?.startedAt
+    return { kind: 'Attempt', name: String(each.attempt), outcome: each.outcome, start, end: each.endedAt }
+  })
+  const parts = [
+    ...steps.map(({ name, attempt, startedAt: start, endedAt: end, bytes: size }): TimelineRow => {
+      return { kind: 'Step', name, outcome: `${bytes(size)} in attempt ${attempt}`, start, end }
+    }),
+    ...children.jobs.toReversed().map((child): TimelineRow => {
+      const { id, state: outcome, submittedAt, finishedAt: end = now } = child
+      // The id of a child is that of its parent, its name and a hash.
+      const name = id.startsWith(`${job.id}/`) ? id.slice(job.id.length + 1).replace(/@\w{12}$/, '') : id
+      return { kind: 'Child', name, outcome, start: submittedAt || undefined, end, child }
+    })
+  ]
+  return [...attempts, ...parts.sort((a, b) => (a.start ?? a.end) - (b.start ?? b.end))]
+}
