@@ -265,3 +265,24 @@ describe('the budgets of replicated jobs', () => {
     })
   }
 })
+
+describe('the budget for steps [slow]', () => {
+  it('refuses the agent that fills it, and no other', async function () {
+    this.timeout(120_000)
+    await using kit = await jobsMesh({ limits: { jobBacklogBytes: 2 ** 20 } })
+    const { mesh, front, jobs, until } = kit
+    const work = async ({ data: [steps, bytes] }, ctx) => {
+      for (let i = 0; i < steps; i++) await ctx.step('page', () => new Uint8Array(bytes))
+      return steps > 1 ? ctx.postpone(3_600_000) : 'done'
+    }
+    for (const name of ['heavy', 'light']) await mesh.nodes[4]!.agent(name, { receive: { work } })
+    const run = (agent, id, data) => front.send(agent, data, { ...REPLICATED, id, maxRetries: 0 })
+    await run('heavy', 'fills', [6, 10 * 2 ** 20])
+    await until(async () => (await jobs.get('heavy', 'fills'))?.state === 'scheduled')
+    await assert.rejects((await run('heavy', 'more', [1, 5 * 2 ** 20])).settled, { code: 'ERR_QUEUE_FULL' })
+    await (await run('light', 'fits', [1, 5 * 2 ** 20])).settled
+    await jobs.cancel('heavy', 'fills')
+    await jobs.retry('heavy', 'more')
+    assert.equal(await jobs.result('heavy', 'more'), 'done')
+  })
+})
