@@ -2,6 +2,7 @@
 
 import type { Payload } from '../../protocols/envelope/message.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
+import { digestOf } from '../delivery/sender/digest.ts'
 import { checkWait } from '../messaging/options.ts'
 import { PARENT, type TurnOptions } from '../messaging/replicated-options.ts'
 import { Step, type StepContext, type StepRunner, type SubmitChild } from '../messaging/step.ts'
@@ -63,19 +64,19 @@ export class Steps {
 /** Outside a replicated job nothing is stored. The keys still repeat when the message is delivered again. */
 function unstored({ message: { source, id, time }, target }: Job, signal: AbortSignal): StepRunner {
   const origin = JSON.stringify([target, source, id, time])
-  const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: step.keyIn(origin) })
+  const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: keyOf(step, origin) })
   return {
     step: async (step, work) => work(contextOf(step)),
     child: async (step, submit) => (await submit(contextOf(step)))()
   }
 }
 
-function checkName(name: unknown): void {
-  if (typeof name !== 'string' || name === '') throw invalidOption('name', 'a non-empty string')
+/** A UUID of version 8. `origin` identifies the job or message. */
+export function keyOf({ path }: Step, origin: string): string {
+  const hex = digestOf(origin + path).toString('hex')
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
 }
 
-/** The end of an attempt rejects its open calls, which must not end the process if nothing awaits them. */
-export function handled<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => {})
-  return promise
+function checkName(name: unknown): void {
+  if (typeof name !== 'string' || name === '') throw invalidOption('name', 'a non-empty string')
 }

@@ -60,3 +60,9 @@ function race<T>(
 export function aborted(signal: Cancellable): MeshError {
   return new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.', { cause: signal.reason })
 }
+
+/** Returns the promise. If it rejects while nothing awaits it, that does not end the process. */
+export function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}

@@ -1,7 +1,6 @@
 /** Names the steps of a handler, and defines what a replicated job needs to run them. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { createHash } from 'node:crypto'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 
@@ -26,12 +25,13 @@ export class Step {
   readonly outer: Step | undefined
   /** Such as `outer/inner#2`. */
   readonly name: string
+  /** Identifies the step within its job. */
+  readonly path: string
   /** The calls within this step that have not ended. */
   nested = 0
   /** The step has ended the attempt, for example with `ctx.postpone()`, so what it returns is not its value. */
   isVoid = false
   readonly #root: Step
-  readonly #path: string
   #calls: Map<string, number> | undefined
 
   constructor(outer?: Step, name = '', number = 1) {
@@ -39,7 +39,7 @@ export class Step {
     this.outer = outer
     this.name = shown(outer?.name ? `${outer.name}/${own}` : own)
     this.#root = outer === undefined ? this : outer.#root
-    this.#path = outer === undefined ? '' : outer.#path + JSON.stringify([name, number])
+    this.path = outer === undefined ? '' : outer.path + JSON.stringify([name, number])
   }
 
   /** The step whose function is running this code. */
@@ -58,12 +58,6 @@ export class Step {
 
   run<T>(work: () => T): T {
     return current.run(this, work)
-  }
-
-  /** A UUID of version 8. `origin` identifies the job or message. */
-  keyIn(origin: string): string {
-    const hex = createHash('sha256').update(origin).update(this.#path).digest('hex')
-    return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
   }
 
   childId(parentId: string, key: string): string {

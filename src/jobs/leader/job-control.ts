@@ -2,6 +2,7 @@
 
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { BulkReply, Call, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import { handled } from '../../base/deadline.ts'
 import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
@@ -203,12 +204,6 @@ export class JobControl {
   #effectOf(index: number): Effect {
     return handled(this.#components.proposer.committed.then(({ results }) => results[index] === 1))
   }
-}
-
-/** An effect may reject before it is awaited. */
-function handled<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => {})
-  return promise
 }
 
 /** Why the job cannot run again. */

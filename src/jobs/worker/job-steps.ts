@@ -6,6 +6,7 @@ import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Parent, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
 import { ATTEMPT_OVER } from '../../agent/job.ts'
+import { keyOf } from '../../agent/steps.ts'
 import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 import { abortable } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -118,7 +119,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     this.#open.set(step, controller)
     try {
       const { origin, parent } = await (this.#loaded ??= this.#load())
-      const key = step.keyIn(origin)
+      const key = keyOf(step, origin)
       let known = this.store.get(key)
       const isNew = known === undefined
       if (known === undefined) {
