@@ -308,14 +308,16 @@ export const ROWS: Record<string, Row> = {
     allowed: OWNER_AND_ADMIN,
     given: job('cancelled'),
     ...ONLY_API,
-    api: ({ node }, id) => node.jobs.retry('shared.absent', id, { discardSteps: true })
+    api: ({ node }, id) => node.jobs.retry('shared.absent', id, { discardSteps: true }),
+    dashboard: (user, id) => user.dashboard('retryJob', { agent: 'shared.absent', id, discardSteps: true })
   },
   'cancel jobs by a filter': {
     covers: ['jobs scan'],
     allowed: OWNER_AND_ADMIN,
     given: job('waiting'),
     ...ONLY_API,
-    api: async ({ node }, id) => (await node.jobs.cancelAll({ idPrefix: id })) === 1
+    api: async ({ node }, id) => (await node.jobs.cancelAll({ idPrefix: id })) === 1,
+    dashboard: async (user, id) => (await user.dashboard('countJobs', { action: 'cancel', id })) === 1
   },
   /** An admin also needs the right to submit the job. */
   'replace a schedule': {
@@ -341,21 +343,24 @@ export const ROWS: Record<string, Row> = {
     allowed: OWNER_AND_ADMIN,
     given: schedule,
     ...ONLY_API,
-    api: async ({ node }, id) => has(await node.jobs.schedules({ data: true }), id)
+    api: async ({ node }, id) => has(await node.jobs.schedules({ data: true }), id),
+    dashboard: async (user, name) => (await user.dashboard('scheduleData', { name })) !== null
   },
   'run a schedule': {
     covers: ['jobs run'],
     allowed: OWNER_AND_ADMIN,
     given: schedule,
     ...ONLY_API,
-    api: ({ node }, id) => node.jobs.runSchedule(id)
+    api: ({ node }, id) => node.jobs.runSchedule(id),
+    dashboard: (user, name) => user.dashboard('runSchedule', { name })
   },
   'pause an agent': {
     covers: ['jobs pause'],
     allowed: ['admin'],
     ...ONLY_API,
     api: ({ node }, id) => node.jobs.pause(`shared.${id}`),
-    http: ({ http }, id) => http('PUT', `/replicated/pauses/shared.${id}`)
+    http: ({ http }, id) => http('PUT', `/replicated/pauses/shared.${id}`),
+    dashboard: (user, id) => user.dashboard('setPaused', { agent: `shared.${id}`, isPaused: true })
   },
   'list the pauses of a job': {
     covers: ['jobs pauses'],
@@ -365,7 +370,8 @@ export const ROWS: Record<string, Row> = {
       return void (await agent.send(`shared.${id}`, 1, REPLICATED))
     },
     ...ONLY_API,
-    api: async ({ node }, id) => has(await node.jobs.pauses(), id)
+    api: async ({ node }, id) => has(await node.jobs.pauses(), id),
+    dashboard: async (user, id) => has(await user.dashboard('pauses'), id)
   },
   'delete a schedule': {
     covers: ['jobs unschedule'],
@@ -373,7 +379,8 @@ export const ROWS: Record<string, Row> = {
     given: schedule,
     ...ONLY_API,
     api: ({ node }, id) => node.jobs.unschedule(id),
-    http: ({ http }, id) => http('DELETE', `/replicated/schedules/${id}`)
+    http: ({ http }, id) => http('DELETE', `/replicated/schedules/${id}`),
+    dashboard: (user, name) => user.dashboard('unschedule', { name })
   },
 
   /** An admin also needs the right to subscribe. */

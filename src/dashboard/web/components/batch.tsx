@@ -51,8 +51,7 @@ export function useBatch(onDone: () => void): Batch {
       setOutcome(await task(report, signal))
     } catch (error) {
       const { code, message } = failureOf(error)
-      if (signal.aborted)
-        setOutcome({ tone: 'neutral', text: `${progress} Stopped. A few more may have been changed.` })
+      if (signal.aborted) setOutcome({ tone: 'neutral', text: `${progress} Stopped. More may have been changed.` })
       else setOutcome({ tone: 'bad', text: `${progress} A ${action} failed with ${code}: ${message}` })
     }
     setBusy(false)

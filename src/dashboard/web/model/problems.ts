@@ -101,7 +101,7 @@ function* jobProblems({ counts, pauses }: JobTotals, mesh: Mesh): Generator<Prob
 export function agentProblems(agent: AgentView, mesh: Mesh): AgentProblem[] {
   const { name, errors, circuits, queued, running } = agent
   const about = { subject: name, view: 'agents', query: { name } } as const
-  const recent = errors.filter(({ at }) => mesh.snapshot.at - at < RECENT_ERROR_MS)
+  const recent = errors.filter(({ at, kind }) => kind !== 'jobs-paused' && mesh.snapshot.at - at < RECENT_ERROR_MS)
   const problems: AgentProblem[] = []
   if (agent.instances === 0) {
     const waiting = queued > 0 ? `, ${plural(queued, 'message')} waiting` : ''

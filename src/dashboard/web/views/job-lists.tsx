@@ -162,8 +162,12 @@ function Remarks({ job: { error, progress, state } }: { job: JobSummary }) {
   )
 }
 
-export function FailureGroups({ mesh, filter, actions }: JobsCardProps) {
-  const polled = useCall('jobFailures', filter, SLOW_POLL_MS, actions.revision)
+/** Grouping reads every failed job, so above this number it is repeated only after an action or a new filter. */
+const MAX_POLLED_FAILURES = 10_000
+
+export function FailureGroups({ mesh, filter, actions, failed }: JobsCardProps & { failed: number }) {
+  const interval = failed > MAX_POLLED_FAILURES ? Number.POSITIVE_INFINITY : SLOW_POLL_MS
+  const polled = useCall('jobFailures', filter, interval, actions.revision)
   const queryOf = ({ agent, type, code }: JobFailureGroup): JobQuery => ({ ...filter, agent, type, errorCode: code })
   const linkTo = ({ id, ...query }: JobQuery) => href('jobs', { ...query, state: 'failed', filter: id })
   const buttons = (group: JobFailureGroup) => [

@@ -39,7 +39,7 @@ function Overview({ mesh, query }: Pick<ViewProps, 'mesh' | 'query'>) {
   const selected = counts.value?.filter((each) => (agent ?? each.agent) === each.agent)
   const props = { mesh, filter, actions, isOffline: counts.failure !== undefined }
   const total = selected && !isRefined(filter) && !filter.id ? totalOf(selected, state) : undefined
-  const hasFailures = selected && totalOf(selected, 'failed') > 0 && (state ?? 'failed') === 'failed'
+  const failed = selected && (state ?? 'failed') === 'failed' ? totalOf(selected, 'failed') : 0
   const linkTo = (name: JobState | undefined) => href('jobs', { ...query, state: name, after: undefined })
   const names = new Set([...(counts.value ?? []).map((each) => each.agent), ...mesh.agents.map(({ name }) => name)])
   if (agent !== undefined) names.add(agent)
@@ -72,7 +72,7 @@ function Overview({ mesh, query }: Pick<ViewProps, 'mesh' | 'query'>) {
           </div>
         ))}
       </search>
-      {hasFailures && !counts.failure && <FailureGroups {...props} />}
+      {failed > 0 && !counts.failure && <FailureGroups {...props} failed={failed} />}
       {selected && <ReplicatedJobs {...props} cursors={cursors} total={total} />}
       {!selected && !counts.failure && (
         <Card title="Replicated jobs">
