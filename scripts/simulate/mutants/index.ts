@@ -10,6 +10,7 @@ import { fullDisks } from './full-disks.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
 import { jobEngine } from './job-engine.ts'
+import { jobSteps } from './job-steps.ts'
 import { keyOrder } from './key-order.ts'
 import { keys } from './keys.ts'
 import { lostPayloads } from './lost-payloads.ts'
@@ -47,6 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...controlPlane,
   ...rollingUpdate,
   ...replicatedJobs,
+  ...jobSteps,
   ...replicatedTopics,
   ...fullDisks,
   ...gossip,

@@ -22,6 +22,7 @@ export type Invariant =
   | 'one control plane forms and keeps its voters'
   | 'a rolling update loses nothing'
   | 'replicated jobs survive faults'
+  | 'a step is paid for once'
   | 'replicated topics survive faults'
   | 'a lost payload affects nothing else'
   | 'full disks do not stop the backlog'

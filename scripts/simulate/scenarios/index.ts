@@ -23,6 +23,7 @@ import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
+import { jobSteps } from './job-steps/job-steps.ts'
 import { keyOrder } from './key-order.ts'
 import { lostPayloads } from './lost-payloads/lost-payloads.ts'
 import { membership } from './membership.ts'
@@ -89,6 +90,7 @@ const claims: readonly Scenario[] = [
   fullDisks,
   replicatedJobs,
   crowdedJobs,
+  jobSteps,
   replicatedTopics
 ]
 

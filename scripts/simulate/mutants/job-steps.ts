@@ -1,0 +1,58 @@
+/** Mutants of steps, children and pauses. Each triggers another check of the scenario `job-steps`. */
+
+import type { Mutant } from './types.ts'
+
+const STEPS = { guarantee: 'a step is paid for once', scenario: 'job-steps' } as const
+
+export const jobSteps: readonly Mutant[] = [
+  {
+    ...STEPS,
+    name: 'the idempotency key of a step depends on the attempt',
+    soon: true,
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'work({ signal, idempotencyKey: key }, parent)',
+    replace: 'work({ signal, idempotencyKey: isChild ? key : key + this.#run.attempt }, parent)'
+  },
+  {
+    ...STEPS,
+    name: 'a stopping worker hands a job over while its step runs',
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'this.steps?.review()',
+    replace: 'this.steps?.abort(INTERRUPTED); this.slot?.interrupt(INTERRUPTED)'
+  },
+  {
+    ...STEPS,
+    name: 'a step resolves before the voters have its value',
+    file: 'src/jobs/worker/step-store.ts',
+    find: 'this.#saving.push(saving)',
+    replace: 'saving.resolve()'
+  },
+  {
+    ...STEPS,
+    name: 'a retry gets its stored values in the order of its calls',
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'await this.#inOrder(known.position, isNew)',
+    replace: ''
+  },
+  {
+    ...STEPS,
+    name: 'a handover counts as a failed attempt',
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'this.abort(HANDED_OVER)',
+    replace: "run.refuse(new Error('handed over'), undefined, true)"
+  },
+  {
+    ...STEPS,
+    name: 'a cancellation does not reach grandchildren',
+    file: 'src/jobs/core/job-table.ts',
+    find: 'of this.family.descendantsOf(row))',
+    replace: 'of this.family.childrenOf(row))'
+  },
+  {
+    ...STEPS,
+    name: 'pause() resolves before the workers have returned their queued jobs',
+    file: 'src/jobs/leader/pause-calls.ts',
+    find: 'RECALL_MS = 1_500',
+    replace: 'RECALL_MS = 0'
+  }
+]
