@@ -90,7 +90,7 @@ export interface Update extends Value {
   readonly attempt: number
   /** `''` if there has been none. */
   readonly worker: string
-  /** The part's number in its attempt for `progress`, the position for `step`, the delay for `delayed`, and the ttl for `requeued`. */
+  /** The part's number in its attempt for `progress`, the position for `step`, the delay for `delayed`, the ttl for `requeued`, and in version 2 the least remaining ttl for `waiting`. */
   readonly amount: number
   readonly setbacks: Setbacks | undefined
 }

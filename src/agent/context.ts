@@ -21,6 +21,7 @@ import { type CommitGuard, Transaction } from './transaction.ts'
 import type { AgentState, ChildOptions, CommitOptions, Context, StateChange } from './types.ts'
 
 export interface ContextHost extends StepHost {
+  readonly name: string
   readonly clock: Clock
   readonly work: AgentStats
   readonly state: AgentStateStore

@@ -11,7 +11,6 @@ import type { Job } from './job.ts'
 import type { ChildOptions, Context } from './types.ts'
 
 export interface StepHost {
-  readonly name: string
   /** Sends as the handler's agent. */
   send(agent: string, data: unknown, options: TurnOptions): Promise<Receipt>
   jobResult(agent: string, id: string, options: WaitOptions): Promise<unknown>
@@ -35,19 +34,17 @@ export class Steps {
     checkName(name)
     if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
     const step = this.#root.next(name)
-    return (await this.#runner.step(step, (context) => step.run(() => work(context)))) as Awaited<T>
+    return (await step.follow(this.#runner.step(step, (context) => step.run(() => work(context))))) as Awaited<T>
   }
 
   async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
     const host = this.#host
-    const { message, job } = this.#job
+    const { message } = this.#job
     const { timeout, signal: given, ...rest } = options
     checkName(name)
     checkWait(options)
     const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
     if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
-    if (job !== undefined && agent === host.name && rest.key !== undefined && rest.key === message.routing?.key)
-      throw invalidOption('key', "another key than the parent's, which holds it until it ends")
     const step = this.#root.next(name)
     const submit: SubmitChild = async ({ idempotencyKey, signal: own }, parent) => {
       const id = step.childId(message.id, idempotencyKey)
@@ -57,7 +54,7 @@ export class Steps {
       await host.send(agent, data, { ...rest, ...bounds, id, durable: 'replicated', [PARENT]: parent })
       return () => host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout })
     }
-    return (await this.#runner.child(step, submit)) as T
+    return (await step.follow(this.#runner.child(step, submit))) as T
   }
 }
 

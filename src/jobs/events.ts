@@ -7,6 +7,8 @@ export type JobEvent =
   | { kind: 'job-unfinished'; agent: string; id: string; attempts: number; code: string; message: string }
   /** Raised on the worker when a handler's return value, or a part of its progress, cannot be stored. */
   | { kind: 'job-result-dropped'; agent: string; id: string; code: string; message: string }
+  /** Raised on the worker, once for each handler, when parallel branches call steps with one name at unrelated times. */
+  | { kind: 'job-step-ambiguous'; agent: string; id: string; step: string }
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */
   | { kind: 'job-unreadable'; agent: string; code: string; message: string }
   /**

@@ -15,6 +15,14 @@ export interface StepContext {
 /** The characters of a name that a job's record and a child's id show. */
 const SHOWN_CHARS = 300
 
+/** The calls with one name within one step. */
+interface Series {
+  count: number
+  open: number
+  /** The numbers of the calls that threw while no other was open. */
+  readonly thrown: number[]
+}
+
 const current = new AsyncLocalStorage<Step>()
 
 /**
@@ -31,15 +39,25 @@ export class Step {
   nested = 0
   /** The step has ended the attempt, for example with `ctx.postpone()`, so what it returns is not its value. */
   isVoid = false
+  /** An earlier call with this name was open when this one began. */
+  readonly overlaps: boolean
+  /** How long its function has run without an open call within it, in ms, and since when it does so again. */
+  ownMs = 0
+  ownSince = 0
   readonly #root: Step
-  #calls: Map<string, number> | undefined
+  readonly #series: Series
+  readonly #number: number
+  #calls: Map<string, Series> | undefined
 
-  constructor(outer?: Step, name = '', number = 1) {
+  constructor(outer?: Step, name = '', series: Series = { count: 0, open: 0, thrown: [] }) {
+    const number = (this.#number = ++series.count)
+    this.#series = series
+    this.overlaps = series.open++ > 0
     const own = number === 1 ? name : `${name}#${number}`
     this.outer = outer
     this.name = shown(outer?.name ? `${outer.name}/${own}` : own)
     this.#root = outer === undefined ? this : outer.#root
-    this.path = outer === undefined ? '' : outer.path + JSON.stringify([name, number])
+    this.path = outer === undefined ? '' : outer.path + JSON.stringify([name, number, ...series.thrown])
   }
 
   /** The step whose function is running this code. */
@@ -51,9 +69,25 @@ export class Step {
   next(name: string): Step {
     const running = Step.current
     const outer = running !== undefined && running.#root === this ? running : this
-    const calls = (outer.#calls ??= new Map())
-    calls.set(name, (calls.get(name) ?? 0) + 1)
-    return new Step(outer, name, calls.get(name))
+    const step = new Step(outer, name, outer.#calls?.get(name))
+    outer.#calls = (outer.#calls ?? new Map()).set(name, step.#series)
+    return step
+  }
+
+  /**
+   * Follows the call to its end. A loop that catches its error may repeat the work or skip it, so the later calls keep
+   * their paths only in an attempt in which this one throws again. They would otherwise get each other's values.
+   */
+  async follow<T>(call: Promise<T>): Promise<T> {
+    const series = this.#series
+    try {
+      return await call
+    } catch (error) {
+      if (series.open === 1 && series.count === this.#number) series.thrown.push(this.#number)
+      throw error
+    } finally {
+      series.open--
+    }
   }
 
   run<T>(work: () => T): T {

@@ -85,6 +85,11 @@ export function messageOf(event: NodeEvent): string {
         `${Math.round(event.runningMs)} ms, although its signal was aborted (${event.reason}). ` +
         'The handler keeps its slot until it returns. Pass ctx.signal to the calls that it awaits.'
       )
+    case 'job-step-ambiguous':
+      return (
+        `job-step-ambiguous: job ${event.id} of agent "${event.agent}" started the step "${event.step}" while another ` +
+        "with that name was running. A retry could swap their values. Put the item's id into the name."
+      )
     case 'send-cycle':
       return cycleMessage(event)
     case 'state-stalled':

@@ -176,6 +176,78 @@ describe('steps', () => {
     assert.deepEqual([await jobs.result('worker', id), calls], [expected, 12])
   })
 
+  it('of a loop that catches an error never get the values of other turns', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    await serve(mesh.nodes[4], async ({ data: repeats }, ctx) => {
+      let isDown = ctx.attempt === 1
+      const model = (question) => (isDown && !(isDown = false) ? Promise.reject(new Error('429')) : question)
+      const answers: string[] = []
+      for (const question of ['a', 'b', 'c']) {
+        const ask = () => ctx.step('ask', () => model(question))
+        answers.push(await ask().catch(repeats ? ask : () => 'skipped'))
+      }
+      return ctx.attempt === 1 ? ctx.postpone(1) : answers
+    })
+    for (const repeats of [true, false])
+      assert.deepEqual(await jobs.result('worker', (await front.send('worker', repeats, REPLICATED)).id), [
+        'a',
+        'b',
+        'c'
+      ])
+  })
+
+  it('are reported once if timing decides their numbers, and not otherwise', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, events } = kit
+    await serve(mesh.nodes[4], ({ data: isOrdered }, ctx) => {
+      const branch = async (ms) => {
+        await (isOrdered ? ctx.step('fetch', () => mesh.sleep(ms)) : mesh.sleep(ms))
+        await ctx.step('write', () => mesh.sleep(500))
+      }
+      return Promise.all([100, 200, 300].map(branch))
+    })
+    for (const isOrdered of [true, false, false]) {
+      await (await front.send('worker', isOrdered, REPLICATED)).settled
+      const steps = events.flatMap((event) => (event.kind === 'job-step-ambiguous' ? event.step : []))
+      assert.deepEqual(steps, isOrdered ? [] : ['write#2'])
+    }
+  })
+
+  it('that lose a race do not hold up the result', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    let loser: AbortSignal | undefined
+    await serve(mesh.nodes[4], (_, ctx) =>
+      Promise.race([ctx.step('hangs', ({ signal }) => new Promise(() => (loser = signal))), ctx.step('wins', () => 1)])
+    )
+    const { id } = await front.send('worker', 1, REPLICATED)
+    assert.deepEqual([await jobs.result('worker', id, { timeout: 1_000 }), loser?.aborted], [1, true])
+  })
+
+  it('with work of their own finish their nested steps in a drain, also beyond the ttl', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const { mesh, front, jobs, until } = kit
+    const calls: string[] = []
+    const paid = (name) => calls.push(name) && mesh.sleep(2_000)
+    const work = async (_, ctx) => {
+      for (const turn of [1, 2])
+        await ctx.step('turn', async () => {
+          await paid(`model ${turn}`)
+          await ctx.step('tool', () => paid(`tool ${turn}`))
+        })
+    }
+    await serve(mesh.nodes[4], work)
+    const { id } = await front.send('worker', 1, { ...REPLICATED, ttl: 1_000 })
+    await until(() => calls.length === 1)
+    await mesh.nodes[4]!.stop()
+    assert.deepEqual(calls, ['model 1', 'tool 1'])
+    await mesh.advance(5_000)
+    await serve(mesh.nodes[5], work)
+    await jobs.result('worker', id)
+    assert.deepEqual(calls, ['model 1', 'tool 1', 'model 2', 'tool 2'])
+  })
+
   it('are numbered within their outer step, which a retry does not enter', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
@@ -355,6 +427,44 @@ describe('children', () => {
     await mesh.nodes[4]!.agent('worker', { receive: { work } })
     const { id } = await front.send('worker', 1, REPLICATED)
     assert.deepEqual(await jobs.result('worker', id), [100_300, 100_200, 100_100])
+  })
+
+  it('cannot take the key of a job that awaits them', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    const work = ({ data }, ctx) =>
+      ctx.child('next', 'worker', 'ada', { type: 'work', key: data }).catch(({ code }) => code)
+    await mesh.nodes[4]!.agent('worker', { receive: { work } })
+    const { id } = await front.send('worker', 'grace', { ...REPLICATED, key: 'ada' })
+    assert.equal(await jobs.result('worker', id), 'ERR_CONFIG')
+    assert.equal((await collect(jobs.list())).length, 2)
+  })
+
+  it('are cancelled with their parent by cancelAll(), which then pays for no fallback', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs, until, leader } = kit
+    let calls = 0
+    const work = ({ data: length }, ctx) =>
+      Promise.all(
+        Array.from({ length }, () => ctx.child('read', 'reader', 1).catch(() => ctx.step('fallback', () => calls++)))
+      )
+    await mesh.nodes[4]!.agent('worker', { receive: { work } })
+    for (const children of [2, 520]) await front.send('worker', children, REPLICATED)
+    await until(async () => (await jobs.counts())[0]!.waiting === 522)
+    // A new leader can tell the workers only in its answer to their next report.
+    mesh.crash(await leader())
+    assert.equal(await jobs.cancelAll({}), 524)
+    await mesh.advance(3_000)
+    assert.deepEqual([calls, (await jobs.counts()).map(({ cancelled }) => cancelled)], [0, [522, 2]])
+  })
+
+  it('that have succeeded are purged only with a parent that has failed', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    await mesh.nodes[4]!.agent('reader', { receive: () => 'text' })
+    await mesh.nodes[4]!.agent('worker', { receive: (_, ctx) => ctx.child('read', 'reader', 1).then(() => ctx.term()) })
+    await assert.rejects((await front.send('worker', 1, REPLICATED)).settled)
+    assert.deepEqual([await jobs.purge({ state: 'succeeded' }), await jobs.purge({})], [0, 2])
   })
 
   it('are found again by a parent that has moved, also with a large result', async () => {

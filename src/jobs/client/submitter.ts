@@ -351,9 +351,9 @@ function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {
   return batches
 }
 
-/** A batch has one owner, and a turn's differs from that of other jobs. */
+/** A batch has one owner, and a turn's differs from that of other jobs. A child may be refused for its key. */
 function needsOwnBatch({ job }: PendingJob): boolean {
-  return job.data.length > ALONE_BYTES || job.note !== undefined
+  return job.data.length > ALONE_BYTES || job.note !== undefined || (job.parent && job.key) !== undefined
 }
 
 function encodeBatches(batches: readonly PendingJob[][]): Uint8Array {

@@ -13,6 +13,10 @@ export class Family {
     return this.parents.get(row) ?? NONE
   }
 
+  hasChildren(row: number): boolean {
+    return this.#children.has(row)
+  }
+
   /** Oldest first. */
   childrenOf(row: number): Iterable<number> {
     return this.#children.get(row) ?? []

@@ -344,6 +344,8 @@ export class JobTable {
     if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
     rows.updatePage[row] = page
     rows.updateItem[row] = item
+    if (kind === 'waiting' && update.amount > 0 && this.version > 1)
+      rows.endsAt[row] = Math.max(rows.endsAt[row]!, time + update.amount)
     if (kind === 'running' || kind === 'waiting')
       this.#setStatus(row, kind === 'running' ? Status.running : Status.ready)
     else if (kind === 'delayed') {

@@ -18,7 +18,9 @@ import type {
   SubmitReply,
   Submitter
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
+import { keyFingerprint } from '../core/id-index.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
 import type { StoredJob } from '../replica/job-state.ts'
@@ -40,7 +42,7 @@ export class Intake {
   }
 
   async submit(peer: string, body: Uint8Array): Promise<SubmitReply> {
-    const { state, proposer, dispatcher, confirm } = this.#components
+    const { state, proposer, confirm } = this.#components
     let total = 0
     const batches = splitBatches(body, MAX_ITEMS).map((bytes) => {
       const batch = decodeBatch(bytes)
@@ -56,8 +58,7 @@ export class Intake {
       const refusal = isFull ? proposer.refusal(state, bytes.length, owned) : undefined
       try {
         const submitter = this.check(peer, batch.attributes, batch.jobs)
-        for (const { parent } of batch.jobs)
-          if (parent !== undefined) dispatcher.awaitsChild(checkAttempt(this.#components, peer, parent))
+        for (const job of batch.jobs) if (job.parent !== undefined) this.#admitChild(peer, batch, job)
         if (refusal !== undefined) return { batch, first: 0, applied: this.#refuse(batch, refusal) }
         return { batch, first: proposer.addBatch(submitter, bytes, batch.jobs.length), applied: proposer.committed }
       } catch (error) {
@@ -78,6 +79,17 @@ export class Intake {
       admissions.push(results)
     }
     return [...admissions, existing]
+  }
+
+  #admitChild(peer: string, { attributes }: Batch, { parent, key }: Submission): void {
+    const { state, dispatcher } = this.#components
+    const { table } = state
+    const row = checkAttempt(this.#components, peer, parent!)
+    const wanted = key === undefined ? undefined : keyFingerprint(attributes.routing!.target!, key)
+    for (let at = row; wanted !== undefined && at !== NONE && !table.isFinished(at); at = table.family.parentOf(at))
+      if (table.rows.key[at] === wanted)
+        throw invalidOption('key', 'another key than that of a job that awaits this child, which would never start')
+    dispatcher.awaitsChild(row)
   }
 
   /** Answers a batch from the table alone. Throws the refusal unless some of its ids are taken. */

@@ -69,26 +69,60 @@ export class JobControl {
     const { queries } = this.#components
     const scan = queries.select(peer, call)
     const effects: Effect[] = []
-    const restarted = new Set<number>()
+    /** The jobs of this page whose change covers their descendants. */
+    const roots = new Set<number>()
     const visit = async (row: number): Promise<boolean> => {
       const mayRetry = (job: StoredJob): boolean => scan.matchesRow(row) && !problemOf(job)
-      if (call.action !== 'retry')
+      if (call.action === 'cancel' && !call.dryRun) await this.#cancelFamily(row, scan, roots, effects)
+      else if (call.action === 'purge' && (await this.#isNeeded(row, call.parent ? undefined : scan))) return false
+      else if (call.action !== 'retry')
         await this.#read(row, (job) => scan.matchesRow(row) && effects.push(this.#remove(row, job, call)))
-      else if (await this.#isAbandoned(row, restarted)) return false
-      else if ((await this.#retry(row, call, mayRetry, effects, scan)) && call.discardSteps) restarted.add(row)
+      else if (await this.#isAbandoned(row, roots)) return false
+      else if ((await this.#retry(row, call, mayRetry, effects, scan)) && call.discardSteps) roots.add(row)
       return effects.length >= PAGE_JOBS
     }
     const before = await queries.scan(isWanted, () => scan.run(visit))
     return { count: (await Promise.all(effects)).filter(Boolean).length, before, index: call.index! }
   }
 
-  /** Cancels or purges a job of a bulk call. */
-  #remove(row: number, stored: StoredJob, { action, dryRun }: Scan): Effect {
+  /** Cancels the topmost matching ancestor instead, which could otherwise catch the job's error and pay for more. */
+  async #cancelFamily(row: number, scan: JobScan, roots: Set<number>, effects: Effect[]): Promise<void> {
+    const { sending, state } = this.#components
+    const { family } = state.table
+    let root = row
+    for (let at = row; at !== NONE; at = family.parentOf(at)) {
+      if (roots.has(at)) return
+      if (at !== row && (await matches(scan, at))) root = at
+    }
+    const pace = pacer(sending.clock)
+    let count = 1
+    for (const child of family.descendantsOf(root)) {
+      await pace()
+      if (await matches(scan, child)) count++
+    }
+    await this.#read(root, (job) => {
+      if (!scan.matchesRow(root)) return
+      roots.add(root)
+      for (const effect = this.#abort(root, job); count > 0; count--) effects.push(effect)
+    })
+  }
+
+  /**
+   * A purge keeps the children of an unfinished job. With `scan`, it also keeps the results that a retry of a remaining
+   * parent would pay for again. A filter that names the parent means them too.
+   */
+  async #isNeeded(row: number, scan: JobScan | undefined): Promise<boolean> {
+    const { table } = this.#components.state
+    const parent = table.family.parentOf(row)
+    if (parent === NONE || !table.isFinished(parent)) return parent !== NONE
+    if (scan === undefined || !this.#hasFailed(parent) || this.#hasFailed(row)) return false
+    return !(await matches(scan, parent)) || this.#isNeeded(parent, scan)
+  }
+
+  /** Purges a job of a bulk call, or counts it in a dry run. */
+  #remove(row: number, stored: StoredJob, { dryRun }: Scan): Effect {
     const { state, proposer } = this.#components
     const { table } = state
-    const parent = table.family.parentOf(row)
-    if (action === 'cancel') return dryRun || this.#abort(row, stored)
-    if (parent !== NONE && !table.isFinished(parent)) return false
     if (dryRun) return true
     proposer.requireUpgrade('purge()')
     const address = { agent: table.flowOf(row).agent, id: stored.job.id, sequence: table.rows.sequence[row]! }
@@ -204,6 +238,10 @@ export class JobControl {
   #effectOf(index: number): Effect {
     return handled(this.#components.proposer.committed.then(({ results }) => results[index] === 1))
   }
+}
+
+async function matches(scan: JobScan, row: number): Promise<boolean> {
+  return scan.matchesRow(row) && (await scan.match(row)) !== undefined
 }
 
 /** Why the job cannot run again. */

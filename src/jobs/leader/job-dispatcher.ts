@@ -54,6 +54,8 @@ const BLOCKS_WORKERS = new MeshError(
 )
 /** How long `cancel()` waits for the worker of an exactly-once job. */
 const ABORT_WAIT_MS = 2_000
+/** The least time that a job with steps has to start again after a graceful stop. */
+const MOVE_MS = 60_000
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
@@ -292,12 +294,25 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const outcome = outcomeOfError(error)
     const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasStarted) send.closed = send.attempts
+    const extension = outcome === 'interrupted' ? this.#extendTtl(send) : 0
     if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) {
       this.#note(send, error, trace)
       this.fail(send, TURN_LOST)
     } else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay, trace)
     else this.#endAdopted(send, this.#note(send, error, trace), error, delay)
-    if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
+    if (!send.gone && (send.recorded === recorded || extension > 0)) this.record(send, 'waiting', extension)
+  }
+
+  /** A running job outlasts its ttl, so one with steps or children must also outlast its move to the next worker. */
+  #extendTtl(send: JobSend): number {
+    const { sending, state } = this.#components
+    const { steps, family } = state.table
+    const { extra } = send.draft!
+    const deadline = Math.floor(sending.clock.now()) + MOVE_MS
+    const hasSteps = steps.has(send.row) || family.hasChildren(send.row)
+    if (!hasSteps || extra?.deadline === undefined || extra.deadline >= deadline) return 0
+    send.draft!.extra = { ...extra, deadline }
+    return MOVE_MS
   }
 
   /** Notes an attempt's error for the record, and returns its outcome. */

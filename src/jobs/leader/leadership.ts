@@ -207,11 +207,12 @@ export class Leadership implements TableObserver {
     const { clock } = this.#components.sending
     const { table } = this.#state
     const dispatcher = this.#dispatcher
+    const time = clock.now()
     const isExempt = (row: number): boolean => {
       const send = dispatcher.get(row)
-      return send === undefined ? this.#mayBeHeld(row) : send.gone || send.holder !== undefined
+      if (send === undefined) return this.#mayBeHeld(row)
+      return send.gone || send.holder !== undefined || (send.draft!.extra?.deadline ?? 0) > time
     }
-    const time = clock.now()
     const rows = table.expired(time, MAX_EXPIRED, isExempt)
     this.#expireAt = Number.POSITIVE_INFINITY
     for (const row of rows) {

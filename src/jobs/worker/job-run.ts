@@ -366,7 +366,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   done(): void {
-    if (this.steps?.defers(() => this.done())) return
+    if (this.steps?.defers(() => this.done(), true)) return
     if (this.#commits > 0) this.#deferred ??= () => this.done()
     else this.#succeed(this.#result)
   }

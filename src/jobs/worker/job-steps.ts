@@ -24,6 +24,8 @@ const PARENT_BYTES = 65_536
 const POSTPONE_MS = 10_000
 /** A parent that has waited this long has shown that it does not crash its worker. */
 const WAITING_MS = 1_000
+/** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
+const OWN_WORK_MS = 100
 
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
@@ -48,6 +50,8 @@ export interface StepsHost<Run> {
   /** Asks the leader until it answers or `signal` aborts. */
   readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
   changed(run: Run, urgent: boolean): void
+  /** The step's number depends on timing. */
+  ambiguous(run: Run, step: Step): void
 }
 
 /**
@@ -61,17 +65,20 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   readonly #abort = new AbortController()
   #loaded: Promise<{ origin: string; parent: Parent }> | undefined
   #active = 0
+  readonly #unsubmitted = new Set<Step>()
   /** Each call has its own signal, because adding a listener takes time in proportion to the existing ones. */
   readonly #open = new Map<Step, AbortController>()
   /** The errors that a retry would only pay for again. */
   readonly #final = new Set<unknown>()
-  /** The end of the run, while it waits for active calls. */
-  #end: { finish(): void; timer: Timer } | undefined
+  /** The end of the run, while it waits for calls. */
+  #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #waiting: { bytes: number; since: number } | undefined
   #isReviewDue = false
   /** The calls whose values are ready, by position. */
   readonly #ready = new DeadlineHeap<Due & { resolve(): void }>()
   #isReleasing = false
+  /** The handler has made a call in this turn. */
+  #isCalling = false
 
   constructor(run: Run, signal: AbortSignal, host: StepsHost<Run>) {
     this.#run = run
@@ -104,9 +111,38 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   }
 
   child(step: Step, submit: SubmitChild): Promise<unknown> {
-    return this.#call(step, true, async (context, parent) =>
-      this.#wait((await submit(context, parent))(), context.signal)
-    )
+    const submitted = (): void => {
+      this.#unsubmitted.delete(step)
+      this.review()
+    }
+    const work = async (context: StepContext, parent: Parent): Promise<unknown> => {
+      const result = await submit(context, parent)
+      submitted()
+      return this.#wait(result(), context.signal).catch(async (error: MeshError) => {
+        if (error.code === 'ERR_ABORTED' && !context.signal.aborted) await this.#checkCancelled()
+        throw error
+      })
+    }
+    this.#unsubmitted.add(step)
+    return this.#call(step, true, work).finally(submitted)
+  }
+
+  /** A child may have been cancelled with this job. The handler must not then pay for a fallback. */
+  #checkCancelled(): Promise<unknown> {
+    const read = this.#host.readSteps(this.#run, Number.MAX_SAFE_INTEGER, this.#abort.signal)
+    return read.catch((error: MeshError) => error.code === 'ERR_ABORTED' && this.abort(error))
+  }
+
+  /** Calls with one name are in a fixed order if they are made together, or in answer to a value. */
+  #checkOrder(step: Step): void {
+    if (this.#isCalling || this.#isReleasing) return
+    if (step.overlaps) this.#host.ambiguous(this.#run, step)
+    this.#isCalling = true
+    this.#host.clock.endOfTurn(() => (this.#isCalling = false))
+  }
+
+  #hasOwnWork(step: Step | undefined): boolean {
+    return step !== undefined && this.#open.has(step) && (step.ownMs >= OWN_WORK_MS || this.#hasOwnWork(step.outer))
   }
 
   async #call(step: Step, isChild: boolean, work: (context: StepContext, parent: Parent) => unknown): Promise<unknown> {
@@ -115,6 +151,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const outer = step.outer!
     this.#abort.signal.throwIfAborted()
     if (this.#end !== undefined) throw ATTEMPT_OVER
+    this.#checkOrder(step)
     this.#count(outer, 1)
     this.#open.set(step, controller)
     try {
@@ -124,9 +161,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
       const isNew = known === undefined
       if (known === undefined) {
         await this.#resume()
-        if (this.#run.isLeaving && this.#run.mayRestart) await this.#wait(new Promise(() => {}), signal)
+        if (this.#run.isLeaving && this.#run.mayRestart && !this.#hasOwnWork(outer))
+          await this.#wait(new Promise(() => {}), signal)
         if (this.store.refusal !== undefined) throw this.store.refusal
-        const startedAt = this.#host.clock.monotonic()
+        const startedAt = (step.ownSince = this.#host.clock.monotonic())
         const value = await work({ signal, idempotencyKey: key }, parent)
         signal.throwIfAborted()
         if (step.isVoid) throw ATTEMPT_OVER
@@ -152,6 +190,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const standsIn = this.#open.has(outer) && outer.nested === (change === 1 ? 0 : 1)
     outer.nested += change
     if (!standsIn) this.#active += change
+    else if (change === 1) outer.ownMs += this.#host.clock.monotonic() - outer.ownSince
+    else outer.ownSince = this.#host.clock.monotonic()
     this.review()
   }
 
@@ -224,13 +264,18 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return this.#run.slot?.reclaim()
   }
 
+  /** Whether the run may not end or rest yet. No retry will need the steps of a success, but its children must exist. */
+  #isBusy(isSuccess = this.#end?.isSuccess): boolean {
+    return (isSuccess ? this.#unsubmitted.size : this.#active) > 0
+  }
+
   /** Acts at the end of the turn, when the handler has made its next calls. */
   review(): void {
-    if (this.#active > 0 || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
+    if (this.#isBusy() || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
     this.#isReviewDue = true
     this.#host.clock.endOfTurn(() => {
       this.#isReviewDue = false
-      if (this.#active > 0 || this.#abort.signal.aborted) return
+      if (this.#isBusy() || this.#abort.signal.aborted) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
       else if (this.#open.size > 0) this.#idle()
     })
@@ -241,6 +286,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const host = this.#host
     const bytes = PARENT_BYTES + run.bytes + this.store.bytes
     if (run.isLeaving && run.mayRestart) {
+      if (this.#open.keys().some((step) => this.#hasOwnWork(step))) return
       this.abort(HANDED_OVER)
       run.slot?.interrupt(HANDED_OVER)
     } else if (this.#waiting !== undefined) return
@@ -260,15 +306,15 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
    * The handler has ended the attempt. Returns true if `finish` is called later, because steps that run in parallel
    * are paid for already. They get one `maxDuration`.
    */
-  defers(finish: () => void): boolean {
+  defers(finish: () => void, isSuccess = false): boolean {
     if (this.#abort.signal.aborted) return false
     for (let step = Step.current; step !== undefined; step = step.outer) step.isVoid ||= this.#open.has(step)
-    if (this.#active === 0 && this.#end === undefined) {
+    if (!this.#isBusy(isSuccess) && this.#end === undefined) {
       this.abort(ATTEMPT_OVER)
       return false
     }
     const ms = Math.min(this.#run.slot?.maxDuration ?? Number.POSITIVE_INFINITY, DEFAULT_MAX_DURATION_MS)
-    this.#end ??= { finish, timer: this.#host.clock.after(ms, () => this.abort(ATTEMPT_OVER)) }
+    this.#end ??= { finish, isSuccess, timer: this.#host.clock.after(ms, () => this.abort(ATTEMPT_OVER)) }
     return true
   }
 

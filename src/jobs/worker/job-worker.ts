@@ -18,6 +18,7 @@ import type { Clock } from '../../base/ports.ts'
 import type { CompanionLocator } from '../../consensus/companion-types.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
+import type { Step } from '../../messaging/step.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { JobEvent } from '../events.ts'
@@ -45,6 +46,7 @@ export interface JobWorkerComponents {
 const REPORTS_PER_LEASE = 5
 const MAX_REPORT_INTERVAL_MS = 1_000
 const MAX_HOMES = 16_384
+const MAX_WARNED = 1_024
 
 /** Invariant: a job has at most one run here, from its arrival until the leader's verdict on its end. */
 export class JobWorker implements RunHost {
@@ -62,6 +64,7 @@ export class JobWorker implements RunHost {
   readonly #suspects: JobCall[] = []
   /** The jobs that have failed after changing local state. */
   readonly #homes = new BoundedSet<string>(MAX_HOMES)
+  readonly #warned = new BoundedSet<string>(MAX_WARNED)
   #stopping = false
 
   constructor(components: JobWorkerComponents) {
@@ -328,6 +331,12 @@ export class JobWorker implements RunHost {
   readSteps({ agent, id, attempt }: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
     const reply = this.#components.client.call({ op: 'steps', agent, id, attempt, from }, () => !signal.aborted)
     return (reply as Promise<StepsReply>).catch(needsNewLeader(STEP_CALLS))
+  }
+
+  ambiguous({ agent, id, message: { type } }: JobRun, { name }: Step): void {
+    if (this.#warned.has(`${agent} ${type}`)) return
+    this.#warned.add(`${agent} ${type}`)
+    this.#components.emit({ kind: 'job-step-ambiguous', agent, id, step: name })
   }
 
   claim(run: JobRun): Promise<void> {
