@@ -203,6 +203,8 @@ export interface RunFailure extends Pick<RunSuccess, 'trace'> {
   readonly delay: number | undefined
   /** The job has changed the local state of this worker, so its retry belongs there. */
   readonly isHome?: boolean | undefined
+  /** A retry would meet the same error: that of a finished child, or of a step that cannot be stored. */
+  readonly isFinal?: boolean | undefined
 }
 
 /** What a worker says about one attempt that it holds. */

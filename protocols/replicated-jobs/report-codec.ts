@@ -33,10 +33,8 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
 
 function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
   const { ok, error, trace } = outcome
-  const isHome = !ok && outcome.isHome
-  out
-    .number(Number(ok))
-    .bytes(error === undefined ? EMPTY : packMap({ ...error, ...(trace && { trace }), ...(isHome && { isHome }) }))
+  const flags = ok ? {} : { ...(outcome.isHome && { isHome: true }), ...(outcome.isFinal && { isFinal: true }) }
+  out.number(Number(ok)).bytes(error === undefined ? EMPTY : packMap({ ...error, ...(trace && { trace }), ...flags }))
   if (outcome.ok) writeValue(out, outcome.result)
   else out.number(outcome.delay === undefined ? 0 : Math.ceil(outcome.delay) + 1)
 }
@@ -92,6 +90,7 @@ function readOutcome(input: ByteReader): RunOutcome {
     error,
     ...trace,
     ...(map!.isHome === true && { isHome: true }),
+    ...(map!.isFinal === true && { isFinal: true }),
     delay: delay === 0 ? undefined : delay - 1
   }
 }

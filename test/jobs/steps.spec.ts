@@ -429,6 +429,30 @@ describe('children', () => {
     assert.deepEqual(await jobs.result('worker', id), [100_300, 100_200, 100_100])
   })
 
+  it('fail their parent once with their own error, unless it wraps that', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    await mesh.nodes[4]!.agent('reader', {
+      receive: () => Promise.reject(Object.assign(new Error('down'), { code: 'E_MODEL' }))
+    })
+    const work = ({ data: wraps }, ctx) =>
+      ctx
+        .child('read', 'reader', 1, { maxRetries: 0 })
+        .catch((error) => Promise.reject(wraps ? new Error('own') : error))
+    await mesh.nodes[4]!.agent('worker', { receive: { work } })
+    for (const [wraps, error, attempts] of [
+      [false, { code: 'E_MODEL', message: 'down' }, 1],
+      [true, { message: 'own' }, 2]
+    ] as const) {
+      const { id } = await front.send('worker', wraps, { ...REPLICATED, maxRetries: 1 })
+      await assert.rejects(jobs.result('worker', id), error)
+      assert.deepEqual(
+        (await jobs.get('worker', id))!.history!.map(({ outcome }) => outcome),
+        Array(attempts).fill('failed')
+      )
+    }
+  })
+
   it('cannot take the key of a job that awaits them', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit

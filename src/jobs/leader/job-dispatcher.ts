@@ -1,11 +1,11 @@
 /** Runs the attempts of the jobs that the leader has loaded, and records what comes of them. */
 
 import { toAnswerShape } from '../../../protocols/error-details.ts'
-import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, toRemoteShape, wasThrown } from '../../../protocols/errors.ts'
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
-import type { BlockedRun, UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { BlockedRun, RunFailure, UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
 import { hasCode } from '../../delivery/failures.ts'
@@ -284,7 +284,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** The holder has reported that its attempt failed or never started. */
-  refused(send: JobSend, error: unknown, delay: number | undefined, trace: string | undefined): void {
+  refused(send: JobSend, error: unknown, { delay, trace, isFinal }: RunFailure): void {
     const { attempt, recorded, aborting } = send
     if (aborting !== undefined) {
       aborting.resolve(true)
@@ -295,9 +295,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasStarted) send.closed = send.attempts
     const extension = outcome === 'interrupted' ? this.#extendTtl(send) : 0
-    if (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome)) {
+    if (isFinal || (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome))) {
       this.#note(send, error, trace)
-      this.fail(send, TURN_LOST)
+      this.fail(send, isFinal ? error : TURN_LOST)
     } else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay, trace)
     else this.#endAdopted(send, this.#note(send, error, trace), error, delay)
     if (!send.gone && (send.recorded === recorded || extension > 0)) this.record(send, 'waiting', extension)
@@ -599,6 +599,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
 /** Rewords the runner's errors, which speak of messages and dead letters. */
 function finalError({ answered, worker, history }: JobSend, error: MeshError): unknown {
+  if (wasThrown(error)) return error
   // After the last retry, the handler's own error says more than the number of attempts.
   if (hasCode(error, 'ERR_MAX_RETRIES') && answered) return error.cause
   if (hasCode(error, 'ERR_POISON')) {

@@ -9,6 +9,7 @@ import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import type { JobAccess } from '../access.ts'
+import { keyFingerprint } from '../core/id-index.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
@@ -133,7 +134,7 @@ export class ReportHandler {
     if (isRecalled && state.table.isPaused(send.row)) return Verdict.recall
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') dispatcher.running(send)
-    const hasRoom = run.steps === undefined || this.#addSteps(send, run, position, proposed)
+    const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send
     const stored = state.table.progress.get(send.row)
     // Version 1 cannot record that the worker has dropped parts.
@@ -153,27 +154,28 @@ export class ReportHandler {
         data
       })
     }
-    if (outcome === undefined) return hasRoom ? Verdict.keep : Verdict.full
+    if (outcome === undefined) return verdict
     if (outcome.ok && stateful !== undefined) dispatcher.keys.succeeded(send.template, peer)
     this.#end(send, outcome)
     return Verdict.drop
   }
 
-  /** Returns false if the steps do not fit. */
+  /** Returns the run's verdict. The table may still refuse a step. */
   #addSteps(
     send: JobSend,
     { agent, id, attempt, steps }: RunReport,
     position: number,
     proposed: ProposedStep[]
-  ): boolean {
+  ): number {
     const { state, proposer, dispatcher } = this.#components
     const { first, unsaved, isWaiting } = steps!
-    const { length = 0, bytes: stored = 0 } = state.table.steps.get(send.row) ?? {}
+    const { length = 0, bytes: stored = 0, writer } = state.table.steps.get(send.row) ?? {}
+    if (first < length && writer !== keyFingerprint(agent, send.worker)) return Verdict.drop
     const bytes = unsaved
       .slice(Math.max(0, length - first))
       .reduce((sum, step) => sum + step.length + RECORD_OVERHEAD, 0)
     const fits = bytes === 0 || (stored + bytes <= MAX_STEP_BYTES && proposer.hasRoomForSteps(agent, bytes))
-    if (!fits || state.version === 1) return false
+    if (!fits || state.version === 1) return Verdict.full
     const update = { kind: 'step', agent, id, sequence: send.sequence, attempt, worker: send.worker } as const
     for (const [i, data] of unsaved.entries()) {
       const index = proposer.add({ ...update, amount: first + i, setbacks: undefined, code: DataCode.bytes, data })
@@ -184,7 +186,7 @@ export class ReportHandler {
       send.setbacks.charges.clearCrashes()
       dispatcher.record(send, 'running')
     }
-    return true
+    return Verdict.keep
   }
 
   #end(send: JobSend, outcome: RunOutcome): void {
@@ -197,6 +199,6 @@ export class ReportHandler {
     const error = fromAnswerShape(outcome.error)
     if (isConfirmedUnhandled(error)) send.bound = undefined
     send.home = outcome.isHome ? send.worker : undefined
-    dispatcher.refused(send, error, outcome.delay, outcome.trace)
+    dispatcher.refused(send, error, outcome)
   }
 }

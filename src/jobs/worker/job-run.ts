@@ -375,9 +375,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     this.done()
   }
 
-  refuse(reason: unknown, delay?: number, wasThrown = false): void {
-    if (this.phase === 'ended' || this.steps?.defers(() => this.refuse(reason, delay, wasThrown))) return
-    const thrown = wasThrown && !this.steps?.isFinal(reason)
+  refuse(reason: unknown, delay?: number, thrown = false): void {
+    if (this.phase === 'ended' || this.steps?.defers(() => this.refuse(reason, delay, thrown))) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)
     else if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
@@ -390,7 +389,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
         error: boundedError({ ...shape, thrown }),
         delay,
         trace: thrown ? encodeTrace(error) : undefined,
-        isHome: this.isHome
+        isHome: this.isHome,
+        isFinal: this.steps?.isFinal(reason)
       })
     } else {
       this.phase = 'ended'

@@ -1,7 +1,7 @@
 /** Runs the steps of one attempt, and waits for its children. */
 
 import { readDataCopy } from '../../../protocols/envelope/read-data.ts'
-import { MeshError } from '../../../protocols/errors.ts'
+import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Parent, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
@@ -68,7 +68,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   readonly #unsubmitted = new Set<Step>()
   /** Each call has its own signal, because adding a listener takes time in proportion to the existing ones. */
   readonly #open = new Map<Step, AbortController>()
-  /** The errors that a retry would only pay for again. */
+  /** The errors that a retry would meet again. */
   readonly #final = new Set<unknown>()
   /** The end of the run, while it waits for calls. */
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
@@ -119,7 +119,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
       const result = await submit(context, parent)
       submitted()
       return this.#wait(result(), context.signal).catch(async (error: MeshError) => {
-        if (error.code === 'ERR_ABORTED' && !context.signal.aborted) await this.#checkCancelled()
+        const isCancelled = error.code === 'ERR_ABORTED' && error.details?.['id'] !== undefined
+        if (isCancelled || error instanceof RemoteError) this.#final.add(error)
+        if (isCancelled) await this.#checkCancelled()
         throw error
       })
     }

@@ -30,7 +30,10 @@ export interface Call {
 }
 
 export class Ledger {
-  /** The jobs that have run, by id. `failures` counts the errors that their handlers have thrown of their own accord. */
+  /**
+   * The jobs that have run, by id. `failures` counts the errors that their handlers have thrown of their own accord. A
+   * child's error counts for all retries.
+   */
   readonly jobs = new Map<string, { plan: JobPlan; failures: number; runs: Run[] }>()
   /** Set from the end of `pause()` to the start of `resume()`. */
   pause: { type: string | undefined } | undefined

@@ -29,6 +29,7 @@ class Attempt {
   readonly #ctx: Context
   readonly #environment: WorkerEnvironment
   readonly #run: Run
+  readonly #childErrors = new Set<unknown>()
   #isPostponed = false
 
   constructor(message: Message<JobPlan>, ctx: Context, environment: WorkerEnvironment) {
@@ -47,7 +48,7 @@ class Attempt {
     } catch (error) {
       note(`${data.path} throws ${error}`)
       if (!this.#isPostponed && !this.#ctx.signal.aborted && EXPECTED.test(String(error)))
-        ledger.jobs.get(id)!.failures++
+        ledger.jobs.get(id)!.failures += this.#childErrors.has(error) ? data.maxRetries + 1 : 1
       throw error
     }
   }
@@ -66,7 +67,11 @@ class Attempt {
   }
 
   #start(action: Exclude<Action, { kind: 'parallel' }>): Promise<unknown> {
-    if (action.kind === 'child') return this.#ctx.child(action.name, AGENT, action.job, optionsOf(action.job))
+    if (action.kind === 'child')
+      return this.#ctx.child(action.name, AGENT, action.job, optionsOf(action.job)).catch((error: unknown) => {
+        this.#childErrors.add(error)
+        throw error
+      })
     return this.#ctx.step(action.name, async ({ idempotencyKey }) => {
       const call = this.#environment.ledger.called(this.#run, action.path, idempotencyKey)
       this.#environment.note(call.value)
