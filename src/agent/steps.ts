@@ -42,6 +42,7 @@ export class Steps {
     const { message } = this.#job
     const { timeout, signal: given, ...rest } = options
     checkName(name)
+    if (typeof agent !== 'string') throw invalidOption('agent', "a name, as in ctx.child('read-1', 'reader', data)")
     checkWait(options)
     const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
     if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
@@ -75,5 +76,6 @@ export function keyOf({ path }: Step, origin: string): string {
 }
 
 function checkName(name: unknown): void {
-  if (typeof name !== 'string' || name === '') throw invalidOption('name', 'a non-empty string')
+  if (typeof name !== 'string' || name === '')
+    throw invalidOption('name', "a non-empty string, as in ctx.step('plan', fn) or ctx.child('read-1', 'reader', data)")
 }

@@ -73,7 +73,11 @@ export function jobOperations(node: Node): Operations {
     'jobs.retryAll': bulk('retryAll'),
     'jobs.cancelAll': bulk('cancelAll'),
     'jobs.purge': bulk('purge'),
-    'jobs.pause': call(async (options, agent) => ({ changed: await node.jobs.pause(agent, options) })),
+    'jobs.pause': call(async (options, agent) => {
+      const changed = await node.jobs.pause(agent, options)
+      for await (const _ of node.jobs.list({ ...options, agent })) return { changed }
+      return { changed, hasJobs: false }
+    }),
     'jobs.resume': call(async (options, agent) => ({ changed: await node.jobs.resume(agent, options) })),
     'jobs.pauses': call((options) => node.jobs.pauses(options)),
     'jobs.schedule': call((options, name) => node.jobs.schedule(name, options as ScheduleOptions)),

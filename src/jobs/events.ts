@@ -5,7 +5,7 @@ export type JobEvent =
   | { kind: 'job-failed'; agent: string; id: string; attempts: number; code: string; message: string }
   /** Raised on the leader when an exactly-once job has committed, but its handler did not return. */
   | { kind: 'job-unfinished'; agent: string; id: string; attempts: number; code: string; message: string }
-  /** Raised on the worker when a handler's return value, or a part of its progress, cannot be stored. */
+  /** Raised on the worker when a handler's return value, a part of its progress, or a step that outlasts a drain is not stored. */
   | { kind: 'job-result-dropped'; agent: string; id: string; code: string; message: string }
   /** Raised on the worker, once for each handler, when parallel branches call steps with one name at unrelated times. */
   | { kind: 'job-step-ambiguous'; agent: string; id: string; step: string }

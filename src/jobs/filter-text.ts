@@ -23,7 +23,7 @@ export function parseJobFilter(text: FilterText, now: number, label: Label = JSO
   }
   const { state, parentAgent: agent, parentId: id } = text
   if (state && !JOB_STATES.includes(state as JobState)) invalid('state', `must be one of ${JOB_STATES.join(', ')}`)
-  if (!agent !== !id) invalid('parentAgent', `and ${label('parentId')} must be given together`)
+  if (!agent !== !id) invalid('parentAgent', `needs ${label('parentId')}, and the other way round`)
   const time = (name: 'since' | 'until'): number | undefined =>
     text[name] ? (momentOf(text[name], now) ?? invalid(name, `must be ${TIMES}`)) : undefined
   const parsed = { parentAgent: undefined, parentId: undefined, parent: agent && { agent, id } }

@@ -226,11 +226,14 @@ export interface Jobs {
    * and `purge()`, it leaves out jobs that arrive or end during the call, and resolves with the number of matching jobs
    * that it changed. An error has the number so far in `details.count`.
    */
-  retryAll(filter: BulkJobOptions & RetryJobOptions): Promise<number>
+  retryAll(
+    filter: BulkJobOptions & RetryJobOptions,
+    options?: Omit<BulkJobOptions & RetryJobOptions, keyof JobFilter>
+  ): Promise<number>
   /** Cancels the matching unfinished jobs. */
-  cancelAll(filter: BulkJobOptions): Promise<number>
-  /** Deletes the matching finished jobs and frees their ids. It keeps the children of an unfinished job. */
-  purge(filter: BulkJobOptions): Promise<number>
+  cancelAll(filter: BulkJobOptions, options?: Omit<BulkJobOptions, keyof JobFilter>): Promise<number>
+  /** Deletes the matching finished jobs and frees their ids. It keeps the children that a remaining parent still needs. */
+  purge(filter: BulkJobOptions, options?: Omit<BulkJobOptions, keyof JobFilter>): Promise<number>
   /**
    * Stops the agent's jobs from starting, until `resume()`. Running jobs finish, and new jobs are still stored. Resolves
    * with false if that pause exists. Under access rules it needs `admin` on the agent's name or on `control-plane`.

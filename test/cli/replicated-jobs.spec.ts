@@ -169,7 +169,7 @@ describe('phoenix jobs', function () {
   })
 
   it('pauses and resumes, and says that a job is paused', async () => {
-    assert.equal((await run('jobs', 'pause', 'held')).stdout, 'paused\n')
+    assert.match((await run('jobs', 'pause', 'held')).stdout, /^paused, but no job has this agent/)
     await submit('held', 'a')
     assert.deepEqual(await run('jobs', 'pause', 'held'), { code: 0, stdout: 'already paused\n', stderr: '' })
     assert.match((await run('jobs', 'pauses')).stdout, /^held +\(all\) +\d{4}-/m)

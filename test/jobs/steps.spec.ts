@@ -248,6 +248,18 @@ describe('steps', () => {
     assert.deepEqual(calls, ['model 1', 'tool 1', 'model 2', 'tool 2'])
   })
 
+  it('that outlast a drain are reported', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, until } = kit
+    const events = collect(mesh.nodes[4]!.events())
+    let calls = 0
+    await serve(mesh.nodes[4], (_, ctx) => ctx.step('slow', ({ signal }) => ++calls && untilAborted(signal)))
+    await front.send('worker', 1, REPLICATED)
+    await until(() => calls === 1)
+    await mesh.nodes[4]!.stop({ timeout: 2_000 })
+    assert.match((await events).find((event) => event.kind === 'job-result-dropped')!.message, /step "slow"/)
+  })
+
   it('are numbered within their outer step, which a retry does not enter', async () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
@@ -488,6 +500,8 @@ describe('children', () => {
     await mesh.nodes[4]!.agent('reader', { receive: () => 'text' })
     await mesh.nodes[4]!.agent('worker', { receive: (_, ctx) => ctx.child('read', 'reader', 1).then(() => ctx.term()) })
     await assert.rejects((await front.send('worker', 1, REPLICATED)).settled)
+    assert.equal(await jobs.purge({}, { dryRun: true }), 2)
+    await assert.rejects(jobs.purge({ since: 60_000 }), { code: 'ERR_CONFIG' })
     assert.deepEqual([await jobs.purge({ state: 'succeeded' }), await jobs.purge({})], [0, 2])
   })
 

@@ -22,6 +22,7 @@ const PAUSES = [
   ['pause', 'paused', 'already paused', 'Start no more jobs of an agent; running jobs finish, and new ones are stored'],
   ['resume', 'resumed', 'no such pause', 'End all pauses of an agent, or that of one type']
 ] as const
+const NO_JOBS = ', but no job has this agent and type. Check the spelling.'
 const PROGRESS_MS = 1_000
 
 export function jobsControl(jobs: Command, cli: Cli): void {
@@ -46,7 +47,12 @@ export function jobsControl(jobs: Command, cli: Cli): void {
   for (const [name, done, unchanged, description] of PAUSES) {
     const command = jobsCommand(jobs, name, description, 'worker', 'worker --type render')
     addFlags(command, PARAMETERS.pause).argument('<agent>')
-    calls(command, `jobs.${name}`, ({ changed }: { changed: boolean }) => (changed ? done : unchanged))
+    calls(
+      command,
+      `jobs.${name}`,
+      ({ changed, hasJobs = true }: { changed: boolean; hasJobs?: boolean }) =>
+        (changed ? done : unchanged) + (hasJobs ? '' : NO_JOBS)
+    )
   }
   calls(jobsCommand(jobs, 'pauses', 'List the pauses', ''), 'jobs.pauses', pauseTable)
 

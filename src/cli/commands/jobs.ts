@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { MeshError, propertyOf, RemoteError } from '../../../protocols/errors.ts'
 import { JOB_FILTER, PARAMETERS } from '../../../protocols/http2/query.ts'
+import { plural } from '../../base/plural.ts'
 import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '../../jobs/records.ts'
 import type { JobRecord, JobUpdate } from '../../jobs/types.ts'
 import { type Cli, ExitError, type Register } from '../cli.ts'
@@ -77,7 +78,7 @@ async function list(cli: Cli, flags: ListFlags): Promise<void> {
     else rows.push(job as JobRecord)
   }
   if (!output.json) output.value(rows, jobTable(rows))
-  if (hasMore) output.note(`These are the newest ${limit} jobs. Pass --limit 0 to list all.`)
+  if (hasMore) output.note(`These are the newest ${plural(limit, 'job')}. Pass --limit 0 to list all.`)
   if (rows.some((job) => job.paused)) output.note(PAUSE_NOTE)
 }
 

@@ -7,6 +7,8 @@ import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
 import type { JobFilter } from '../types.ts'
 
 const TEXTS = ['agent', 'type', 'errorCode', 'idPrefix'] as const
+/** In 1973. A smaller number is a duration or in seconds, and would select every job. */
+const MIN_TIME = 1e11
 const KEYS = [...TEXTS, 'state', 'parent', 'since', 'until'] as const
 
 /** `others` are the call's further options. Throws `ERR_CONFIG`, so that a mistake never selects more jobs than were meant. */
@@ -21,7 +23,7 @@ export function filterOf(action: Scan['action'], options: JobFilter, ...others: 
   const { agent, type, state, errorCode, idPrefix, parent, since, until } = options
   for (const key of TEXTS) if (options[key] !== undefined) checkText(key, options[key])
   if (parent !== undefined) for (const key of ['agent', 'id'] as const) checkText(`parent.${key}`, parent?.[key])
-  if (state !== undefined && !states.includes(state)) throw invalidOption('state', `one of ${states.join(', ')}`)
+  if (state !== undefined && !states.includes(state)) throw invalidOption('state', states.join(' or '))
   const times = { since: timeOf('since', since), until: timeOf('until', until) }
   return { agent, type, state, errorCode, idPrefix, parent: parent && [parent.agent, parent.id], ...times }
 }
@@ -29,7 +31,8 @@ export function filterOf(action: Scan['action'], options: JobFilter, ...others: 
 function timeOf(key: string, time: number | Date | undefined): number | undefined {
   if (time === undefined) return undefined
   const ms = typeof time === 'number' || time instanceof Date ? Math.ceil(+time) : Number.NaN
-  if (!Number.isSafeInteger(ms) || ms < 0) throw invalidOption(key, 'a valid Date, or a time in ms since 1970')
+  if (!Number.isSafeInteger(ms) || (ms !== 0 && ms < MIN_TIME))
+    throw invalidOption(key, 'a valid Date, or a time in ms since 1970 such as Date.now() - 3_600_000')
   return ms
 }
 

@@ -254,21 +254,28 @@ export class JobsApi implements TurnJobs {
     return [...groups.values()].sort((a, b) => b.count - a.count || b.lastAt - a.lastAt)
   }
 
-  retryAll(options: BulkJobOptions & RetryJobOptions): Promise<number> {
-    return this.#changeAll('retry', options)
+  retryAll(filter: BulkJobOptions & RetryJobOptions, options?: BulkJobOptions & RetryJobOptions): Promise<number> {
+    return this.#changeAll('retry', filter, options)
   }
 
-  cancelAll(options: BulkJobOptions): Promise<number> {
-    return this.#changeAll('cancel', options)
+  cancelAll(filter: BulkJobOptions, options?: BulkJobOptions): Promise<number> {
+    return this.#changeAll('cancel', filter, options)
   }
 
-  purge(options: BulkJobOptions): Promise<number> {
-    return this.#changeAll('purge', options)
+  purge(filter: BulkJobOptions, options?: BulkJobOptions): Promise<number> {
+    return this.#changeAll('purge', filter, options)
   }
 
   /** Each page is counted before it is changed. That count stands in for an answer that was lost. */
-  async #changeAll(action: 'retry' | 'cancel' | 'purge', options: BulkJobOptions & RetryJobOptions): Promise<number> {
-    const filter = filterOf(action, options, 'dryRun', 'onProgress', ...(action === 'retry' ? ['discardSteps'] : []))
+  async #changeAll(
+    action: 'retry' | 'cancel' | 'purge',
+    first: BulkJobOptions & RetryJobOptions,
+    second: typeof first = {}
+  ): Promise<number> {
+    const others = ['dryRun', 'onProgress', ...(action === 'retry' ? ['discardSteps'] : [])]
+    const filter = filterOf(action, first, ...others)
+    checkOptions(second, ...others)
+    const options = { ...first, ...second, dryRun: first.dryRun || second.dryRun }
     const { onProgress = () => {} } = options
     if (typeof onProgress !== 'function') throw invalidOption('onProgress', 'a function')
     const dryRun = flagOf('dryRun', options.dryRun)

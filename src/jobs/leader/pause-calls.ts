@@ -52,11 +52,13 @@ async function recall({ clock, state, roster, dispatcher }: PauseComponents, age
   return peers
 }
 
-/** A client sees the pauses that it may lift, and those that hold its jobs. Call within `Queries.scan`. */
+/** Under access rules, a client sees only the pauses that it may lift, and those that hold its jobs. Call within `Queries.scan`. */
 export function listPauses({ state, access, queries }: PauseComponents, peer: string, actor: Actor): JobPause[] {
   const held = Map.groupBy(queries.pausedFlows(queries.rights(peer, actor)), ({ agent }) => agent)
   const isShown = ({ agent, type }: Pause): boolean =>
-    held.get(agent)?.some((flow) => type === '' || flow.type === type) || access.mayPause(peer, actor, agent)
+    !access.hasRules ||
+    held.get(agent)?.some((flow) => type === '' || flow.type === type) ||
+    access.mayPause(peer, actor, agent)
   const shown = state.table.pauses.values().filter(isShown)
   shown.sort((a, b) => ((a.agent === b.agent ? a.type < b.type : a.agent < b.agent) ? -1 : 1))
   return shown.map(({ agent, type, since }) => ({ agent, type: type || undefined, since }))

@@ -51,7 +51,6 @@ export interface RunHost extends StepsHost<JobRun> {
   /** The run is over without a report. */
   forget(run: JobRun): void
   readonly records: CommitRecords
-  resultDropped(run: JobRun, error: RemoteErrorShape): void
 }
 
 /** The part of a run that the reporter needs. A run that is restored from disk has no more than this. */

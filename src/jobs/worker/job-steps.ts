@@ -1,7 +1,7 @@
 /** Runs the steps of one attempt, and waits for its children. */
 
 import { readDataCopy } from '../../../protocols/envelope/read-data.ts'
-import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Parent, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
@@ -50,6 +50,7 @@ export interface StepsHost<Run> {
   /** Asks the leader until it answers or `signal` aborts. */
   readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
   changed(run: Run, urgent: boolean): void
+  resultDropped(run: Run, error: RemoteErrorShape): void
   /** The step's number depends on timing. */
   ambiguous(run: Run, step: Step): void
 }
@@ -65,6 +66,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   readonly #abort = new AbortController()
   #loaded: Promise<{ origin: string; parent: Parent }> | undefined
   #active = 0
+  readonly #running = new Set<Step>()
   readonly #unsubmitted = new Set<Step>()
   /** Each call has its own signal, because adding a listener takes time in proportion to the existing ones. */
   readonly #open = new Map<Step, AbortController>()
@@ -107,7 +109,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   }
 
   step(step: Step, work: (context: StepContext) => unknown): Promise<unknown> {
-    return this.#call(step, false, work)
+    return this.#call(step, false, async (context) => {
+      this.#running.add(step)
+      try {
+        return await work(context)
+      } finally {
+        this.#running.delete(step)
+      }
+    })
   }
 
   child(step: Step, submit: SubmitChild): Promise<unknown> {
@@ -259,6 +268,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     }
   }
 
+  #reportAbandoned(): void {
+    const names = [...this.#running].slice(0, 3).map(({ name }) => `"${name}"`)
+    const message = `The worker stopped during step ${names.join(', ')}, which will run again. Raise the drain timeout.`
+    this.#host.resultDropped(this.#run, toRemoteShape(new MeshError('ERR_STOPPED', message)))
+  }
+
   /** The handler's code runs only while the run has its slot. */
   #resume(): Promise<void> | undefined {
     this.#host.waitingBytes -= this.#waiting?.bytes ?? 0
@@ -324,6 +339,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     if (this.#abort.signal.aborted) return
     const end = this.#end
     this.#end = undefined
+    if (reason.code === 'ERR_STOPPED' && reason !== HANDED_OVER && this.#running.size > 0) this.#reportAbandoned()
     this.#run.slot?.close()
     void this.#resume()
     this.store.abort(reason)
