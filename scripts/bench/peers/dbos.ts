@@ -5,8 +5,8 @@ import { startPostgres } from '../baselines/postgres.ts'
 import type { Solo } from '../harness/types.ts'
 import { StepLoad } from '../workloads/steps.ts'
 
-/** The default of DBOS. Larger pools are slower on two cores, but may be faster on more. */
-const POOL_SIZE = Number(process.env['BENCH_DBOS_POOL'] ?? 10)
+/** The fastest size on two cores. A larger pool may be faster on more. */
+const POOL_SIZE = Number(process.env['BENCH_DBOS_POOL'] ?? 20)
 /** An autovacuum worker may exit before its CPU time is read. */
 const PROCESSES = "SELECT pid FROM pg_stat_activity WHERE backend_type <> 'autovacuum worker'"
 
