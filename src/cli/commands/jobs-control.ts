@@ -59,7 +59,11 @@ export function jobsControl(jobs: Command, cli: Cli): void {
   const schedules = jobs.command('schedules').description('Manage the recurring jobs')
   const ofOne = (name: string, description: string, example = 'nightly'): Command =>
     jobsCommand(schedules, name, description, example).argument('<name>', 'the name of the schedule')
-  calls(jobsCommand(schedules, 'list', 'List the schedules', ''), 'schedules', scheduleTable)
+  const list = calls(jobsCommand(schedules, 'list', 'List the schedules', ''), 'schedules', scheduleTable)
+  schedules.addHelpText(
+    'after',
+    () => `\nWithout a command it runs "list", with its options:\n\n${list.helpInformation()}`
+  )
   calls(ofOne('show', 'Show a schedule with its data'), 'schedule', formatSchedule)
   const declare = ofOne('declare', 'Create or replace a schedule', `nightly worker '{"days":1}' --cron '0 2 * * *'`)
     .argument('<agent>', 'the agent that runs its jobs')
