@@ -193,7 +193,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return handled((this.#steps ??= this.newSteps()).child<T>(name, agent, data, options))
   }
 
-  /** Each call of the handler numbers its steps anew. */
+  /** Each call of the handler numbers its steps from 1. */
   newSteps(): Steps {
     return new Steps(this.inbound, this, this.#host)
   }

@@ -31,7 +31,7 @@ export const jobSteps: readonly Mutant[] = [
     ...STEPS,
     name: 'a retry gets its stored values in the order of its calls',
     file: 'src/jobs/worker/job-steps.ts',
-    find: 'await this.#inOrder(known.position, isNew)',
+    find: 'await this.#order.wait(known.position, isNew)',
     replace: ''
   },
   {

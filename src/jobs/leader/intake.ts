@@ -137,7 +137,7 @@ export class Intake {
     const judge = (known: StoredJob): number => {
       if (known.job.id !== job.id || known.attributes.type !== attributes.type) return Admission.idReused
       const isEqual = isEqualValue(known.job, job) && Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) === 0
-      // A retry of the parent finds its child, even if it has computed the data anew.
+      // A retry of the parent finds its child, even if it passes different data.
       const isSameChild = job.parent !== undefined && known.job.parent?.sequence === job.parent.sequence
       if (!isEqual && !isSameChild && known.unreadable?.submission === undefined) return Admission.idReused
       const { status, endsAt } = state.table.rows

@@ -7,15 +7,15 @@ import type { Parent, StepsReply } from '../../../protocols/replicated-jobs/mess
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
 import { ATTEMPT_OVER } from '../../agent/job.ts'
 import { keyOf } from '../../agent/steps.ts'
-import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 import { abortable } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { type RunSlot, Step, type StepContext, type StepRunner, type SubmitChild } from '../../messaging/step.ts'
 import { encodeValue } from '../values.ts'
 import type { RunAddress } from './commit-records.ts'
+import { StepOrder } from './step-order.ts'
 import { type KnownStep, StepStore } from './step-store.ts'
 
-/** Up to this size of all steps, a child's result is stored as a step too. That keeps its place in `#inOrder`. */
+/** Up to this size of all steps, a child's result is stored as a step too. That keeps its place in `StepOrder`. */
 const KEPT_RESULT_BYTES = MAX_STEP_BYTES / 2
 /** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
@@ -63,9 +63,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   readonly store: StepStore = new StepStore()
   readonly #run: Run
   readonly #host: StepsHost<Run>
+  readonly #order: StepOrder
   readonly #abort = new AbortController()
   #loaded: Promise<{ origin: string; parent: Parent }> | undefined
   #active = 0
+  /** The steps whose functions are running, and the children that the voters do not have yet. */
   readonly #running = new Set<Step>()
   readonly #unsubmitted = new Set<Step>()
   /** Each call has its own signal, because adding a listener takes time in proportion to the existing ones. */
@@ -76,15 +78,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #waiting: { bytes: number; since: number } | undefined
   #isReviewDue = false
-  /** The calls whose values are ready, by position. */
-  readonly #ready = new DeadlineHeap<Due & { resolve(): void }>()
-  #isReleasing = false
-  /** The handler has made a call in this turn. */
-  #isCalling = false
 
   constructor(run: Run, signal: AbortSignal, host: StepsHost<Run>) {
     this.#run = run
     this.#host = host
+    this.#order = new StepOrder(host.clock, () => run.slot?.reclaim())
     if (signal.aborted) this.abort(signal.reason)
     else signal.addEventListener('abort', () => this.abort(signal.reason), { once: true })
   }
@@ -144,14 +142,6 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return read.catch((error: MeshError) => error.code === 'ERR_ABORTED' && this.abort(error))
   }
 
-  /** Calls with one name are in a fixed order if they are made together, or in answer to a value. */
-  #checkOrder(step: Step): void {
-    if (this.#isCalling || this.#isReleasing) return
-    if (step.overlaps) this.#host.ambiguous(this.#run, step)
-    this.#isCalling = true
-    this.#host.clock.endOfTurn(() => (this.#isCalling = false))
-  }
-
   #hasOwnWork(step: Step | undefined): boolean {
     return step !== undefined && this.#open.has(step) && (step.ownMs >= OWN_WORK_MS || this.#hasOwnWork(step.outer))
   }
@@ -162,7 +152,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const outer = step.outer!
     this.#abort.signal.throwIfAborted()
     if (this.#end !== undefined) throw ATTEMPT_OVER
-    this.#checkOrder(step)
+    if (!this.#order.called() && step.overlaps) this.#host.ambiguous(this.#run, step)
     this.#count(outer, 1)
     this.#open.set(step, controller)
     try {
@@ -184,23 +174,24 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
         known = await saved
         this.#run.slot?.advanced()
       }
-      await this.#inOrder(known.position, isNew)
+      await this.#order.wait(known.position, isNew)
       return readDataCopy(known.value.data, 0, known.value.code)
     } catch (error) {
       throw signal.aborted ? signal.reason : error
     } finally {
       await this.#resume()
       this.#open.delete(step)
-      // The calls within the step stood in for it.
+      // A step with open nested calls was not counted as active.
       if (step.nested > 0) this.#active++
       this.#count(outer, -1)
     }
   }
 
+  /** Counts a call that begins or ends. An outer step stops being active while any call within it is open. */
   #count(outer: Step, change: 1 | -1): void {
-    const standsIn = this.#open.has(outer) && outer.nested === (change === 1 ? 0 : 1)
+    const replacesOuter = this.#open.has(outer) && outer.nested === (change === 1 ? 0 : 1)
     outer.nested += change
-    if (!standsIn) this.#active += change
+    if (!replacesOuter) this.#active += change
     else if (change === 1) outer.ownMs += this.#host.clock.monotonic() - outer.ownSince
     else outer.ownSince = this.#host.clock.monotonic()
     this.review()
@@ -235,29 +226,6 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     }
   }
 
-  /**
-   * Gives the handler one value in each turn of the event loop, in the order in which they were stored. Parallel
-   * branches of a retry then make their next calls in the order of the first run, and get the same numbers.
-   */
-  #inOrder(position: number, isNew: boolean): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>()
-    const release = (): void => {
-      const next = this.#run.slot?.reclaim() ?? this.#ready.take(Number.POSITIVE_INFINITY)
-      this.#isReleasing = next !== undefined
-      if (next instanceof Promise) void next.then(release)
-      else if (next !== undefined) {
-        next.resolve()
-        this.#host.clock.endOfTurn(release)
-      }
-    }
-    this.#ready.add({ at: position, slot: -1, resolve })
-    if (this.#isReleasing) return promise
-    this.#isReleasing = true
-    if (isNew) release()
-    else this.#host.clock.endOfTurn(release)
-    return promise
-  }
-
   async #wait(promise: Promise<unknown>, signal: AbortSignal): Promise<unknown> {
     this.#active--
     this.review()
@@ -281,7 +249,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return this.#run.slot?.reclaim()
   }
 
-  /** Whether the run may not end or rest yet. No retry will need the steps of a success, but its children must exist. */
+  /** Whether the run must wait for its calls. No retry needs the steps of a success, but its children must be stored. */
   #isBusy(isSuccess = this.#end?.isSuccess): boolean {
     return (isSuccess ? this.#unsubmitted.size : this.#active) > 0
   }
@@ -298,6 +266,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     })
   }
 
+  /** No call is active. Hands the job over if the worker is stopping, and otherwise gives up the slot. */
   #idle(): void {
     const run = this.#run
     const host = this.#host
