@@ -25,8 +25,8 @@ export interface McpSessionOptions {
   sessionIdleTimeout?: Duration | undefined
   /** Lets a caller name the roots that a server asks for at its start. Needs `'per-caller'`. Default false. */
   trustRoots?: boolean | undefined
-  /** The requests that a 2025 server is told its client can answer. Default: all three. */
-  clientCapabilities?: readonly ('elicitation' | 'sampling' | 'roots')[] | undefined
+  /** What the node tells the server that its client supports. Default: all four. */
+  clientCapabilities?: readonly ('elicitation' | 'sampling' | 'roots' | 'apps')[] | undefined
 }
 
 /** An MCP server that the node runs as a child process and talks to over stdio. */
@@ -55,7 +55,7 @@ export interface McpUrlServer extends McpSessionOptions {
 }
 
 const SERVER = 'must be given: a server is an object with "command" or "url"'
-const CAPABILITIES = 'must be a list of elicitation, sampling and roots'
+const CAPABILITIES = 'must be a list of elicitation, sampling, roots and apps'
 const PER_CALLER = "needs sessions: 'per-caller' to use maxSessions, sessionIdleTimeout or trustRoots"
 const HTTP_URL = 'must be an http or https URL without a user name or password'
 
@@ -72,7 +72,9 @@ const sessionEntries = {
   maxSessions: count('sessions', 1, 100_000),
   sessionIdleTimeout: count('milliseconds', 1, 2 ** 31 - 1),
   trustRoots: v.optional(v.boolean('must be true or false')),
-  clientCapabilities: v.optional(v.array(v.picklist(['elicitation', 'sampling', 'roots'], CAPABILITIES), CAPABILITIES))
+  clientCapabilities: v.optional(
+    v.array(v.picklist(['elicitation', 'sampling', 'roots', 'apps'], CAPABILITIES), CAPABILITIES)
+  )
 }
 
 const commandServer = v.strictObject(

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { parsePlain } from '../../../protocols/envelope/json.ts'
 import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { isJsonObject } from '../json-values.ts'
+import { APPS_EXTENSION } from './apps.ts'
 import { ClientSession } from './client-session.ts'
 import type { HostedCalls } from './hosted-calls.ts'
 import { relayedPart } from './relay/client-profile.ts'
@@ -17,7 +18,9 @@ export function sessionIdFor(capabilities: unknown): string {
   const relayed = Object.entries(relayedPart(isJsonObject(capabilities) ? capabilities : {}))
   const known = (members: unknown): JsonObject =>
     Object.fromEntries(
-      ['form', 'url', 'tools', 'context'].filter((key) => key in (members as object)).map((key) => [key, {}])
+      ['form', 'url', 'tools', 'context', APPS_EXTENSION]
+        .filter((key) => key in (members as object))
+        .map((key) => [key, {}])
     )
   const json = JSON.stringify(Object.fromEntries(relayed.map(([name, members]) => [name, known(members)])))
   return relayed.length === 0 ? randomUUID() : `${randomUUID()}.${Buffer.from(json).toString('base64url')}`

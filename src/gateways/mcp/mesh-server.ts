@@ -8,6 +8,7 @@ import {
   type ServerContext
 } from '@modelcontextprotocol/server'
 import { isJsonObject } from '../json-values.ts'
+import { APPS } from './apps.ts'
 import type { CallerView } from './caller-view.ts'
 import { channelOf } from './client-channel.ts'
 import type { ClientSession } from './client-session.ts'
@@ -29,7 +30,8 @@ const capabilities = {
   prompts: { listChanged: true },
   completions: {},
   logging: {},
-  ...TASK_CAPABILITIES
+  ...TASK_CAPABILITIES,
+  extensions: { ...TASK_CAPABILITIES.extensions, ...APPS }
 }
 
 /** The methods that `RelayedRequest` serves. */

@@ -7,6 +7,7 @@ import { withDeadline } from '../../base/deadline.ts'
 import type { RandomSource, Timer } from '../../base/ports.ts'
 import { gatedFetch } from '../../system/gated-fetch.ts'
 import type { GatewayComponents } from '../gateway.ts'
+import { APPS } from './apps.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
 import type { ListName } from './conventions.ts'
 import { hostedAgent } from './hosted-agent.ts'
@@ -128,14 +129,16 @@ export class Supervisor {
   #createSession(onListChanged: (list: ListName) => void): HostedSession {
     const { name: agent, server, maxBytes } = this.#options
     const { clock, decoding, gate, emit } = this.#components
-    const declared = server.clientCapabilities ?? (['elicitation', 'sampling', 'roots'] as const)
+    const declared = server.clientCapabilities ?? (['elicitation', 'sampling', 'roots', 'apps'] as const)
     return new HostedSession({
       server,
       maxBytes,
       clock,
       limit: decoding,
       fetch: gatedFetch(gate),
-      capabilities: Object.fromEntries(declared.map((name) => [name, RELAYED_CAPABILITIES[name]])),
+      capabilities: Object.fromEntries(
+        declared.map((name) => (name === 'apps' ? ['extensions', APPS] : [name, RELAYED_CAPABILITIES[name]]))
+      ),
       onListChanged,
       onOutput: (message) => {
         this.#outputTail = `${this.#outputTail} ${message}`.slice(-OUTPUT_TAIL_LENGTH)

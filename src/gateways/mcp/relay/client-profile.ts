@@ -2,6 +2,7 @@
 
 import { propertyOf } from '../../../../protocols/errors.ts'
 import { isJsonObject } from '../../json-values.ts'
+import { APPS, declaresApps } from '../apps.ts'
 import type { ClientProfile, JsonObject, RpcMessage } from './frames.ts'
 
 /** In order of severity. */
@@ -36,8 +37,9 @@ export function missingCapability(declared: JsonObject, { method, params }: RpcM
 }
 
 /** The part of a client's capabilities that holds through the bridge. Changes of roots are not relayed. */
-export function relayedPart({ elicitation, sampling, roots }: JsonObject): JsonObject {
+export function relayedPart({ elicitation, sampling, roots, extensions }: JsonObject): JsonObject {
   return {
+    ...(declaresApps({ extensions }) && { extensions: APPS }),
     ...(isJsonObject(elicitation) && { elicitation }),
     ...(isJsonObject(sampling) && { sampling }),
     ...(isJsonObject(roots) && { roots: {} })

@@ -84,7 +84,7 @@ export class HostedSession {
   /** A 2025 client that can answer questions gets a 2025 session if the server has one, as it would directly. */
   async sessionFor({ profile }: RelayedCall): Promise<HostedSession> {
     if (profile.modern || !this.#isStateless || !this.upstream.isOpen) return this
-    if (Object.keys(relayedPart(profile.capabilities)).length === 0) return this
+    if (Object.keys(relayedPart(profile.capabilities)).every((name) => name === 'extensions')) return this
     return (await this.#legacy.get()) ?? this
   }
 

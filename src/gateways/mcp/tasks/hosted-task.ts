@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, ProtocolError, type Tool } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
 import { isJsonObject } from '../../json-values.ts'
+import { APPS } from '../apps.ts'
 import { withDigits } from '../large-integers.ts'
 import { paramHeaders } from '../param-headers.ts'
 import {
@@ -124,7 +125,9 @@ export class HostedTask {
   }
 
   async #runModern({ params, capabilities }: TaskStart): Promise<Outcome> {
-    this.#meta = { [CLIENT_CAPABILITIES]: capabilities ?? { ...ALL_INPUT, extensions: { [TASKS_EXTENSION]: {} } } }
+    this.#meta = {
+      [CLIENT_CAPABILITIES]: capabilities ?? { ...ALL_INPUT, extensions: { ...APPS, [TASKS_EXTENSION]: {} } }
+    }
     acceptTaskResults(this.#client)
     let task = await this.#request('tools/call', params)
     while (task.resultType === 'input_required' && capabilities === undefined) {
