@@ -13,6 +13,7 @@ import {
 } from '@modelcontextprotocol/client'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
+import { withCookies } from '../cookies.ts'
 import { withExactMessages } from './exact-messages.ts'
 import { isTransient, isUnknownSession, statusOf } from './http-errors.ts'
 import { type HttpEndpoint, HttpExchange, type SendOptions, sdkTransport } from './http-exchange.ts'
@@ -33,6 +34,8 @@ export interface SessionEvents {
 }
 
 interface Session {
+  /** Has the session's own cookies, so a new session can go to another replica of the server. */
+  readonly endpoint: HttpEndpoint
   id?: string | undefined
   protocolVersion?: string | undefined
   /** Holds the stream on which the server sends notifications. */
@@ -59,7 +62,7 @@ export class HttpTransport implements Transport {
   readonly #deletions = new Set<Promise<void>>()
   /** The requests that wait for a new session. A cancellation removes its request. */
   readonly #waiting = new Set<RequestId>()
-  #session = this.#createSession()
+  #session: Session
   #initialize: JSONRPCRequest | undefined
   #renewal: Promise<void> | undefined
   #closed = false
@@ -67,6 +70,7 @@ export class HttpTransport implements Transport {
   constructor(endpoint: HttpEndpoint, events: SessionEvents) {
     this.#endpoint = endpoint
     this.#events = events
+    this.#session = this.#createSession()
   }
 
   get hasSession(): boolean {
@@ -124,7 +128,7 @@ export class HttpTransport implements Transport {
     deliver = (message: JSONRPCMessage): void => this.onmessage?.(message, { relatedRequestId: request.id } as object)
   ): Promise<void> {
     if (this.#closed) throw new MeshError('ERR_LINK_CLOSED', 'The connection closed.')
-    const exchange = new HttpExchange(this.#endpoint, session, (message) => {
+    const exchange = new HttpExchange(session.endpoint, session, (message) => {
       session.id ??= exchange.sessionId
       this.#note(session, message)
       deliver(message)
@@ -159,7 +163,7 @@ export class HttpTransport implements Transport {
   }
 
   async #post(session: Session, message: JSONRPCMessage): Promise<void> {
-    const transport = sdkTransport(this.#endpoint, session)
+    const transport = sdkTransport(session.endpoint, session)
     await transport.send(message, { requestSignal: AbortSignal.timeout(SEND_TIMEOUT_MS) })
   }
 
@@ -168,9 +172,9 @@ export class HttpTransport implements Transport {
     let attempts = 0
     let reportedAt = -Infinity
     const fetch: FetchLike = async (url, init) => {
-      if (init?.method !== 'GET') return this.#endpoint.fetch(url, init)
+      if (init?.method !== 'GET') return session.endpoint.fetch(url, init)
       const isFirst = attempts++ === 0
-      const response = await this.#endpoint.fetch(url, init).catch(() => new Response(null, { status: 503 }))
+      const response = await session.endpoint.fetch(url, init).catch(() => new Response(null, { status: 503 }))
       session.isListening = response.ok
       if (response.ok && !isFirst && performance.now() - reportedAt > RECONNECTION_REPORT_MS) {
         reportedAt = performance.now()
@@ -220,7 +224,9 @@ export class HttpTransport implements Transport {
   }
 
   #createSession(): Session {
-    const session: Session = { requests: new Map(), serverRequests: new Set() }
+    const { url, fetch } = this.#endpoint
+    const endpoint = { ...this.#endpoint, fetch: withCookies(fetch, url) }
+    const session: Session = { endpoint, requests: new Map(), serverRequests: new Set() }
     this.#sessions.add(session)
     return session
   }
@@ -238,7 +244,7 @@ export class HttpTransport implements Transport {
       exchange.abort()
     }
     const signal = AbortSignal.timeout(DELETE_TIMEOUT_MS)
-    const fetch: FetchLike = (url, init) => this.#endpoint.fetch(url, { ...init, signal })
+    const fetch: FetchLike = (url, init) => session.endpoint.fetch(url, { ...init, signal })
     const deletion: Promise<void> = sdkTransport({ ...this.#endpoint, fetch }, session)
       .terminateSession()
       .catch(() => {})
@@ -251,7 +257,8 @@ export class HttpTransport implements Transport {
  * The older HTTP+SSE transport. Its session is its stream, so the transport closes when the stream ends. The SDK would
  * continue in a new session that was never initialized, and leave the requests in flight waiting.
  */
-export function sseTransport({ url, headers, fetch: send }: HttpEndpoint): Transport {
+export function sseTransport({ url, headers, fetch: plain }: HttpEndpoint): Transport {
+  const send = withCookies(plain, url)
   const fetch: FetchLike = async (input, init) => {
     const response = await send(input, init)
     if (init?.method !== 'POST' || response.status < 400) return response
