@@ -111,6 +111,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
   }
 
   /** Jobs that have not started. */
+  abstract readonly takesCalls: boolean
   abstract get length(): number
   /** Starts the job or queues it. */
   protected abstract accept(job: J): void

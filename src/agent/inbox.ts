@@ -255,11 +255,17 @@ export class Inbox {
     return this.#responders.get(type) ?? this.#responders.get('*')
   }
 
-  /** A replicated job prefers a handler for its own type to a catch-all one, and then `receive` to `handle`. */
-  kindForJob(type: string): HandlerKind | undefined {
-    if (this.#receivers.has(type)) return 'receive'
+  /**
+   * A replicated job prefers a handler for its own type to a catch-all one, and then `receive` to `handle`. The turn of
+   * a task prefers `handle` unless the contract declares a message, so it gets the same handler as a local task.
+   */
+  kindForJob({ type, guarantee }: Job['message']): HandlerKind | undefined {
+    const isRequest =
+      guarantee?.job?.turn === true &&
+      this.contract?.description.operations.find((each) => each.type === type)?.kind !== 'message'
+    if (this.#receivers.has(type) && !(isRequest && this.#responders.has(type))) return 'receive'
     if (this.#responders.has(type)) return 'handle'
-    if (this.#receiver !== undefined) return 'receive'
+    if (this.#receiver !== undefined && !(isRequest && this.#responders.has('*'))) return 'receive'
     return this.#responders.has('*') ? 'handle' : undefined
   }
 

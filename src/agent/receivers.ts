@@ -34,6 +34,7 @@ export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost,
 
 /** Starts messages in arrival order, urgent ones first. At most `concurrency` run at once, and at most one per key. */
 export class ReceiverQueue extends HandlerQueue<Inbound> {
+  readonly takesCalls = false
   readonly #handler: (message: Message, context: ReceiveContext) => unknown
   readonly #maxDuration: number | undefined
   readonly #host: ReceiverHost

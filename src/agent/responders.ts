@@ -67,6 +67,7 @@ interface Waiting {
 
 /** A bounded queue of requests, of which at most `concurrency` run at once. */
 export class ResponderQueue extends HandlerQueue<ServedCall> {
+  readonly takesCalls = true
   /** What discovery reports if no contract declares the handler. */
   readonly kind: 'request' | 'stream'
   readonly #handler: RequestHandler

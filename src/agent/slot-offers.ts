@@ -7,7 +7,7 @@ import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Prefetch } from '../delivery/core/prefetch.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
-import { isAddressed, isCausal, isMovable, isReturnable, type Job, RETURNED, refuse } from './job.ts'
+import { isAddressed, isCall, isCausal, isMovable, isReturnable, type Job, RETURNED, refuse } from './job.ts'
 
 /** How long offered slots are kept for their sender. */
 const OFFER_TIMEOUT_MS = 1_000
@@ -20,6 +20,7 @@ const MAX_RESERVATIONS = 4_096
 
 /** What slot offers need of a handler's queue. */
 export interface OfferingQueue {
+  readonly takesCalls: boolean
   readonly prefetch: Prefetch
   /** In the order in which they are served. */
   readonly reservations: OpenReservation[]
@@ -106,9 +107,11 @@ export class SlotOffers {
     offer.offeredAt = undefined
     offer.slots--
     offer.queue.offered--
-    offer.queue.pushOffered(job, offer.kept)
+    // The turns of tasks share their flow with other replicated jobs, but may have another handler.
+    const fits = isCall(job) === offer.queue.takesCalls
+    if (fits) offer.queue.pushOffered(job, offer.kept)
     if (offer.slots === 0) this.#withdraw(flow, offer)
-    return true
+    return fits
   }
 
   /** Returns an unstarted job to its sender. */

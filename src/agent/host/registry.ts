@@ -127,10 +127,10 @@ export class AgentRegistry {
     else if (!this.#gate.defers('send', inbound, this.deliver)) this.admit(inbound)
   }
 
-  /** The kind of handler that runs replicated jobs of a type. It is the same for all instances on this node. */
-  kindForJob(agent: string, type: string): HandlerKind {
-    for (const { agent: local } of this.#groups.get(agent) ?? []) {
-      const kind = local.inbox.kindForJob(type)
+  /** The kind of handler that runs a replicated job. It is the same for all instances on this node. */
+  kindForJob({ target, message }: Job): HandlerKind {
+    for (const { agent: local } of this.#groups.get(target) ?? []) {
+      const kind = local.inbox.kindForJob(message)
       if (kind !== undefined) return kind
     }
     return 'receive'
@@ -177,7 +177,7 @@ export class AgentRegistry {
   }
 
   #queuesFor(job: Job): NonNullable<ReturnType<Inbox['queueFor']>>[] {
-    const kind = job.message.guarantee?.job && this.kindForJob(job.target, job.message.type)
+    const kind = job.message.guarantee?.job && this.kindForJob(job)
     return (this.#groups.get(job.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(job, kind) ?? [])
   }
 

@@ -175,7 +175,7 @@ export class JobWorker implements RunHost {
 
   #deliver(run: JobRun): void {
     const { registry } = this.#components
-    if (registry.kindForJob(run.target, run.message.type) === 'receive') {
+    if (registry.kindForJob(run) === 'receive') {
       registry.admit(run)
       return
     }

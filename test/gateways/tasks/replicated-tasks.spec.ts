@@ -120,6 +120,24 @@ describe('replicated tasks', () => {
     )
   })
 
+  it('run in `handle`, while other jobs of their type wait for `receive` in the same pool', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const { mesh } = kit
+    const slow = (name: string) => [() => mesh.sleep(200).then(() => name), { concurrency: 1 }] as const
+    for (const index of [4, 5])
+      await mesh.nodes[index]!.agent('worker', { receive: slow('receive'), handle: { '*': slow('handle') } })
+    const [tasks, sender] = [await tasksOn(mesh, 3), await mesh.nodes[3]!.agent('sender')]
+    const ids = Array.from({ length: 12 }, (_, i) => String(i))
+    for (const id of ids) {
+      await tasks.submit({ ...TASK, id }, 1, turn(id))
+      await sender.send('worker', id, { id, type: 'work', durable: 'replicated' })
+    }
+    for (const id of ids) {
+      assert.deepEqual((await ended(tasks, { ...TASK, id }))[0]!.parts, ['handle'])
+      assert.equal(await mesh.nodes[3]!.jobs.result('worker', id), 'receive')
+    }
+  })
+
   it('replace a working turn with the next one', async () => {
     await using kit = await jobsMesh()
     const signals: AbortSignal[] = []

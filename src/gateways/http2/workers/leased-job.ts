@@ -125,7 +125,8 @@ export class LeasedJob {
     const context = this.#context
     const message = `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
     // Reported as a lost worker instead of a handler error, so that the sender counts a crash.
-    const error = new MeshError(context instanceof CallContext ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
+    const isRequest = context instanceof CallContext && this.#replicated === undefined
+    const error = new MeshError(isRequest ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
     if (context instanceof CallContext) context.call.fail(error)
     else context.refuse(error)
     this.abandon(error)
