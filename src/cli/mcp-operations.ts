@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import { exposeSchema } from '../gateways/expose.ts'
+import { JOIN_GATE, type JoinGate } from '../gateways/gateway.ts'
 import type { StdioSession } from '../gateways/mcp/stdio-session.ts'
 import type { TurnJobs } from '../jobs/turns.ts'
 import type { Node } from '../node/node.ts'
@@ -29,7 +30,8 @@ export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promi
       const store = new GatewayTasks({ ...settings, storage: mcp?.tasks, jobs: () => node.jobs as TurnJobs })
       using _tasks = { [Symbol.dispose]: () => store.stop() }
       const tasks = store.of(caller.name, () => caller)
-      await using session = new StdioSession(caller, expose, { ...settings, tasks })
+      const gate = (node as { [JOIN_GATE]?: JoinGate })[JOIN_GATE]
+      await using session = new StdioSession(caller, expose, { ...settings, tasks }, () => gate?.hold(expose))
       signal.addEventListener('abort', () => void session[Symbol.asyncDispose](), { once: true })
       const id = nextId++
       sessions.set(id, session)

@@ -27,6 +27,20 @@ import type { McpEvent } from './mcp/events.ts'
 /** Only a `ready` node should be given traffic. */
 export type Readiness = 'starting' | 'joining' | `catching-up: ${string}` | 'ready' | 'draining'
 
+/** What a call depends on: knowing the agents that match these patterns, having any peer, or the control plane. */
+export type MeshNeed = readonly string[] | 'peers' | 'voters'
+
+/** Keeps a node that has not joined the mesh from saying that an agent does not exist. */
+export interface JoinGate {
+  /** Undefined if the call can be served now. Otherwise it waits briefly, and may reject with `ERR_OVERLOADED`. */
+  hold(need: MeshNeed): Promise<void> | undefined
+  /** Rejects likewise, but at once, unless the node should be given traffic. */
+  check(): Promise<void>
+}
+
+/** An internal property of a node, for the gateways that the command line opens. */
+export const JOIN_GATE = Symbol('join gate')
+
 /** The node services that a gateway can use. */
 export interface GatewayComponents {
   /** The replicated jobs as the authenticated outside caller may use them. */
@@ -66,6 +80,7 @@ export interface GatewayComponents {
   refused(protocol: string): void
   metrics(): Metric[]
   readiness(): Promise<Readiness>
+  readonly joinGate: JoinGate
 }
 
 /** Connects the mesh to an external protocol. */

@@ -4,6 +4,7 @@ import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
 import { DIAL_TIMED_OUT } from '../network/errors.ts'
 import type { BootstrapSource } from './bootstrap.ts'
+import type { AnnouncementTracker } from './core/announcement-tracker.ts'
 import type { MembershipEffect, MembershipInput } from './core/effects.ts'
 import { estimateSize } from './core/encoded-size.ts'
 import { MembershipMachine } from './core/machine.ts'
@@ -150,6 +151,10 @@ export class SwimDriver implements MembershipDriver {
 
   joined(peers: number, options?: WaitOptions): Promise<void> {
     return this.#waiters.until(() => this.#machine.announced.exchanged >= peers, options)
+  }
+
+  get joinProgress(): AnnouncementTracker {
+    return this.#machine.announced
   }
 
   joinStatus(): { peers: number; attempts: string[] } {

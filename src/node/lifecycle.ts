@@ -6,6 +6,7 @@ import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
 import { isAgentChange } from './events.ts'
+import { NodeJoinGate } from './join-gate.ts'
 import { metricsOf } from './metrics/metrics.ts'
 import type { Node } from './node.ts'
 import { ReadinessTracker } from './readiness.ts'
@@ -18,6 +19,7 @@ const ARRIVAL_TIMEOUT_MS = 500
 const IDLE_POLL_MS = 5
 
 export class Lifecycle {
+  readonly joinGate: NodeJoinGate
   readonly #services: Services
   readonly #readiness: ReadinessTracker
   #control: AsyncDisposable | undefined
@@ -26,6 +28,7 @@ export class Lifecycle {
   constructor(services: Services) {
     this.#services = services
     this.#readiness = new ReadinessTracker(services)
+    this.joinGate = new NodeJoinGate(services, this.#readiness)
   }
 
   /** `node` answers the control socket. Without it, none is opened. */
@@ -87,8 +90,10 @@ export class Lifecycle {
       changes: (signal) => services.events.read(signal, isAgentChange),
       refused: () => void services.counters.outsidersRefused++,
       readiness: () => this.#readiness.current(),
+      joinGate: this.joinGate,
       metrics: () => metricsOf(services)
     }
+    this.joinGate.start()
     for (const gateway of services.platform.gateways ?? []) await gateway.start(components)
   }
 

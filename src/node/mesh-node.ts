@@ -15,6 +15,7 @@ import type { Reachability } from '../base/ports.ts'
 import type { ConsensusGroup, ControlPlaneStatus, OpenConsensus, StopSafety } from '../consensus/types.ts'
 import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contracts/types.ts'
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
+import { JOIN_GATE, type JoinGate } from '../gateways/gateway.ts'
 import { gossipOf } from '../gossip/api.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { Jobs } from '../jobs/types.ts'
@@ -122,6 +123,10 @@ export class MeshNode implements Node {
 
   get state(): Node['state'] {
     return this.#state
+  }
+
+  get [JOIN_GATE](): JoinGate {
+    return this.#lifecycle.joinGate
   }
 
   get multiaddrs(): Multiaddr[] {

@@ -14,6 +14,7 @@ export class ReadinessTracker {
   #seedCheck: Promise<void> | undefined
   #survey: Promise<string | undefined> | undefined
   #wasReady = false
+  #isOwnBootstrap = false
 
   constructor(services: Services) {
     this.#services = services
@@ -37,11 +38,23 @@ export class ReadinessTracker {
     this.#services.consensus.survey.isStopping = true
   }
 
+  get isDraining(): boolean {
+    return this.#state === 'draining'
+  }
+
+  /** Whether the node is known to have no peer to wait for. */
+  get isSeed(): boolean {
+    const { bootstrap, bootstrapFile } = this.#services.config
+    return this.#isOwnBootstrap || (bootstrap.length === 0 && bootstrapFile === undefined)
+  }
+
+  checkSeed(): Promise<void> {
+    this.#seedCheck ??= this.#checkSeed().finally(() => (this.#seedCheck = undefined))
+    return this.#seedCheck
+  }
+
   async current(): Promise<Readiness> {
-    if (this.#state === 'joining') {
-      this.#seedCheck ??= this.#checkSeed().finally(() => (this.#seedCheck = undefined))
-      await this.#seedCheck
-    }
+    if (this.#state === 'joining') await this.checkSeed()
     const { platform, agents, consensus } = this.#services
     const isLoading = platform.isLoading?.() || (!this.#wasReady && this.#state === 'ready' && agents.awaitsGroup)
     const state = this.#state !== 'draining' && isLoading ? 'starting' : this.#state
@@ -67,6 +80,7 @@ export class ReadinessTracker {
       const families = Map.groupBy(await resolve(address), (resolved) => resolved.split('/')[1])
       if (!isOwn(address) && !families.values().some((addresses) => addresses.every(isOwn))) return
     }
+    this.#isOwnBootstrap = true
     this.#joined()
   }
 }

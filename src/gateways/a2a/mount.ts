@@ -69,10 +69,17 @@ export class A2aMount implements HttpMount {
     await this.#started?.local.stop()
   }
 
+  agentsAt(path: string): readonly string[] {
+    const segment = /^\/a2a\/([^/?]+)/.exec(path)?.[1]
+    return segment === undefined ? this.#config.expose : [decodeName(segment)]
+  }
+
   async handle(request: Request, caller: HttpCaller): Promise<Response> {
     const { handler, rest, clock } = this.#started!
     const { method, headers, signal } = request
     const { pathname, searchParams } = new URL(request.url)
+    // A draining node has withdrawn its agents, so it might deny that they exist.
+    if (pathname.endsWith(ROOT_CARD_PATH)) caller.assertAccepting()
     const target = pathname === ROOT_CARD_PATH ? `/a2a/${await this.#onlyAgent(caller)}${pathname}` : pathname
     const [, , segment = '', ...segments] = target.split('/')
     const path = segments.join('/')

@@ -84,6 +84,9 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   protected abstract sendEnd(): void
   protected abstract sendReset(stalled: boolean): void
 
+  /** Tells an HTTP/1.1 client not to reuse the connection. HTTP/2 needs no notice before its GOAWAY frame. */
+  endKeepAlive(): void {}
+
   /** The caller that a static token or a certificate identifies, if any. Expiring tokens are verified elsewhere. */
   get caller(): string | undefined {
     return this.session.nameOf(this.headers.authorization)

@@ -159,6 +159,7 @@ export class Http2Gateway implements Gateway {
   }
 
   async drain(): Promise<void> {
+    this.#server?.drain()
     await Promise.all([this.#handler?.drain(), ...(this.#options.mounts ?? []).map((mount) => mount.drain?.())])
   }
 

@@ -11,7 +11,7 @@ import { type Resource, type Route, routeOf } from '../../../protocols/http2/res
 import { Cancellation } from '../../base/cancellation.ts'
 import type { PublishOptions } from '../../pubsub/common/types.ts'
 import { CallsInFlight } from '../calls-in-flight.ts'
-import type { GatewayComponents } from '../gateway.ts'
+import type { GatewayComponents, MeshNeed } from '../gateway.ts'
 import type { RefusalReporter } from '../refusal-reporter.ts'
 import { AgentListing } from './agent-listing.ts'
 import { BrowserGuard } from './browser-guard.ts'
@@ -93,6 +93,13 @@ function locationOf({ location }: Submission): ResponseHeaders {
   return { ...JSON_BODY, location }
 }
 
+function needOf(route: Route): MeshNeed {
+  const { kind } = route
+  if (kind === 'messages' || kind === 'requests' || kind === 'streams') return [route.agent]
+  if (kind === 'agents' || kind === 'openapi' || kind === 'job') return ['*']
+  return kind === 'topic' || kind === 'jobs' ? 'peers' : 'voters'
+}
+
 /** Rethrows an error. The advice of `ERR_NO_DATA_DIR` names an option of the API, so it is replaced with a route. */
 function adviseReplication(cause: unknown, { kind }: CallRoute): never {
   if (propertyOf(cause, 'code') !== 'ERR_NO_DATA_DIR') throw cause
@@ -144,9 +151,9 @@ export class HttpHandler {
 
   readonly asked = (exchange: HttpExchange): void => {
     try {
-      this.#answer(exchange)?.catch((error: unknown) => refuse(exchange, problemOf(error)))
+      this.#answer(exchange)?.catch((error: unknown) => this.#fail(exchange, error))
     } catch (error) {
-      refuse(exchange, problemOf(error))
+      this.#fail(exchange, error)
     }
   }
 
@@ -174,9 +181,34 @@ export class HttpHandler {
     if (!METHODS[route.kind].includes(exchange.method)) return this.#answerOtherMethod(exchange, route)
     if (route.kind === 'health') {
       this.#calls.assertAccepting()
-      return void exchange.answer(200, JSON_BODY, JSON.stringify({ status: 'ok' }))
+      return this.#components.joinGate.check().then(() => exchange.answer(200, JSON_BODY, '{"status":"ok"}'))
     }
-    return this.#admit(exchange, (caller) => this.#dispatch(exchange, caller, route))
+    return this.#admit(exchange, (caller) =>
+      this.#whenJoined(exchange, needOf(route), () => this.#dispatch(exchange, caller, route))
+    )
+  }
+
+  /** A drain waits for a held call, so that its client gets an answer. */
+  #whenJoined(exchange: HttpExchange, need: MeshNeed, serve: () => ReturnType<Serve>): ReturnType<Serve> {
+    const held = this.#components.joinGate.hold(need)
+    if (held === undefined) return serve()
+    this.#calls.continue()
+    return held.finally(this.#callEnded).then(
+      () => (exchange.over ? undefined : serve()),
+      (error: unknown) => this.#refuseAndClose(exchange, error)
+    )
+  }
+
+  /** A balancer that works on connections can then take the client's retry to another node. */
+  #refuseAndClose(exchange: HttpExchange, error: unknown): undefined {
+    exchange.endKeepAlive()
+    refuse(exchange, problemOf(error))
+    exchange.session.close()
+  }
+
+  #fail(exchange: HttpExchange, error: unknown): undefined {
+    const isDrainRefusal = this.#calls.isDraining && problemOf(error).status === 503
+    return isDrainRefusal ? this.#refuseAndClose(exchange, error) : refuse(exchange, problemOf(error))
   }
 
   #dispatch(exchange: HttpExchange, caller: string, route: Route): Promise<void> | undefined {
@@ -200,9 +232,12 @@ export class HttpHandler {
           .body(this.#maxBytes)
           .then((body) => this.#workers.update(exchange, caller, route.id, route.action, body))
       case 'openapi':
+        this.#calls.assertAccepting()
         return this.#describe(exchange, caller)
       case 'health': // Never reached: it is answered before the caller is authenticated.
       case 'agents':
+        // Another mesh that follows the list gets an empty one from a draining node.
+        if (exchange.headers['if-none-match'] === undefined) this.#calls.assertAccepting()
         return void this.#listing.answer(exchange)
       case 'submit':
         return this.#each(exchange, route, (call) => this.#submit(exchange, caller, route.agent, call), locationOf)
@@ -250,10 +285,12 @@ export class HttpHandler {
     const { method, path } = exchange
     const mount = this.#mounts.find((each) => isMountedAt(each, path))
     if (mount === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}. See /openapi.json.`))
-    return this.#admit(exchange, (name) => {
-      if (method === 'POST') this.#count(exchange, mount.continuesCalls)
-      return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
-    })
+    return this.#admit(exchange, (name) =>
+      this.#whenJoined(exchange, mount.agentsAt?.(path) ?? 'peers', () => {
+        if (method === 'POST') this.#count(exchange, mount.continuesCalls)
+        return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
+      })
+    )
   }
 
   /** Serves the request as its authenticated caller, or refuses it. Each request's JWT is verified separately. */

@@ -94,6 +94,10 @@ export class Http1Exchange extends HttpExchange {
     return !this.#request.complete && !this.headersSent
   }
 
+  override endKeepAlive(): void {
+    this.#response.shouldKeepAlive = false
+  }
+
   protected get disconnected(): boolean {
     return !this.session.socket.writable
   }

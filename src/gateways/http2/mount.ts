@@ -19,7 +19,7 @@ export interface HttpCaller {
   readonly limit: DecodeLimit
   /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
   agent(source: string): Agent
-  /** Throws if the request arrived during a drain. Only a mount with `continuesCalls` needs this. */
+  /** Throws if the request arrived during a drain. The listener checks POST requests, unless `continuesCalls`. */
   assertAccepting(): void
   /** Keeps a drain from waiting for this request's response, which may never end. */
   exemptFromDrain(): void
@@ -40,6 +40,8 @@ export interface HttpMount {
   readonly continuesCalls?: boolean
   /** Set to get the body only as the argument `body`. Passing it through a `Request` takes two copies and a stream. */
   readonly takesBytes?: boolean
+  /** The patterns of the agents that a request is about. The listener holds it until the node knows those agents. */
+  agentsAt?(path: string): readonly string[]
   handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Response | Promise<Response>
   /** Whether a POST request with a streamed response is a subscription, which ends when the caller's token expires. */
   isSubscription?(path: string, rpcMethod: unknown): boolean

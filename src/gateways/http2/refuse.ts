@@ -6,6 +6,8 @@ import { EVENT_STREAM_HEADERS } from '../../../protocols/http2/event-stream.ts'
 import { type Problem, problemOf } from '../../../protocols/http2/problem.ts'
 import type { HttpExchange } from './exchange.ts'
 
+const ADVICE: Record<number, object> = { 401: { 'www-authenticate': 'Bearer' }, 503: { 'retry-after': '1' } }
+
 export function refuse(exchange: HttpExchange, problem: Problem, headers: Record<string, string> = {}): undefined {
   if (isOutage(problem) && isReconnecting(exchange)) {
     // An EventSource gives up for good on an error status, but reconnects after a stream that has closed.
@@ -13,8 +15,8 @@ export function refuse(exchange: HttpExchange, problem: Problem, headers: Record
     return
   }
   if (problem.status === 413) exchange.reportTooLarge(problem.detail)
-  const challenge: Record<string, string> = problem.status === 401 ? { 'www-authenticate': 'Bearer' } : {}
-  exchange.answer(problem.status, { 'content-type': Media.problem, ...challenge, ...headers }, JSON.stringify(problem))
+  const advice = ADVICE[problem.status]
+  exchange.answer(problem.status, { 'content-type': Media.problem, ...advice, ...headers }, JSON.stringify(problem))
 }
 
 /** A node that started during an outage of the voters has not heard of a control plane yet. */

@@ -76,6 +76,7 @@ export class HttpServer implements HttpExchangeHost {
   /** Parses the connections that `#server` hands over. It does not listen itself. */
   readonly #http1 = this.#createHttp1()
   #server: Server | undefined
+  #isDraining = false
   readonly #rounds: PeriodicCheck
   readonly #held = new Shares()
   readonly #connections = new Shares()
@@ -230,7 +231,14 @@ export class HttpServer implements HttpExchangeHost {
   #begin(exchange: HttpExchange): void {
     exchange.session.open++
     this.#exchanges.add(exchange)
+    if (this.#isDraining) exchange.endKeepAlive()
     this.#events.asked(exchange)
+  }
+
+  /** The node may stop right after any response, and would then reset a request on the same connection. */
+  drain(): void {
+    this.#isDraining = true
+    for (const exchange of this.#exchanges.values()) exchange.endKeepAlive()
   }
 
   get decoding(): DecodeBudget {

@@ -21,6 +21,7 @@ export class McpMount implements HttpMount {
   readonly paths = [PATH]
   readonly takesBytes = true
   readonly continuesCalls = true
+  readonly agentsAt = (): readonly string[] => this.#expose
   readonly isSubscription = (_: string, method: unknown): boolean => method === 'subscriptions/listen'
   readonly #expose: readonly string[]
   readonly #maxBytes: number

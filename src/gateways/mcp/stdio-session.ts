@@ -1,5 +1,11 @@
 import { PassThrough } from 'node:stream'
-import { type JSONRPCMessage, parseJSONRPCMessage, type Transport } from '@modelcontextprotocol/server'
+import {
+  isJSONRPCRequest,
+  type JSONRPCMessage,
+  ProtocolErrorCode,
+  parseJSONRPCMessage,
+  type Transport
+} from '@modelcontextprotocol/server'
 import { type StdioServerHandle, serveStdio } from '@modelcontextprotocol/server/stdio'
 import { parsePlain } from '../../../protocols/envelope/json.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
@@ -9,6 +15,9 @@ import { ClientSession } from './client-session.ts'
 import { createNotifyingServer, parseErrorOf } from './mesh-server.ts'
 import type { ToolCallSettings } from './tool-call.ts'
 
+/** Holds a request until the node has joined the mesh, like `JoinGate.hold`. */
+type Hold = () => Promise<void> | undefined
+
 /** One stdio client's connection, as lines of JSON. The CLI relays the lines, possibly from another process. */
 export class StdioSession implements AsyncDisposable {
   readonly #output = new PassThrough({ objectMode: true })
@@ -17,6 +26,7 @@ export class StdioSession implements AsyncDisposable {
   /** The `subscriptions/listen` requests, by id. */
   readonly #listens = new Map<unknown, AbortController>()
   readonly #server: StdioServerHandle
+  readonly #hold: Hold | undefined
   readonly #transport: Transport = {
     start: async () => {},
     send: (message) => this.#send(message),
@@ -26,7 +36,8 @@ export class StdioSession implements AsyncDisposable {
     }
   }
 
-  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings) {
+  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings, hold?: Hold) {
+    this.#hold = hold
     const view = new CallerView(() => caller, expose, settings)
     this.#view = view
     this.#session = new ClientSession(view.hosted, crypto.randomUUID())
@@ -43,6 +54,7 @@ export class StdioSession implements AsyncDisposable {
     try {
       const message = parsePlain(Buffer.from(line), this.#view.settings.limit)
       parseJSONRPCMessage(message)
+      if (!(await this.#admit(message))) return
       // An answer fails only if its host is gone, which also ends the call or leaves the task's question open.
       if (this.#view.takeAnswer(message)?.catch(() => {}) === undefined) this.#dispatch(message as JSONRPCMessage)
     } catch (error) {
@@ -55,6 +67,19 @@ export class StdioSession implements AsyncDisposable {
     this.#view.catalog.close()
     this.#session.close()
     await this.#server.close()
+  }
+
+  /** Answers a request with an error if the node does not know the mesh's agents in time. */
+  async #admit(request: unknown): Promise<boolean> {
+    if (!isJSONRPCRequest(request) || request.method === 'ping') return true
+    try {
+      await this.#hold?.()
+      return true
+    } catch (cause) {
+      const error = { code: ProtocolErrorCode.InternalError, message: (cause as Error).message }
+      await this.#send({ jsonrpc: '2.0', id: request.id, error })
+      return false
+    }
   }
 
   #dispatch(message: JSONRPCMessage): void {

@@ -22,12 +22,17 @@ export class AnnouncementTracker {
 
   /** Checks whether the first join attempt has ended. */
   checkJoined(): void {
-    const { contacts, sink, now, ready } = this.#view
+    const { sink, now, ready } = this.#view
     if (this.#joined || !ready) return
-    const allSynced = [...contacts.values()].every((contact) => contact.exchanged || contact.declined || contact.hungUp)
-    if (now < this.#joinBy && (this.#dialer.joining || !allSynced)) return
+    if (now < this.#joinBy && !this.isSettled) return
     this.#joined = true
     sink.push({ kind: 'progress' })
+  }
+
+  /** Whether the first bootstrap dials are over, and no exchange of views is still under way. */
+  get isSettled(): boolean {
+    const contacts = this.#view.contacts.values()
+    return !this.#dialer.joining && contacts.every((contact) => contact.exchanged || contact.declined || contact.hungUp)
   }
 
   /**

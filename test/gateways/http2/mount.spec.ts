@@ -22,7 +22,14 @@ describe('a handler mounted on the HTTP listener', () => {
     const mounts = [{ paths: ['/one', '/many/'], handle }]
     gateway = new Http2Gateway({ config: http2!, messageBytes: 100, handshakeTimeout: 5_000, rng: undefined!, mounts })
     const decoding = new DecodeBudget(2 ** 20)
-    await gateway.start({ clock: systemClock, decoding, emit() {}, refused() {} } as unknown as GatewayComponents)
+    const joinGate = { hold() {} }
+    await gateway.start({
+      clock: systemClock,
+      decoding,
+      joinGate,
+      emit() {},
+      refused() {}
+    } as unknown as GatewayComponents)
     return gateway.endpoint!
   }
 

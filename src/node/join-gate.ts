@@ -1,0 +1,106 @@
+/** Keeps gateways from answering out of a view that lacks the mesh's agents. */
+
+import { MeshError } from '../../protocols/errors.ts'
+import { isExposed } from '../gateways/expose.ts'
+import type { JoinGate, MeshNeed } from '../gateways/gateway.ts'
+import type { ReadinessTracker } from './readiness.ts'
+import type { Services } from './services.ts'
+
+/** How long a call is held. A node with agents of its own waits as long for peers, so it refuses no call for them. */
+const HOLD_MS = 5_000
+/** How long other bootstrap peers are awaited after the first, which may be new itself. It is below `HOLD_MS`. */
+const SETTLE_MS = 4_000
+/** After this time without a peer, the node serves topics and workers alone. It also stops waiting for its module. */
+const ALONE_MS = 30_000
+const POLL_MS = 25
+
+/**
+ * A node is `joining` until it has the views of the peers that it has reached. It is `isolated` while its last peer is
+ * dead, because the mesh may still exist. If that peer has left, the node is the whole mesh, and so is a seed.
+ */
+export class NodeJoinGate implements JoinGate {
+  readonly #services: Services
+  readonly #readiness: ReadinessTracker
+  #state: 'joining' | 'joined' | 'isolated' = 'joining'
+  /** When the gateways opened, and when the first exchange of views was noticed, in monotonic ms. */
+  #openedAt = 0
+  #metAt: number | undefined
+
+  constructor(services: Services, readiness: ReadinessTracker) {
+    this.#services = services
+    this.#readiness = readiness
+  }
+
+  start(): void {
+    const { membership, clock } = this.#services
+    this.#openedAt = clock.monotonic()
+    membership.subscribe((event) => {
+      if (event.kind !== 'member-down' || !Iterator.from(membership.members()).next().done) return
+      this.#state = event.reason === 'left' ? 'joined' : 'isolated'
+      this.#metAt = undefined
+    })
+  }
+
+  hold(need: MeshNeed): Promise<void> | undefined {
+    return this.#admits(need) ? undefined : this.#wait(need)
+  }
+
+  async check(): Promise<void> {
+    if (!this.#admits(['*'])) await this.#readiness.checkSeed()
+    if (!this.#admits(['*']) && (this.#metAt === undefined || this.#isLoading)) throw this.#refusal()
+  }
+
+  async #wait(need: MeshNeed): Promise<void> {
+    const { clock } = this.#services
+    const deadline = clock.monotonic() + HOLD_MS
+    void this.#readiness.checkSeed()
+    do {
+      if (clock.monotonic() >= deadline || this.#readiness.isDraining) throw this.#refusal()
+      await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))
+    } while (!this.#admits(need))
+  }
+
+  #admits(need: MeshNeed): boolean {
+    const isJoined = this.#isJoined()
+    if (isJoined && (typeof need === 'string' || !this.#isLoading)) return true
+    const { router, config } = this.#services
+    if (typeof need === 'object' && need.length === 1 && router.has(need[0]!)) return true
+    if (typeof need === 'object') return this.#age >= HOLD_MS && this.#hosts(need)
+    if (this.#state === 'isolated') return true
+    if (need === 'voters') return config.controlPlane.expect !== undefined || config.controlPlane.voters.length > 0
+    return this.#age >= ALONE_MS || this.#admits(['*'])
+  }
+
+  #isJoined(): boolean {
+    if (this.#state === 'joined' || this.#readiness.isSeed) return true
+    const { membership, clock } = this.#services
+    const { exchanged, isSettled } = membership.joinProgress
+    if (exchanged === 0) return false
+    this.#metAt ??= clock.monotonic()
+    if (isSettled || clock.monotonic() - this.#metAt >= SETTLE_MS) this.#state = 'joined'
+    return this.#state === 'joined'
+  }
+
+  /** Whether this node has a matching agent with handlers. */
+  #hosts(patterns: readonly string[]): boolean {
+    const { registry, router, host } = this.#services
+    return [...registry].some(
+      ({ name, instance }) =>
+        isExposed(patterns, name) && router.group(name)?.member(host.peer, instance)?.operations?.size !== 0
+    )
+  }
+
+  get #age(): number {
+    return this.#services.clock.monotonic() - this.#openedAt
+  }
+
+  get #isLoading(): boolean {
+    return this.#services.platform.isLoading?.() === true && this.#age < ALONE_MS
+  }
+
+  /** The code tells a caller that nothing ran and it may try elsewhere. */
+  #refusal(): MeshError {
+    const cause = this.#isLoading ? 'is loading its agents' : 'has not joined the mesh, or has lost its peers,'
+    return new MeshError('ERR_OVERLOADED', `The node ${cause} and did not start this call. Retry, or use another node.`)
+  }
+}
