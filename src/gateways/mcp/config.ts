@@ -23,9 +23,9 @@ export interface McpSessionOptions {
   maxSessions?: number | undefined
   /** Ends a caller's session after this long without a call or subscription, in ms. Default 30 minutes. */
   sessionIdleTimeout?: Duration | undefined
-  /** Lets a caller name the roots that a server asks for at its start. Needs `'per-caller'`. Default false. */
+  /** Passes clients' roots to the server, so every caller may choose folders on the host. Default false. */
   trustRoots?: boolean | undefined
-  /** What the node tells the server that its client supports. Default: all four. */
+  /** What the node tells the server that its client supports. Default: all four. Roots need `trustRoots`. */
   clientCapabilities?: readonly ('elicitation' | 'sampling' | 'roots' | 'apps')[] | undefined
 }
 
@@ -56,7 +56,7 @@ export interface McpUrlServer extends McpSessionOptions {
 
 const SERVER = 'must be given: a server is an object with "command" or "url"'
 const CAPABILITIES = 'must be a list of elicitation, sampling, roots and apps'
-const PER_CALLER = "needs sessions: 'per-caller' to use maxSessions, sessionIdleTimeout or trustRoots"
+const PER_CALLER = "needs sessions: 'per-caller' to use maxSessions or sessionIdleTimeout"
 const HTTP_URL = 'must be an http or https URL without a user name or password'
 
 const text = v.pipe(v.string('must be a string'), v.excludes('\0', 'must not contain a NUL character'))
@@ -143,7 +143,7 @@ function count(unit: string, min: number, max: number): v.OptionalSchema<v.Gener
 }
 
 function hasValidSessions(given: v.InferOutput<typeof server>): boolean {
-  return given.sessions === 'per-caller' || !(given.maxSessions || given.sessionIdleTimeout || given.trustRoots)
+  return given.sessions === 'per-caller' || !(given.maxSessions || given.sessionIdleTimeout)
 }
 
 function isHttpUrl(given: string): boolean {

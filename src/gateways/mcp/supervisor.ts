@@ -32,6 +32,7 @@ const MAX_URL_SESSIONS = 1_024
 const SESSION_IDLE_MS = 1_800_000
 const SHARED =
   "Several callers use one session, so each can read the state that the others leave. Set sessions: 'per-caller' to separate them, or 'shared' to accept this."
+const NO_ROOTS = 'The server got an empty list of roots. Set "trustRoots" if every caller may choose its folders.'
 
 export interface SupervisorOptions {
   readonly name: string
@@ -129,7 +130,8 @@ export class Supervisor {
   #createSession(onListChanged: (list: ListName) => void): HostedSession {
     const { name: agent, server, maxBytes } = this.#options
     const { clock, decoding, gate, emit } = this.#components
-    const declared = server.clientCapabilities ?? (['elicitation', 'sampling', 'roots', 'apps'] as const)
+    const wanted = server.clientCapabilities ?? (['elicitation', 'sampling', 'roots', 'apps'] as const)
+    const declared = wanted.filter((name) => name !== 'roots' || server.trustRoots)
     return new HostedSession({
       server,
       maxBytes,
@@ -144,6 +146,7 @@ export class Supervisor {
         this.#outputTail = `${this.#outputTail} ${message}`.slice(-OUTPUT_TAIL_LENGTH)
         emit({ kind: 'mcp-server-output', agent, message })
       },
+      onRootsWithheld: () => this.#reportOnce('mcp-relay-problem', NO_ROOTS),
       onAmbiguous: (method) => emit({ kind: 'mcp-relay-problem', agent, message: ambiguous(method) }),
       onShared: (...callers) => {
         if (server.sessions === undefined) emit({ kind: 'mcp-session-shared', agent, callers, message: SHARED })

@@ -24,6 +24,7 @@ import { Pinger } from './pinger.ts'
 import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
 import type { JsonObject, Outcome, RpcMessage } from './relay/frames.ts'
 import { RawChannel, type RawListener, type RawRequestOptions } from './relay/raw-channel.ts'
+import { withholdRoots } from './roots-filter.ts'
 
 /** A first `npx` or `docker run` has to download the server. */
 const START_TIMEOUT_MS = 300_000
@@ -52,6 +53,7 @@ export interface UpstreamOptions {
   onListChanged(list: ListName): void
   /** Receives the child's standard error, and other output that is not a message. */
   onOutput(line: string): void
+  onRootsWithheld(): void
   /** A new session has replaced an expired one, so the server has forgotten subscriptions and the log level. */
   onSessionRenewed?(): void
 }
@@ -119,6 +121,7 @@ export class Upstream {
     this.#pinger = new Pinger(this.#client)
     this.#client.onclose = () => this.#fail(this.#exitReason() ?? new Error('The connection closed.'))
     hideListEntries(this.#transport!)
+    if (server.trustRoots !== true) withholdRoots(this.#transport!, this.#options.onRootsWithheld)
     this.#channel = new RawChannel(this.#transport!, this.isModern, this.#options.listener)
     this.#watch(this.#client.autoOpenedSubscription)
   }

@@ -47,7 +47,10 @@ export class HostedSession {
     this.upstream = new Upstream({
       ...options,
       listener: {
-        onRequest: (id, request, origin) => this.#questions.receive(id, request, origin as RelayedCall | undefined),
+        onRequest: (id, request, origin) => {
+          if (request.method === 'roots/list' && !options.server.trustRoots) respond(id, { result: { roots: [] } })
+          else this.#questions.receive(id, request, origin as RelayedCall | undefined)
+        },
         onNotification: (notification, origin) => this.#route(notification, origin as RelayedCall | undefined)
       },
       onSessionRenewed: () => {

@@ -33,7 +33,7 @@ export function directly(scope: Scope, server: Server): Endpoint {
 /** Returns the gateway. */
 export async function host(scope: Scope, server: Server): Promise<Node> {
   const gateway = await scope.node({ transports: HTTP, mcp: { expose: [NAME] } })
-  await scope.node({ bootstrap: gateway.multiaddrs, mcp: { servers: { [NAME]: server } } })
+  await scope.node({ bootstrap: gateway.multiaddrs, mcp: { servers: { [NAME]: { ...server, trustRoots: true } } } })
   await until('the hosted server', () => gateway.agents(NAME).length > 0)
   return gateway
 }

@@ -31,12 +31,12 @@ describe('a shared session of a hosted MCP server [slow]', () => {
   })
   afterEach(() => scope.disposeAsync())
 
-  it('warns once that callers share it, and refuses the roots that the server wants at its start', async () => {
+  it('warns once that callers share it, and does not offer roots to the server', async () => {
     const warnings = eventsOf(host, 'mcp-session-shared')
     await ada.call('set', { value: 'a' })
     await bob.call('state')
     const { value, firstRoots } = await bob.call('state')
-    assert.deepEqual([value, firstRoots], ['a', 'refused'])
+    assert.deepEqual([value, firstRoots], ['a', null])
     assert.deepEqual(
       warnings.map(({ callers }) => callers),
       [['client:ada', 'client:bob']]

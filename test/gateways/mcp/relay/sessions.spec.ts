@@ -35,7 +35,7 @@ describe("a hosted MCP server with sessions: 'per-caller' [slow]", () => {
       for (const { pid, value, firstRoots } of await Promise.all(
         Array.from({ length: 12 }, () => user.call('state'))
       )) {
-        assert.deepEqual([pid, value, firstRoots], [pids[index], name, 'refused'])
+        assert.deepEqual([pid, value, firstRoots], [pids[index], name, null])
       }
       assert.equal((await user.client.listResources()).resources[0]!.uri, `value://${name}`)
     }
@@ -112,7 +112,7 @@ describe("a hosted MCP server with sessions: 'per-caller' [slow]", () => {
   })
 
   it('is required for the keys that concern it', async () => {
-    const servers = { s: { ...STATEFUL, trustRoots: true } }
+    const servers = { s: { ...STATEFUL, maxSessions: 2 } }
     await assert.rejects(createNode({ mcp: { servers } }), { code: 'ERR_CONFIG', message: /per-caller/ })
   })
 })
