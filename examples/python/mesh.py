@@ -1,13 +1,18 @@
 """A client for the HTTP gateway of a phoenix-mesh node. It needs only the standard library."""
 
+import http.client
 import json
 import os
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
 
 URL = os.environ.get("MESH_URL", "http://127.0.0.1:8080")
 TOKEN = os.environ.get("MESH_TOKEN")
+NETWORK_ERRORS = (OSError, http.client.HTTPException)
+# Above the longest time for which a gateway holds a request of these programs.
+TIMEOUT_SECONDS = 45
 
 # The node is called directly, even if http_proxy is set.
 _opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -28,8 +33,21 @@ def post(path, data=None, headers=None):
         return json.loads(response.read() or "null")
 
 
+def insist(path, data=None, headers=None, method="POST", seconds=60):
+    """Posts a request that is safe to repeat, and outlasts the loss of a gateway. Returns status, headers and JSON."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            with _open(path, data, headers or {}, method, TIMEOUT_SECONDS) as response:
+                return response.status, response.headers, json.loads(response.read() or "null")
+        except (MeshError, *NETWORK_ERRORS) as error:
+            if getattr(error, "status", 503) not in (502, 503, 504) or time.monotonic() > deadline:
+                raise
+        time.sleep(0.2)
+
+
 def agent_path(agent, route, **query):
-    return f"/agents/{urllib.parse.quote(agent, safe='')}/{route}?{urllib.parse.urlencode(query)}"
+    return f"/agents/{urllib.parse.quote(agent, safe='')}/{route}?{urllib.parse.urlencode(query, doseq=True)}"
 
 
 def request(agent, data, **options):
@@ -51,9 +69,9 @@ def submit(agent, data, **options):
 def result(job):
     """Waits for the job at this path and returns its result. Raises MeshError if it failed or was cancelled."""
     while True:
-        with _open(f"{job}/result", None, {}, "GET") as response:
-            if response.status == 200:
-                return json.load(response)
+        status, _, value = insist(f"{job}/result", method="GET")
+        if status == 200:
+            return value
 
 
 def stream(agent, data, **options):
@@ -72,13 +90,13 @@ def stream(agent, data, **options):
     raise ConnectionError("The connection closed before the stream ended.")
 
 
-def _open(path, data, headers, method="POST"):
+def _open(path, data, headers, method="POST", timeout=None):
     headers = {"content-type": "application/json", **headers}
     if TOKEN:
         headers["authorization"] = f"Bearer {TOKEN}"
     body = b"" if data is None else json.dumps(data).encode()
     try:
-        return _opener.open(urllib.request.Request(URL + path, body, headers, method=method))
+        return _opener.open(urllib.request.Request(URL + path, body, headers, method=method), timeout=timeout)
     except urllib.error.HTTPError as error:
         with error:
             problem = json.load(error) if error.headers.get_content_type() == "application/problem+json" else {}

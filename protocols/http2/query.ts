@@ -7,6 +7,8 @@ interface ParameterValues {
   string: string
   integer: number
   boolean: boolean
+  /** The parameter may be repeated. */
+  array: string[]
 }
 
 type Range = readonly [min: number, max: number]
@@ -51,6 +53,9 @@ const SUBMIT = {
   maxRetryDelay: ['integer', 'The longest delay between retries, in ms', DURATION]
 } as const
 
+const { id: _id, rerun: _rerun, timeout: _timeout, ...CHILD } = SUBMIT
+const STEP = { name: ['string', 'Identifies the step within its job'] } as const
+
 /** The members of a job filter as text. The flags of `phoenix jobs` are built from the same table. */
 export const JOB_FILTER = {
   agent: ['string', 'Only the jobs of this agent'],
@@ -77,9 +82,13 @@ export const PARAMETERS = {
   requests: REQUEST,
   streams: REQUEST,
   jobs: {
+    type: ['array', 'Take only jobs of this type. Repeat it for several types'],
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
   },
+  step: STEP,
+  parts: { index: ['integer', "The part's position in its stream, from 0. A repeat is ignored", [0, 2 ** 40]] },
+  child: { ...STEP, agent: ['string', 'The agent that runs the child'], ...CHILD },
   submit: SUBMIT,
   list: {
     ...JOB_FILTER,
@@ -110,8 +119,10 @@ export function parseQuery<P extends QueryParameters>(
   for (const [name, text] of new URLSearchParams(start < 0 ? '' : pathAndQuery.slice(start))) {
     if (unknown === 'ignore' && !Object.hasOwn(parameters, name)) continue
     if (!Object.hasOwn(parameters, name)) throw invalid(name, `is unknown. Use ${Object.keys(parameters).join(', ')}`)
-    if (name in query) throw invalid(name, 'is given twice')
-    query[name] = parseValue(name, text, parameters[name]!)
+    const value = parseValue(name, text, parameters[name]!)
+    if (parameters[name]![0] === 'array') query[name] = [...((query[name] ?? []) as unknown[]), value]
+    else if (name in query) throw invalid(name, 'is given twice')
+    else query[name] = value
   }
   return query as Query<P>
 }
@@ -120,7 +131,7 @@ function parseValue(name: string, text: string, [type, , range]: Parameter): unk
   if (text === '') throw invalid(name, 'is empty')
   // Undecodable escapes all become U+FFFD, so two different ids would count as one.
   if (text.includes('\ufffd')) throw invalid(name, 'must be percent-encoded UTF-8')
-  if (type === 'string') return text
+  if (type === 'string' || type === 'array') return text
   if (type === 'boolean') {
     if (!/^(?:true|false|1|0)$/i.test(text)) throw invalid(name, 'must be true or false')
     return /^[t1]/i.test(text)

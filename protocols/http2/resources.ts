@@ -8,7 +8,20 @@ export type Resource =
   | { readonly kind: 'topic'; readonly topic: string }
   | { readonly kind: 'agents' | 'health' }
 
-export type JobAction = 'extend' | 'parts' | 'progress' | 'reply' | 'fail'
+export const JOB_ACTIONS = [
+  'extend',
+  'working',
+  'parts',
+  'progress',
+  'reply',
+  'fail',
+  'postpone',
+  'step',
+  'store',
+  'child'
+] as const
+
+export type JobAction = (typeof JOB_ACTIONS)[number]
 
 /** Any route of the gateway. */
 export type Route =
@@ -23,8 +36,9 @@ export function routeOf(pathAndQuery: string): Route | undefined {
   const path = pathAndQuery.split('?', 1)[0]!
   if (path === '/openapi.json') return { kind: 'openapi' }
   if (path.startsWith(REPLICATED_PREFIX)) return replicatedRouteOf(path)
-  const [, id, action] = /^\/jobs\/([^/]+)\/(extend|parts|progress|reply|fail)$/.exec(path) ?? []
-  if (id !== undefined) return { kind: 'job', id, action: action as JobAction }
+  const [, id, last] = /^\/jobs\/([^/]+)\/([^/]+)$/.exec(path) ?? []
+  const action = JOB_ACTIONS.find((known) => known === last)
+  if (action !== undefined) return { kind: 'job', id: id!, action }
   const agent = decode(/^\/agents\/([^/]+)\/jobs$/.exec(path)?.[1] ?? '')
   if (agent) return { kind: 'jobs', agent }
   const [, parent = path, segment] = /^(\/agents\/[^/]+\/[^/]+)\/([^/]+)$/.exec(path) ?? []

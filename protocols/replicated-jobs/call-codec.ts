@@ -6,6 +6,7 @@ import { MAX_PAGES } from '../paged-groups/constants.ts'
 import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES, MAX_WAITS, REPLICATED_JOBS } from './constants.ts'
+import { isPortable } from './fields.ts'
 import { type Call, JOB_STATES, OVERLAPS, SCAN_STATES, type Wait } from './messages.ts'
 
 const FLAG = optional(isFlag)
@@ -29,12 +30,16 @@ const FIELDS: CallProtocol<Call>['fields'] = {
     ephemeral: isFlag,
     blocked: optional((runs) => Array.isArray(runs) && runs.length <= MAX_ITEMS && runs.every(counts(3, 3))),
     stateful: optional(counts(0, MAX_ITEMS)),
-    recalls: FLAG
+    recalls: FLAG,
+    portables: optional(
+      (runs) => Array.isArray(runs) && runs.length <= MAX_ITEMS && runs.every((run) => run === null || isPortable(run))
+    )
   },
   resync: { epoch: isCount },
   pages: { pages: counts(1, MAX_PAGES) },
   get: { ...ADDRESS, data: isFlag, steps: FLAG },
   steps: { ...ADDRESS, attempt: isCount, from: isCount },
+  takeover: { ...ADDRESS, key: isText, from: optional(isText) },
   cancel: ADDRESS,
   restart: ADDRESS,
   retry: { ...ADDRESS, finishedAt: optional(isCount) },

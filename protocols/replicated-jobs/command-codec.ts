@@ -5,7 +5,7 @@ import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { EMPTY, errorOf, isCount, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
-import { readCode, readDataOf, writeValue } from './fields.ts'
+import { isPortable, readCode, readDataOf, writeValue } from './fields.ts'
 import { type Command, type CommandLimits, type Section, type Setbacks, UPDATE_KINDS, type Update } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
@@ -109,6 +109,7 @@ function setbacksOf(map: Record<string, unknown>): Setbacks {
   const hasTexts = Array.isArray(failedOn) && [...failedOn, coordinated, home].every((text) => typeof text === 'string')
   const isBound = bound === undefined || bound === 'persistent' || bound === 'ephemeral'
   if (![retries, crashes, closed].every(isCount) || !hasTexts || !isBound) throw malformed('setbacks')
+  if (map['portable'] !== undefined && !isPortable(map['portable'])) throw malformed('setbacks')
   if (error !== undefined) errorOf(error)
   return map
 }

@@ -2,10 +2,15 @@
 
 import type { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { DataCode } from '../envelope/outgoing.ts'
-import { EMPTY } from '../paged-groups/fields.ts'
+import { EMPTY, isCount } from '../paged-groups/fields.ts'
 import type { Value } from './messages.ts'
 
 export const NO_VALUE: Value = { code: DataCode.none, data: EMPTY }
+
+export function isPortable(value: unknown): boolean {
+  const [key, lease, ...rest] = Array.isArray(value) ? value : []
+  return typeof key === 'string' && key.length <= 64 && isCount(lease) && rest.length === 0
+}
 
 export function writeValue(out: ByteWriter, { code, data }: Value): void {
   out.number(code)

@@ -40,6 +40,12 @@ export interface Batch {
   readonly jobs: readonly Submission[]
 }
 
+/**
+ * Marks a run whose work is done outside the mesh, so that it can outlive its node. `key` is the secret with which
+ * another node takes it over, and `lease` is how long the leader waits for that, in ms.
+ */
+export type Portable = readonly [key: string, lease: number]
+
 /** What earlier attempts have left behind. Each update other than progress repeats it in full. */
 export interface Setbacks {
   readonly retries?: number | undefined
@@ -58,6 +64,8 @@ export interface Setbacks {
   readonly coordinated?: string | undefined
   /** The worker whose local state an at-least-once job has changed. */
   readonly home?: string | undefined
+  /** Applies to the attempt that is running. */
+  readonly portable?: Portable | undefined
   /** Set for a turn, whose parts are evicted with its record, because they are its outcome. */
   readonly isTurn?: boolean | undefined
 }
@@ -222,6 +230,8 @@ export interface RunReport {
   readonly outcome: RunOutcome | undefined
   /** Only from a run that has loaded its steps. */
   readonly steps?: ReportedSteps | undefined
+  /** Travels in the report's header. */
+  readonly portable?: Portable | undefined
 }
 
 export interface ReportedSteps {
@@ -282,6 +292,8 @@ export interface ReportHeader {
   readonly stateful?: readonly number[] | undefined
   /** The worker knows `Verdict.recall`. 0.2.0 takes it for `drop`. */
   readonly recalls?: boolean | undefined
+  /** One entry for each run. */
+  readonly portables?: readonly (Portable | null)[] | undefined
 }
 
 /** `isCause` is 1 if no other run can have blocked the loop, and otherwise 0. */
@@ -292,6 +304,22 @@ export interface ReportReply {
   readonly epoch: number
   readonly serial: number
   readonly verdicts?: Uint8Array | undefined
+  /** The leader has recorded the report's `portables`. 0.2.0 ignores them. */
+  readonly portables?: boolean | undefined
+}
+
+/** `run` is set if the caller has become the holder. */
+export interface TakeoverReply {
+  readonly holder: string
+  readonly run?: MovedRun
+}
+
+export interface MovedRun extends Pick<RunReport, 'time' | 'attempt'> {
+  /** Those of the leader's message, from `encodeAttributes`. */
+  readonly attributes: Uint8Array
+  readonly deadline: number | undefined
+  readonly lease: number
+  readonly nextPart: number
 }
 
 export const JOB_STATES = ['scheduled', 'waiting', 'running', 'succeeded', 'failed', 'cancelled'] as const
@@ -380,6 +408,8 @@ export type Call = Actor &
     | ({ readonly op: 'get'; readonly data: boolean; readonly steps?: boolean | undefined } & JobAddress)
     /** A worker loads the steps of its run, from this position on. */
     | ({ readonly op: 'steps'; readonly attempt: number; readonly from: number } & JobAddress)
+    /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
+    | ({ readonly op: 'takeover'; readonly key: string; readonly from?: string | undefined } & JobAddress)
     | ({ readonly op: 'cancel' } & JobAddress)
     /** A `retry` that discards the job's steps. */
     | ({ readonly op: 'restart' } & JobAddress)

@@ -269,8 +269,9 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
 
   /** Fills free slots from the queue, then offers the remaining capacity. */
   advance(): void {
+    // An outside worker keeps its place while it waits, so it needs no external slot.
     if (this.returning.size > 0)
-      for (const slot of this.returning.values().take(Math.max(0, this.unusedSlots))) slot.take()
+      for (const slot of this.returning.values().take(Math.max(0, this.concurrency - this.running))) slot.take()
     this.startQueued()
     if (this.reservations.length > 0) this.#host.offers.offer(this)
   }

@@ -126,6 +126,12 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     })
   }
 
+  /** A run that was taken over has its outside worker already, so it needs no free slot. */
+  override push(call: ServedCall): void {
+    if (call.job?.portable === undefined) super.push(call)
+    else this.#run(call)
+  }
+
   protected accept(call: ServedCall): void {
     if (this.#hasSlot) this.#run(call)
     else this.#enqueue(call)

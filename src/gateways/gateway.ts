@@ -2,16 +2,19 @@
 
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
+import type { AnyCall, CallProtocol } from '../../protocols/paged-groups/messages.ts'
 import type { Agent } from '../agent/agent.ts'
 import type { ExternalSlots } from '../agent/handler-queue.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { DecodeBudget } from '../base/decode-budget.ts'
 import type { Clock, Gatekeeper } from '../base/ports.ts'
+import type { CallChannel, ServeCall } from '../consensus/paged/call-channel.ts'
 import type { Discovery } from '../contracts/discovery.ts'
 import type { AgentContract, ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { IdempotentActions } from '../delivery/sender/idempotent-actions.ts'
 import type { TurnJobs } from '../jobs/turns.ts'
+import type { Takeover } from '../jobs/worker/job-worker.ts'
 import type { LinkEvent } from '../links/link-table.ts'
 import type { Departures } from '../membership/departures.ts'
 import type { Origin } from '../messaging/source.ts'
@@ -60,8 +63,12 @@ export interface GatewayComponents {
   proxyAgent(name: string, origin?: Origin): Agent
   /** Registers an agent on this node, like `node.agent()`. With `slots`, jobs start only while one is free. */
   register(agent: string | AgentContract, handlers: AgentHandlers, slots?: ExternalSlots): Promise<Agent>
-  /** The error if the access rules forbid an external caller to host this agent. */
-  hostRefusal(caller: string, name: string): MeshError | undefined
+  /** The error if the access rules forbid an external caller to host this agent at a gateway, by default this one. */
+  hostRefusal(caller: string, name: string, gateway?: string): MeshError | undefined
+  /** Continues a portable run of a replicated job on this node. See `JobWorker.takeOver`. */
+  takeOver(takeover: Takeover): Promise<string | undefined>
+  /** Carries the calls of a protocol between gateways. */
+  openChannel<Call extends AnyCall>(protocol: CallProtocol<Call>, serve: ServeCall<Call>): CallChannel<Call>
   /** The identity of a message's sender, which no other caller can assume. */
   callerOf(message: Pick<Message, 'source' | 'guarantee'>): string
   /** Finds the contract of an agent that a gateway hosts. */

@@ -28,7 +28,7 @@ import type { JobEvent } from './events.ts'
 import type { JobReplica } from './replica/job-replica.ts'
 import type { TurnJobs } from './turns.ts'
 import type { JobCounts } from './types.ts'
-import { JobWorker } from './worker/job-worker.ts'
+import { JobWorker, type Takeover } from './worker/job-worker.ts'
 
 interface Components extends Omit<JobAccessComponents, 'self'> {
   readonly sending: SendingComponents
@@ -147,6 +147,10 @@ export class ReplicatedJobs implements JobSubmissions {
       if (job?.source === source && (await this.#api.cancel(name, id))) return true
     }
     return false
+  }
+
+  takeOver(takeover: Takeover): Promise<string | undefined> {
+    return this.#worker.takeOver(takeover)
   }
 
   load(): Promise<void> {

@@ -2,6 +2,7 @@
 
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { ProducerSequence } from '../../protocols/point-to-point/codec.ts'
+import type { Portable } from '../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../base/core/change.ts'
 import type { Coordinator } from '../base/ports.ts'
 import type { PausedSenders } from './paused-senders.ts'
@@ -24,6 +25,18 @@ export interface Lease {
   stop(): void
 }
 
+/** A run that another node can take over, because a worker outside the mesh does its work. */
+export interface PortableRun {
+  /** The number of the next part. */
+  readonly nextPart: number
+  /** Changes how long the leader waits for another node, in ms. */
+  setLease(ms: number): void
+  /** Resolves once the voters have the run's key and parts, or the run has ended. */
+  stored(): Promise<void>
+  /** Resolves once this node has nothing more to report, with whether the job has succeeded. */
+  readonly ended: Promise<boolean>
+}
+
 /** Takes what a handler produces for a replicated job. */
 export interface JobOutput {
   readonly attempt: number
@@ -38,6 +51,9 @@ export interface JobOutput {
   /** `signal` is that of the handler. Undefined for the turn of a task, which stores no steps. */
   stepRunner(signal: AbortSignal): StepRunner | undefined
   readonly steps: { readonly willWait: boolean } | undefined
+  /** Set from the start for a run that was taken over. */
+  readonly portable: Portable | undefined
+  makePortable(portable: Portable): PortableRun
   /** The worker is stopping. The job moves before its next step. */
   leave(): void
   /** Throws `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT`. */

@@ -2,6 +2,7 @@
 
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { withDeadline } from '../base/deadline.ts'
+import { CallChannel } from '../consensus/paged/call-channel.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
@@ -68,7 +69,8 @@ export class Lifecycle {
 
   async #openGateways(): Promise<void> {
     const services = this.#services
-    const { routeSync, registry, foreign, host, name, clock, emit } = services
+    const { routeSync, registry, foreign, host, name, clock, links, emit } = services
+    const { limits } = services.config
     const components: GatewayComponents = {
       peer: host.peer,
       name,
@@ -80,7 +82,11 @@ export class Lifecycle {
       decoding: services.decoding,
       register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
-      hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
+      hostRefusal: (certificate, name, peer = host.peer) =>
+        services.authority.refusal('host', { peer, certificate }, name),
+      takeOver: (takeover) => services.jobs.takeOver(takeover),
+      openChannel: (protocol, serve) =>
+        new CallChannel({ protocol, serve, self: host.peer, clock, links, limits, boundsReplies: true }),
       callerOf: (message) => callerOf(services.authority, message),
       discovery: services.discovery,
       departures: new Departures(services.membership, clock),

@@ -125,13 +125,13 @@ describe('HTTP workers', () => {
   it('finish their jobs while the node drains', async () => {
     const sent = planner.send('worker', 1)
     const job = await pull()
-    const waiting = poll().then(() => pull())
+    const waiting = poll().then(() => http.post('/agents/worker/jobs'))
     const stopped = http.node.stop()
     assert.equal((await http.post('/agents/new/jobs')).status, 503)
-    for (const _ of [1, 2, 3]) await poll()
+    // The worker is sent on, so that it can pull at another gateway.
+    assert.equal((await waiting).status, 204)
     assert.equal(await update(job, 'reply'), 204)
     assert.equal((await sent).status, 'delivered')
-    assert.equal((await waiting).code, 'ERR_STOPPED')
     await stopped
   })
 

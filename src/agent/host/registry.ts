@@ -94,6 +94,10 @@ export class AgentRegistry {
     return this.#groups.get(name)?.[0]?.agent
   }
 
+  inboxOf(name: string, instance: string): Inbox | undefined {
+    return this.#groups.get(name)?.find(({ agent }) => agent.instance === instance)?.agent.inbox
+  }
+
   /** The metrics shared by the instances of a name, if it has any. */
   workOf(name: string): AgentStats | undefined {
     return this.first(name)?.inbox.work

@@ -26,6 +26,8 @@ export interface CallChannelComponents<Call extends AnyCall> {
   readonly links: Links
   readonly limits: { readonly messageBytes: number; readonly readTimeout: number }
   readonly serve: ServeCall<Call>
+  /** Set if the callees are not members of the control plane, so their replies must not exceed a call's size. */
+  readonly boundsReplies?: boolean
 }
 
 /** The memory that an open call is assumed to take, beyond its bytes. */
@@ -87,7 +89,7 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     timeout: number,
     lane: Lane = 'normal'
   ): Promise<unknown> {
-    const { self, clock, links, serve } = this.#components
+    const { self, clock, links, limits, serve, boundsReplies } = this.#components
     if (peer === self)
       return withDeadline(
         serve(self, call as Call, body ?? EMPTY, () => true),
@@ -99,7 +101,8 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     const state = this.#stateOf(link)
     const number = ++this.#calls
     const isOutside = this.#components.protocol.outside.includes(call.op)
-    const answer = { ...Promise.withResolvers<Reply>(), maxBytes: isOutside ? FRAME_BYTES : MAX_REPLY_BYTES }
+    const largest = boundsReplies ? limits.messageBytes + SLACK_BYTES : MAX_REPLY_BYTES
+    const answer = { ...Promise.withResolvers<Reply>(), maxBytes: isOutside ? FRAME_BYTES : largest }
     state.pending.set(number, answer)
     void this.#write(link, state, Kind.call, number, encodeCall(call, body))
     // A peer outside the control plane has no large replies, and must not be able to prolong a call.

@@ -160,6 +160,7 @@ export class HttpHandler {
   /** Event streams and long polls may never end, so a drain does not wait for them. */
   drain(): Promise<void> {
     this.#listing.withdraw()
+    this.#workers.drain()
     return this.#calls.drain()
   }
 

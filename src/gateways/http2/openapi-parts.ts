@@ -56,6 +56,6 @@ export function inQuery(parameters: QueryParameters, required?: string): object[
     in: 'query',
     description,
     required: name === required,
-    schema: { type, minimum: range?.[0], maximum: range?.[1] }
+    schema: { type, items: type === 'array' ? { type: 'string' } : undefined, minimum: range?.[0], maximum: range?.[1] }
   }))
 }

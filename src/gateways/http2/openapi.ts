@@ -150,6 +150,10 @@ function workerPaths(): Record<string, object> {
     410: { description: 'Stop working on the job', content: PROBLEM }
   }
   const job = inPath('id')
+  const stored = { 200: { description: 'The value', content: DATA }, ...updated }
+  const step = [job, ...inQuery(PARAMETERS.step, 'name')]
+  const child = [job, ...inQuery(PARAMETERS.child, 'name'), PREFER]
+  const postponement = { type: 'object', properties: { delay: { type: 'number' } }, required: ['delay'] }
   return {
     '/agents/{name}/jobs': {
       post: operation(
@@ -160,7 +164,26 @@ function workerPaths(): Record<string, object> {
       )
     },
     '/jobs/{id}/extend': { post: operation('extendJob', 'Extend the lease', [job, PREFER], updated) },
-    '/jobs/{id}/parts': { post: operation('sendPart', 'Send one part of a stream', [job], updated, DATA) },
+    '/jobs/{id}/working': { post: operation('restartDuration', 'Restart maxDuration', [job], updated) },
+    '/jobs/{id}/parts': {
+      post: operation('sendPart', 'Send one part of a stream', [job, ...inQuery(PARAMETERS.parts)], updated, DATA)
+    },
+    '/jobs/{id}/postpone': {
+      post: operation('postponeJob', 'Run the job later, without using a retry', [job], updated, json(postponement))
+    },
+    '/jobs/{id}/step': {
+      post: operation('beginStep', 'Get the stored value of a step, or 204 if it has to run', step, stored)
+    },
+    '/jobs/{id}/store': { post: operation('storeStep', 'Store the value of a step', step, updated, DATA) },
+    '/jobs/{id}/child': {
+      post: operation(
+        'runChild',
+        'Submit a child and wait for its result, or get 204 and ask again',
+        child,
+        stored,
+        DATA
+      )
+    },
     '/jobs/{id}/progress': {
       post: operation('reportProgress', 'Store the progress of a replicated job', [job], updated, DATA)
     },

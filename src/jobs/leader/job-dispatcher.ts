@@ -5,7 +5,13 @@ import { MeshError, toRemoteShape, wasThrown } from '../../../protocols/errors.t
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
-import type { BlockedRun, RunFailure, UpdateKind, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  BlockedRun,
+  Portable,
+  RunFailure,
+  UpdateKind,
+  Value
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
 import { hasCode } from '../../delivery/failures.ts'
@@ -161,7 +167,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** Ends the adopted attempts whose workers have been silent for their lease. */
   expireLeases(now: number, lease: number): void {
     for (const send of this.#adopted) {
-      if (now - send.adoptedAt! < lease) continue
+      if (now - send.adoptedAt! < Math.max(lease, send.portable?.[1] ?? 0)) continue
+      send.portable = undefined
       if (send.recorded.kind === 'running') this.#log(send, 'crashed', LEASE_EXPIRED)
       if (send.startsOnce && send.bound !== undefined) this.fail(send, TURN_LOST)
       else
@@ -249,10 +256,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** The worker's slots now bound the job, so it needs neither the window nor its data. */
-  running(send: JobSend): void {
+  running(send: JobSend, portable?: Portable): void {
+    const isNews = portable !== undefined && String(portable) !== String(send.portable)
+    if (isNews) send.portable = portable
     this.#leaveWindow(send)
     this.#unload(send)
-    if (send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
+    if (isNews || send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
   }
 
   /** The job has submitted a child. */
@@ -286,6 +295,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The holder has reported that its attempt failed or never started. */
   refused(send: JobSend, error: unknown, { delay, trace, isFinal }: RunFailure): void {
     const { attempt, recorded, aborting } = send
+    send.portable = undefined
     if (aborting !== undefined) {
       aborting.resolve(true)
       this.cancel(send)
@@ -413,7 +423,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (send.attempt !== undefined) this.#runner.sender.end(send.attempt, undefined, 'neutral')
     this.#runner.settle(send)
     if (send.adoptedAt !== undefined) this.#adopted.delete(send)
-    send.adoptedAt = undefined
+    send.adoptedAt = send.portable = undefined
     this.#leaveWindow(send)
   }
 
@@ -547,6 +557,11 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   failed(attempt: Attempt<JobSend>, error: unknown, delay: number | undefined, trace?: string): void {
     const { send, run } = attempt
     if (!this.#runner.end(attempt, error)) return
+    if (send.portable !== undefined) {
+      // No outcome was reported, so only the gateway has gone. Its worker gets a lease in which to reach another one.
+      this.adopt(send, send.worker, send.attempts).adoptedFrom = attempt.member
+      return
+    }
     if (attempt.loss !== undefined || outcomeOfError(error) === 'not-started') send.home = undefined
     if (send.constraints?.key !== undefined && hasCode(error, 'ERR_RETURNED')) this.#offerToOthers(attempt)
     const mayHaveRun = STARTED_RUNS.includes(run) || send.recorded.kind === 'running'

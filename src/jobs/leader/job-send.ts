@@ -6,6 +6,7 @@ import { traceOf } from '../../../protocols/envelope/message-trace.ts'
 import type { RemoteErrorShape } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import type {
+  Portable,
   Setbacks as StoredSetbacks,
   Submission,
   Submitter,
@@ -49,6 +50,8 @@ export class JobSend extends PendingSend {
   coordinated: string | undefined
   /** The worker whose local state the job has changed. */
   home: string | undefined
+  /** While it is set, losing `worker` does not end the attempt. */
+  portable: Portable | undefined
   error: RemoteErrorShape | undefined
   /** The encoded history of its attempts, and when the current one started, in ms since 1970. */
   log: string | undefined
@@ -88,6 +91,7 @@ export class JobSend extends PendingSend {
     this.bound = setbacks?.bound
     this.coordinated = setbacks?.coordinated
     this.home = setbacks?.home
+    this.portable = recorded.kind === 'running' ? setbacks?.portable : undefined
     this.error = setbacks?.error
     this.log = setbacks?.history
     if (setbacks === undefined) return
@@ -109,8 +113,9 @@ export class JobSend extends PendingSend {
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
-    const { worker, closed, bound, coordinated, home, error, log, startedAt, hasData, setbacks } = this
-    return Object.assign(copy, { worker, closed, bound, coordinated, home, error, log, startedAt, hasData, setbacks })
+    const { worker, closed, bound, coordinated, home, portable, error, log, startedAt, hasData, setbacks } = this
+    const attempts = { worker, closed, bound, coordinated, home, portable, error, log, startedAt }
+    return Object.assign(copy, attempts, { hasData, setbacks })
   }
 
   /** The worker that has the job now, as far as this leader knows. */
@@ -158,10 +163,10 @@ export class JobSend extends PendingSend {
 
   /** Undefined if there are none, which is the common case. */
   get storedSetbacks(): StoredSetbacks | undefined {
-    const { closed, error, bound, coordinated, home, log } = this
-    if (closed === 0 && (this.setbacks ?? bound ?? error ?? log) === undefined) return undefined
+    const { closed, error, bound, coordinated, home, portable, log } = this
+    if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable) === undefined) return undefined
     const { retries, crashes, blocks, failedOn } = this.history.charges
-    return { retries, crashes, blocks, failedOn, closed, error, bound, coordinated, home, history: log }
+    return { retries, crashes, blocks, failedOn, closed, error, bound, coordinated, home, portable, history: log }
   }
 }
 

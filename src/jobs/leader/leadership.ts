@@ -24,6 +24,7 @@ import type { JobProposer } from './proposer.ts'
 import { Queries } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
 import { loadSteps } from './step-reader.ts'
+import { takeOver } from './takeover.ts'
 import { WorkerRoster } from './worker-roster.ts'
 
 export interface LeadershipComponents {
@@ -134,6 +135,8 @@ export class Leadership implements TableObserver {
         return { epoch: this.#epoch, serial: call.serial }
       case 'steps':
         return loadSteps(this.#shared, peer, call)
+      case 'takeover':
+        return takeOver(this.#shared, peer, call)
       case 'get':
         return queries.get(peer, call, isWanted)
       case 'poll':

@@ -102,7 +102,7 @@ export class ReportHandler {
         verdicts[i] = Verdict.done
       } else if (verdicts[i] === Verdict.keep && !table.isQueued(row)) verdicts[i] = Verdict.drop
     }
-    return { epoch, serial, verdicts }
+    return { epoch, serial, verdicts, ...(header.portables && { portables: true }) }
   }
 
   #apply(
@@ -133,7 +133,7 @@ export class ReportHandler {
     const isRecalled = (phase === 'queued' || phase === 'claiming') && (header.recalls || send.bound === undefined)
     if (isRecalled && state.table.isPaused(send.row)) return Verdict.recall
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
-    else if (phase === 'running') dispatcher.running(send)
+    else if (phase === 'running') dispatcher.running(send, header.portables?.[position] ?? undefined)
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send
     const stored = state.table.progress.get(send.row)

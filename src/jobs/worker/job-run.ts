@@ -7,13 +7,13 @@ import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import type { RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Portable, RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/active-handlers.ts'
 import { ATTEMPT_OVER, INTERRUPTED, RETURNED } from '../../agent/job.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
-import type { Inbound, JobOutput, Lease } from '../../messaging/inbound.ts'
+import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import type { RunSlot, StepRunner } from '../../messaging/step.ts'
 import { encodeValue } from '../values.ts'
@@ -44,6 +44,8 @@ export interface RunHost extends StepsHost<JobRun> {
   /** See `LoadShedder.lapseSince`. */
   lapseSince(startedAt: number, timeout: number): number | undefined
   mayLeave(run: JobRun): boolean
+  /** The node is stopping, and the leader lets other nodes take over its portable runs. */
+  readonly releasesPortables: boolean
   /** The run has something to report: now, or if it does not end within a moment. */
   changed(run: JobRun, urgent: boolean): void
   /** Resolves once the leader has committed that this worker has the job, or the run is `cancelled`. */
@@ -60,6 +62,7 @@ export interface ReportedRun extends RunAddress {
   outcome: RunOutcome | undefined
   readonly parts: Value[]
   firstPart: number
+  readonly portable?: Portable | undefined
   readonly steps?: Pick<JobSteps<JobRun>, 'store' | 'isWaiting'> | undefined
 }
 
@@ -112,8 +115,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   slot: RunSlot | undefined
   /** Set by the first step or child. */
   steps: JobSteps<JobRun> | undefined
-  isLeaving = false
+  portable: Portable | undefined
   readonly #host: RunHost
+  #isLeaving = false
+  #stored: PromiseWithResolvers<void> | undefined
+  #answered: ((succeeded: boolean) => void) | undefined
   /** The copy of the message whose sender waits for an answer. */
   #current: Inbound
   #progressBytes = 0
@@ -192,8 +198,17 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** Answers the leader's message. It has the outcome already, so only a success needs saying. */
   answer(succeeded: boolean): void {
     this.#writable?.resolve()
+    this.#stored?.resolve()
+    this.#answered?.(succeeded)
     if (succeeded) this.#current.done()
     else this.#current.refuse(RETURNED)
+  }
+
+  /** The leader has committed a report that said that the run is portable. */
+  confirmed(): void {
+    if (this.parts.length > 0) return
+    this.#stored?.resolve()
+    this.#stored = undefined
   }
 
   /** Forgets the parts before the one with the number `end`. */
@@ -242,8 +257,28 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.steps
   }
 
+  makePortable(portable: Portable): PortableRun {
+    const { promise: ended, resolve } = Promise.withResolvers<boolean>()
+    this.portable = portable
+    this.#answered = resolve
+    const stored = (): Promise<void> => {
+      if (this.phase === 'ended') return ended.then(() => {})
+      this.#host.changed(this, true)
+      return (this.#stored ??= Promise.withResolvers()).promise
+    }
+    const setLease = (ms: number): void => {
+      this.portable = [portable[0], ms]
+    }
+    return { nextPart: this.firstPart, setLease, stored, ended }
+  }
+
+  /** A portable run moves with its steps in flight, so it need not end before the next one. */
+  get isLeaving(): boolean {
+    return this.#isLeaving && this.portable === undefined
+  }
+
   leave(): void {
-    this.isLeaving = true
+    this.#isLeaving = true
     this.steps?.review()
   }
 
@@ -375,6 +410,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   refuse(reason: unknown, delay?: number, thrown = false): void {
+    // Without a report of its end, the run waits for another gateway.
+    if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
+      this.dropped ||= this.#host.releasesPortables
     if (this.phase === 'ended' || this.steps?.defers(() => this.refuse(reason, delay, thrown))) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)

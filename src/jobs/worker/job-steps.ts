@@ -3,7 +3,7 @@
 import { readDataCopy } from '../../../protocols/envelope/read-data.ts'
 import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Parent, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Parent, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
 import { ATTEMPT_OVER } from '../../agent/job.ts'
 import { keyOf } from '../../agent/steps.ts'
@@ -35,6 +35,8 @@ export interface StepsRun extends RunAddress {
   readonly slot: RunSlot | undefined
   /** The worker is stopping. */
   readonly isLeaving: boolean
+  /** If it is set, the steps run outside this node. */
+  readonly portable: Portable | undefined
   /** False once an exactly-once job has begun to commit. */
   readonly mayRestart: boolean
   /** Called when the run gives up its slot. */
@@ -237,6 +239,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   }
 
   #reportAbandoned(): void {
+    if (this.#run.portable !== undefined) return
     const names = [...this.#running].slice(0, 3).map(({ name }) => `"${name}"`)
     const message = `The worker stopped during step ${names.join(', ')}, which will run again. Raise the drain timeout.`
     this.#host.resultDropped(this.#run, toRemoteShape(new MeshError('ERR_STOPPED', message)))

@@ -5,7 +5,14 @@ import { msOf } from '../../../protocols/envelope/iso-time.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type { BlockedRun, Call, RunReport, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  BlockedRun,
+  Call,
+  CallOf,
+  RunReport,
+  StepsReply,
+  TakeoverReply
+} from '../../../protocols/replicated-jobs/messages.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../../agent/delivery-lock.ts'
 import { jobDeliveryName } from '../../agent/delivery-names.ts'
@@ -15,6 +22,7 @@ import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
 import type { CompanionLocator } from '../../consensus/companion-types.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
@@ -29,6 +37,7 @@ import { CommitRecords, runKey } from './commit-records.ts'
 import { JobCall } from './job-call.ts'
 import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
+import { resumedMessage } from './resumed-message.ts'
 import { NO_ROOM } from './step-store.ts'
 
 export interface JobWorkerComponents {
@@ -40,6 +49,12 @@ export interface JobWorkerComponents {
   readonly handling: ActiveHandlers
   store(): Store
   emit(event: JobEvent): void
+}
+
+export interface Takeover extends Omit<CallOf<'takeover'>, 'op'> {
+  /** Resolves with the local instance that continues the run. */
+  instance(): Promise<string>
+  isWanted(): boolean
 }
 
 /** Reports within a lease. */
@@ -140,6 +155,23 @@ export class JobWorker implements RunHost {
       if (isExclusive || (run.isTurn && message.guarantee!.maxRetries === 0)) this.#claims.add(run)
       this.#deliver(run)
     }
+  }
+
+  /** Resolves with the node that holds the portable run now, or with undefined if the run is over. */
+  async takeOver({ instance, isWanted, ...call }: Takeover): Promise<string | undefined> {
+    const { client, registry, clock } = this.#components
+    const reply = (await client.call({ op: 'takeover', ...call }, isWanted)) as TakeoverReply | undefined
+    if (reply?.run === undefined) return reply?.holder
+    const { agent, id } = call
+    const { time, lease, nextPart } = reply.run
+    const inbox = registry.inboxOf(agent, await instance())
+    if (inbox === undefined || this.#stopping) throw stoppedError()
+    const run = new JobRun(resumedMessage(agent, id, reply.run), runKey(agent, id, time), time, this)
+    Object.assign(run, { portable: [call.key, lease], firstPart: nextPart, reported: true })
+    this.#runs.set(run.key, run)
+    this.#reporter.keepLeases()
+    inbox.serve(new JobCall(run, clock))
+    return reply.holder
   }
 
   #refusal({ peer, target, lease }: Inbound, epoch: number): MeshError | undefined {
@@ -245,7 +277,7 @@ export class JobWorker implements RunHost {
     return { ephemeral: !store().durable, stateful, ...(blocked.length > 0 && { blocked }) }
   }
 
-  #judged(run: ReportedRun, { phase, firstPart, parts, steps }: RunReport, verdict: number): void {
+  #judged(run: ReportedRun, { phase, firstPart, parts, steps, portable }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
     if (verdict === Verdict.recall) {
       // A job with a commit record is about to report that, and returning it would deny the commit.
@@ -255,6 +287,7 @@ export class JobWorker implements RunHost {
       if (verdict === Verdict.full) store?.refuse(NO_ROOM)
       else if (steps !== undefined) store?.saved(steps.first + steps.unsaved.length)
       run.releaseParts(firstPart + parts.length)
+      if (portable !== undefined) run.confirmed()
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
       else if (run.parts.length > 0 || store?.unsaved.length || run.phase === 'ended') this.#reporter.report(run)
     } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run)
@@ -317,6 +350,10 @@ export class JobWorker implements RunHost {
 
   lapseSince(startedAt: number, timeout: number): number | undefined {
     return this.#components.handling.history.lapseSince?.(startedAt, timeout)
+  }
+
+  get releasesPortables(): boolean {
+    return this.#components.handling.stopped && this.#reporter.keepsPortables
   }
 
   mayLeave({ agent }: JobRun): boolean {

@@ -39,6 +39,8 @@ export interface ReporterComponents<R extends ReportedRun> {
 export class Reporter<R extends ReportedRun> {
   /** The latest leadership known. Jobs of earlier ones are returned, because their leader may have a successor. */
   epoch = 0
+  /** The leader has recorded the portable runs of the last report that had any. */
+  keepsPortables = false
   readonly #components: ReporterComponents<R>
   #due = new Set<R>()
   /** The runs that have just started. */
@@ -147,7 +149,7 @@ export class Reporter<R extends ReportedRun> {
       const isWhole =
         steps + count === unsaved.length + run.parts.length && (steps + count === 0 || bytes < REPORT_BYTES)
       const isWaiting = run.steps?.isWaiting === true
-      const { agent, id, time, attempt, phase, firstPart } = run
+      const { agent, id, time, attempt, phase, firstPart, portable } = run
       const outcome = isWhole ? run.outcome : undefined
       const shown = phase === 'ended' && !isWhole ? 'running' : phase
       taken.set(run, {
@@ -159,6 +161,7 @@ export class Reporter<R extends ReportedRun> {
         firstPart,
         parts: run.parts.slice(0, count),
         outcome,
+        portable,
         steps: steps > 0 || isWaiting ? { first, unsaved: unsaved.slice(0, steps), isWaiting } : undefined
       })
       bytes += RUN_BYTES + id.length + (outcome?.ok ? outcome.result.data.length : (outcome?.error.message.length ?? 0))
@@ -177,12 +180,15 @@ export class Reporter<R extends ReportedRun> {
     if (taken.size === 0 && !complete && !this.#probing) return true
     // Starting from the time keeps the serial rising across restarts of a node with a lasting identity.
     const serial = (this.#serial = Math.max(this.#serial + 1, Math.floor(clock.now()) * 1_000))
-    const call = { op: 'report', epoch, serial, complete, recalls: true, ...describe([...taken.keys()]) } as const
-    const reply = (await client.attempt(call, encodeRuns([...taken.values()]))) as ReportReply
+    const runs = [...taken.values()]
+    const portables = runs.some(({ portable }) => portable) ? runs.map(({ portable }) => portable ?? null) : undefined
+    const header = { epoch, serial, complete, recalls: true, portables, ...describe([...taken.keys()]) }
+    const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs))) as ReportReply
     this.#probing = false
     this.#serial = Math.max(this.#serial, reply.serial)
     if (reply.epoch !== this.epoch && (this.epoch === epoch || reply.epoch > this.epoch)) this.resync(reply.epoch)
     if (reply.verdicts === undefined) return false
+    if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
     let i = 0
     for (const [run, report] of taken) {

@@ -1,105 +1,140 @@
 /** Tracks a job that is leased to an HTTP worker. */
 
-import { randomUUID } from 'node:crypto'
 import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json.ts'
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
+import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
+import type { Job } from '../../../agent/job.ts'
+import { type StepHost, Steps } from '../../../agent/steps.ts'
+import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
-import type { JobOutput } from '../../../messaging/inbound.ts'
+import { digestOf } from '../../../delivery/sender/digest.ts'
+import type { PortableRun } from '../../../messaging/inbound.ts'
+import { LeasedSteps } from './leased-steps.ts'
 
-export interface LeasedJobHost {
+/** How long a request waits for the voters. */
+export const STORE_MS = 10_000
+export const PENDING: unique symbol = Symbol('pending')
+
+export interface LeasedJobHost extends StepHost {
   readonly clock: Clock
   ended(job: LeasedJob): void
+}
+
+/** Covers the caller, so that no caller can answer another's job. */
+export function keyOf(id: string, caller: string): string {
+  return digestOf(`${id}/${caller}`).toString('base64url')
+}
+
+export function jobOf(context: ReceiveContext | CallContext): Job {
+  return context instanceof CallContext ? context.call : context.inbound
 }
 
 /**
  * One handler run that an HTTP worker performs under a lease.
  *
- * Invariant: the run ends exactly once. It keeps its routing key until the worker has answered, has been told of a
- * cancellation, or has let the lease expire.
+ * Invariants: the run ends exactly once. It keeps its routing key until the worker has answered, has been told of a
+ * cancellation, or has let the lease expire. Output of a replicated job is accepted only once the voters have it.
  */
 export class LeasedJob {
-  readonly id = randomUUID()
+  readonly key: string
   /** What the handler returns: a promise of the reply, or a stream of parts. */
   readonly result: unknown
-  /** Called once when the job is cancelled or has ended. */
-  onInterrupt: (() => void) | undefined
+  readonly context: ReceiveContext | CallContext
+  readonly steps: LeasedSteps
+  /** Set for a replicated job. */
+  readonly run: PortableRun | undefined
   leaseMs = 0
-  readonly #message: Message
-  readonly #context: ReceiveContext | CallContext
   readonly #host: LeasedJobHost
   readonly #outcome: Outcome
   readonly #kind: 'message' | 'request' | 'stream'
-  readonly #replicated: JobOutput | undefined
+  /** Aborted when the job is cancelled or has ended. */
+  readonly #interrupted = new AbortController()
   #timer: Timer | undefined
   #over = false
+  #nextPart: number
 
-  constructor(message: Message, context: ReceiveContext | CallContext, host: LeasedJobHost) {
-    this.#message = message
-    this.#context = context
+  constructor(context: ReceiveContext | CallContext, portable: Portable, host: LeasedJobHost) {
+    const job = jobOf(context)
+    const isRequest = context instanceof CallContext && context.call.control === undefined
+    this.key = portable[0]
+    this.context = context
     this.#host = host
-    this.#kind = context instanceof CallContext ? (context.call.stream ? 'stream' : 'request') : 'message'
-    this.#replicated = context instanceof CallContext ? context.call.job : context.inbound.job
+    this.#kind = isRequest ? (context.call.stream ? 'stream' : 'request') : 'message'
     this.#outcome = this.#kind === 'stream' ? streamedOutcome() : singleOutcome()
     this.result = this.#outcome.result
+    this.steps = new LeasedSteps(() => new Steps(job, context, host))
+    this.run = job.job?.makePortable(portable)
+    this.#nextPart = this.run?.nextPart ?? 0
     context.signal.addEventListener('abort', () => {
       if (this.leaseMs === 0) this.abandon(context.signal.reason)
-      else this.onInterrupt?.()
+      else this.#interrupted.abort()
     })
   }
 
-  /** Starts the lease, and returns the job as JSON. Throws `ERR_UNREPRESENTABLE`. */
-  lease(ms: number): string {
-    const { attempt, deadline, sender } = this.#context
-    const { data } = this.#message
+  /** The job as JSON. Throws `ERR_UNREPRESENTABLE`. */
+  describe(id: string, message: Message, lease: number): string {
+    const { attempt, deadline = null, sender } = this.context
+    const { data } = message
     const content =
       data instanceof Uint8Array ? { data_base64: Buffer.from(data).toString('base64') } : { data: data ?? null }
-    const event = { ...toContext(this.#message), ...content }
-    const json = toPlainText({
-      id: this.id,
-      kind: this.#kind,
-      attempt,
-      lease: ms,
-      deadline: deadline ?? null,
-      sender,
-      event
-    })
-    this.leaseMs = ms
-    this.extend()
-    return json
+    const event = { ...toContext(message), ...content }
+    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, event })
   }
 
   /** Why the worker must stop, if it must. The caller tells the worker, so a cancelled run ends here. */
   takeInterruption(): string | undefined {
-    const { signal } = this.#context
+    const { signal } = this.context
     if (!signal.aborted) return this.#over ? 'The job has ended.' : undefined
     this.abandon(signal.reason)
     return `The job was cancelled: ${signal.reason.message}`
   }
 
-  extend(): void {
+  extend(ms: number = this.leaseMs): void {
+    this.leaseMs = ms
     this.#timer?.cancel()
-    this.#timer = this.#host.clock.after(this.leaseMs, () => this.#expire())
+    this.#timer = this.#host.clock.after(ms, () => this.#expire())
+  }
+
+  /** Waits for `work` until the job is cancelled or has ended, and for at most `ms`. */
+  hold<T>(work: Promise<T>, ms: number): Promise<T | typeof PENDING> {
+    return within(work, this.#host.clock, ms, this.#interrupted.signal)
+  }
+
+  /** Call after the end. Resolves with false if the voters have taken the job for anything but a success. */
+  async ended(): Promise<boolean | typeof PENDING> {
+    return this.run === undefined || within(this.run.ended, this.#host.clock, STORE_MS)
   }
 
   /** Resolves when the caller's window has room for the part, or the job has ended. */
-  part(data: unknown): Promise<void> {
-    if (this.#replicated !== undefined && this.#kind !== 'stream') return this.progress(data)
+  async part(data: unknown, index: number = this.#nextPart): Promise<void> {
+    if (this.run !== undefined && this.#kind !== 'stream') return this.progress(data)
     if (this.#outcome.part === undefined) {
       throw new MeshError('ERR_USAGE', `Only a stream has parts, and this job is a ${this.#kind}. Use reply.`)
     }
-    this.extend()
-    return this.#outcome.part(data)
+    if (index > this.#nextPart) throw new MeshError('ERR_USAGE', `The next part has the index ${this.#nextPart}.`)
+    if (index === this.#nextPart) {
+      const written = this.#outcome.part(data)
+      this.#nextPart++
+      await written
+    }
+    await this.#stored()
   }
 
-  /** Only a replicated job stores the value. Resolves when it has room for more, or has ended. */
+  /** Only a replicated job stores the value. */
   async progress(data: unknown): Promise<void> {
-    this.extend()
-    this.#replicated?.progress(data)
-    await this.#replicated?.whenWritable()
+    this.context.progress(data)
+    await this.#stored()
+  }
+
+  /** If the voters are away, this gateway keeps the output for them, up to a limit. */
+  async #stored(): Promise<void> {
+    if (this.run === undefined) return
+    await this.hold(this.run.stored(), Math.min(STORE_MS, this.leaseMs / 3))
+    await jobOf(this.context).job!.whenWritable()
   }
 
   reply(data: unknown): void {
@@ -109,10 +144,16 @@ export class LeasedJob {
   /** Throws `ERR_CONFIG` for an invalid delay, and the job then continues. */
   fail({ message = 'The HTTP worker failed the job.', name = 'Error', code, retry, delay }: JobFailure): void {
     if (this.#kind === 'message') {
-      if (retry === false) this.#context.term(message)
-      else if (delay !== undefined) this.#context.nak(delay)
+      if (retry === false) this.context.term(message)
+      else if (delay !== undefined) this.context.nak(delay)
     }
     this.abandon(Object.assign(new Error(message), { name, code, stack: `${name}: ${message}` }))
+  }
+
+  /** Throws like `ctx.postpone()`, and the job then continues. */
+  postpone(delay: number): void {
+    this.context.postpone(delay)
+    this.reply(undefined)
   }
 
   /** Ends the run as if its handler had thrown. */
@@ -122,12 +163,12 @@ export class LeasedJob {
 
   #expire(): void {
     if (this.takeInterruption() !== undefined) return
-    const context = this.#context
+    const { context } = this
     const message = `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
     // Reported as a lost worker instead of a handler error, so that the sender counts a crash.
-    const isRequest = context instanceof CallContext && this.#replicated === undefined
-    const error = new MeshError(isRequest ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
-    if (context instanceof CallContext) context.call.fail(error)
+    const isCall = context instanceof CallContext
+    const error = new MeshError(isCall && this.run === undefined ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
+    if (isCall) context.call.fail(error)
     else context.refuse(error)
     this.abandon(error)
   }
@@ -136,10 +177,24 @@ export class LeasedJob {
     if (this.#over) return false
     this.#over = true
     this.#timer?.cancel()
+    this.steps.close()
     this.#host.ended(this)
-    this.onInterrupt?.()
+    this.#interrupted.abort(ENDED)
     return true
   }
+}
+
+/** A reason saves creating an exception for each job. */
+const ENDED = new MeshError('ERR_SETTLED', 'The job has ended.')
+
+async function within<T>(
+  work: Promise<T>,
+  clock: Clock,
+  timeout: number,
+  signal?: AbortSignal
+): Promise<T | typeof PENDING> {
+  const settled = await withDeadline(Promise.allSettled([work]), clock, { timeout, signal }).catch(() => undefined)
+  return settled === undefined ? PENDING : work
 }
 
 interface Outcome {

@@ -1,34 +1,40 @@
 /** Assigns an agent's jobs to the HTTP workers that poll for them. */
 
+import { randomUUID } from 'node:crypto'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
+import { encodeTicket, type PoolSpec } from '../../../../protocols/http2/jobs.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
 import type { Agent } from '../../../agent/agent.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
 import type { ExternalSlots } from '../../../agent/handler-queue.ts'
+import type { StepHost } from '../../../agent/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { refuse } from '../refuse.ts'
-import { LeasedJob, type LeasedJobHost } from './leased-job.ts'
+import { jobOf, keyOf, LeasedJob, type LeasedJobHost } from './leased-job.ts'
 import { type KnownContracts, PoolContract } from './pool-contract.ts'
 
 /** The most jobs of each kind that one pool runs at once. */
 const MAX_RUNNING = 4_096
 /** The least time for which a pool outlives its last worker. It covers the delay before a retry. */
 const MIN_IDLE_MS = 5_000
+/** While other nodes host the agent too, the oldest pull ends this often, so that idle workers visit every gateway. */
+const ROTATION_MS = 500
+/** How long a replicated job waits for the voters to record its key. It then runs, but may not outlive this gateway. */
+const RECORD_MS = 2_000
 
 export interface WorkerPoolOptions {
-  name: string
-  maxDuration: number | undefined
+  caller: string
+  spec: PoolSpec
   contracts: KnownContracts
-  /** Called when a job is leased, and when it ends. */
-  leased(job: LeasedJob): void
-  ended(job: LeasedJob): void
+  /** The pool keeps its leased jobs in here, by key, until the voters have their outcomes. */
+  jobs: Map<string, LeasedJob>
   closed(): void
 }
 
@@ -38,33 +44,46 @@ interface Pull {
   readonly timer: Timer
 }
 
+interface Offer {
+  readonly id: string
+  readonly message: Message
+  isReady: boolean
+}
+
 /**
  * The HTTP workers of one agent, as a single instance whose free slots are the waiting pulls. Jobs therefore wait in
  * the ordinary handler queues or at their senders, and never behind a busy worker.
  */
 export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly clock: Clock
+  readonly #components: GatewayComponents
   readonly #options: WorkerPoolOptions
   readonly #agent: Promise<Agent>
   readonly #contract: PoolContract
   /** Oldest first. */
   readonly #pulls = new Set<Pull>()
   /** Started jobs without a worker. A pull can end while the start of a message is being reported to its sender. */
-  readonly #unassigned = new Set<LeasedJob>()
+  readonly #unassigned = new Map<LeasedJob, Offer>()
   readonly #leased = new Set<LeasedJob>()
   readonly #queues: (() => void)[] = []
   /** Started jobs whose validator has not finished. Each holds a slot. */
   readonly #validating = new Set<Context>()
-  #idleMs = MIN_IDLE_MS
+  /** That of the latest pull. */
+  #leaseMs = 0
+  #rotation: Timer | undefined
+  #sender: Agent | undefined
   #idleTimer: Timer | undefined
   #closed: { reason: unknown } | undefined
 
   constructor(components: GatewayComponents, options: WorkerPoolOptions) {
     this.clock = components.clock
+    this.#components = components
     this.#options = options
-    this.#contract = new PoolContract(components, options.name, options.contracts, () => this.#advance())
-    const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration: options.maxDuration }] as const
-    this.#agent = components.register(options.name, { receive: handler, handle: { '*': handler } }, this)
+    const { agent, types, maxDuration } = options.spec
+    this.#contract = new PoolContract(components, agent, options.contracts, () => this.#advance())
+    const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration }] as const
+    const handle = Object.fromEntries((types ?? ['*']).map((type) => [type, handler]))
+    this.#agent = components.register(agent, { receive: types === undefined ? handler : handle, handle }, this)
     this.#agent.catch((error: unknown) => this.close(error))
   }
 
@@ -77,25 +96,50 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     this.#queues.push(listener)
   }
 
+  /** Children have the rights of the worker, and not those of this node. */
+  readonly send: StepHost['send'] = (agent, data, options) =>
+    (this.#sender ??= this.#components.proxyAgent(this.#options.caller, { source: '/http', hops: 1 })).send(
+      agent,
+      data,
+      options
+    )
+
+  readonly jobResult: StepHost['jobResult'] = (agent, id, options) =>
+    this.#components.jobs(this.#options.caller).result(agent, id, options)
+
+  /** Resolves with the id of the pool's instance, once that starts its jobs at once. */
+  async instance(): Promise<string> {
+    this.#watchIdle()
+    const { instance } = await this.#agent
+    await new Promise<void>((resolve) => this.clock.endOfTurn(resolve))
+    return instance
+  }
+
   /** Answers with a job, or with 204 after `waitMs`. */
   pull(exchange: HttpExchange, leaseMs: number, waitMs: number): void {
-    const end = (): void => {
-      this.#remove(pull)
-      exchange.answer(204, {}, '')
-    }
+    const end = (): void => this.#end(pull)
     const pull: Pull = { exchange, leaseMs, timer: this.clock.after(waitMs, end) }
     exchange.onGone = end
     this.#pulls.add(pull)
-    this.#idleMs = Math.max(MIN_IDLE_MS, leaseMs)
+    this.#leaseMs = leaseMs
+    this.#rotation ??= this.clock.after(ROTATION_MS, this.#rotate)
     this.#watchIdle()
     this.#assign()
     this.#advance()
   }
 
+  /** Answers the waiting pulls with 204. */
+  dismiss(): void {
+    for (const pull of this.#pulls.values().drop(this.#unassigned.size)) this.#end(pull)
+  }
+
   ended(job: LeasedJob): void {
     this.#unassigned.delete(job)
     if (!this.#leased.delete(job)) return
-    this.#options.ended(job)
+    const { jobs } = this.#options
+    const forget = (): boolean => jobs.get(job.key) === job && jobs.delete(job.key)
+    if (job.run === undefined) forget()
+    else void job.run.ended.then(forget)
     this.#watchIdle()
   }
 
@@ -104,12 +148,13 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     this.#closed = { reason }
     this.#contract.close()
     this.#idleTimer?.cancel()
+    this.#rotation?.cancel()
     this.#options.closed()
     for (const pull of this.#pulls) {
       this.#remove(pull)
       refuse(pull.exchange, problemOf(reason))
     }
-    for (const job of [...this.#unassigned, ...this.#leased]) {
+    for (const job of [...this.#unassigned.keys(), ...this.#leased]) {
       if (job.takeInterruption() === undefined) job.abandon(reason)
     }
     this.#agent.then((agent) => agent.close({ drain: false })).catch(() => {})
@@ -119,6 +164,9 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     if (context instanceof CallContext && context.call.streamed) {
       throw new MeshError('ERR_UNSUPPORTED', 'An HTTP worker cannot take a request whose data is a stream.')
     }
+    const resumed = jobOf(context as CallContext).job?.portable
+    if (resumed !== undefined)
+      return this.#lease(new LeasedJob(context as CallContext, resumed, this), resumed[1]).result
     const validator = this.#contract.validatorOf(message.type)
     return validator === undefined ? this.#start(message, context) : this.#validate(validator, message, context)
   }
@@ -143,9 +191,23 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
 
   #start(message: Message, context: Context): unknown {
     context.signal.throwIfAborted()
-    const job = new LeasedJob(message, context as ReceiveContext | CallContext, this)
-    this.#unassigned.add(job)
-    this.#assign()
+    const { spec, caller } = this.#options
+    const own = context as ReceiveContext | CallContext
+    const id = encodeTicket({
+      peer: this.#components.peer,
+      nonce: randomUUID(),
+      ...spec,
+      job: jobOf(own).job && message.id
+    })
+    const job = new LeasedJob(own, [keyOf(id, caller), this.#leaseMs], this)
+    const offer = { id, message, isReady: false }
+    const ready = (): void => {
+      offer.isReady = true
+      this.#assign()
+    }
+    this.#unassigned.set(job, offer)
+    if (job.run === undefined) ready()
+    else void job.hold(job.run.stored(), RECORD_MS).then(ready)
     return job.result
   }
 
@@ -155,20 +217,43 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   }
 
   #assign(): void {
-    for (const job of this.#unassigned) {
+    for (const [job, { id, message, isReady }] of this.#unassigned) {
+      if (!isReady) continue
       const pull = this.#pulls.values().find(({ exchange }) => !exchange.over)
       if (pull === undefined) return
       try {
-        pull.exchange.answer(200, { 'content-type': Media.json }, job.lease(pull.leaseMs))
+        pull.exchange.answer(200, { 'content-type': Media.json }, job.describe(id, message, pull.leaseMs))
       } catch (error) {
         job.abandon(error)
         continue
       }
       this.#unassigned.delete(job)
-      this.#leased.add(job)
-      this.#options.leased(job)
+      this.#lease(job, pull.leaseMs)
       this.#remove(pull)
     }
+  }
+
+  #lease(job: LeasedJob, ms: number): LeasedJob {
+    job.extend(ms)
+    job.run?.setLease(ms)
+    this.#leased.add(job)
+    this.#options.jobs.set(job.key, job)
+    this.#watchIdle()
+    return job
+  }
+
+  /** A job with a key waits at the gateway that owns the key, even if all pulls are at another one. */
+  readonly #rotate = (): void => {
+    const { peer, agents } = this.#components
+    const [oldest] = this.#pulls
+    this.#rotation = oldest && this.clock.after(ROTATION_MS, this.#rotate)
+    if (oldest === undefined || this.#unassigned.size > 0) return
+    if (Iterator.from(agents(this.#options.spec.agent)).some((other) => other.peer !== peer)) this.#end(oldest)
+  }
+
+  #end(pull: Pull): void {
+    this.#remove(pull)
+    pull.exchange.answer(204, {}, '')
   }
 
   #remove(pull: Pull): void {
@@ -179,8 +264,8 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   #watchIdle(): void {
     this.#idleTimer?.cancel()
     if (this.#closed || this.#pulls.size + this.#leased.size > 0) return
-    this.#idleTimer = this.clock.after(this.#idleMs, () =>
-      this.close(new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#options.name}" has no HTTP workers left.`))
+    this.#idleTimer = this.clock.after(Math.max(MIN_IDLE_MS, this.#leaseMs), () =>
+      this.close(new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#options.spec.agent}" has no HTTP workers left.`))
     )
   }
 }

@@ -1,0 +1,170 @@
+"""Hosts an agent through one gateway, or through a load balancer in front of several."""
+
+import collections
+import inspect
+import signal
+import sys
+import threading
+import time
+import traceback
+import urllib.parse
+
+import mesh
+
+GONE = 410
+CHILD_FAILED = 409
+
+
+class Postpone(Exception):
+    """Raise it to run a message or replicated job again later, without using a retry."""
+
+    def __init__(self, seconds):
+        super().__init__(f"postponed by {seconds} s")
+        self.seconds = seconds
+
+
+class Job:
+    """The second argument of a handler. `cancelled` is set once the result is no longer wanted."""
+
+    def __init__(self, pulled, slots):
+        self.attempt = pulled["attempt"]
+        self.event = pulled["event"]
+        self.cancelled = threading.Event()
+        self._id = pulled["id"]
+        self._slots = slots
+        self._names = collections.Counter()
+
+    def step(self, name, work):
+        """Calls work(idempotency_key), unless an earlier attempt of this replicated job has stored its value."""
+        name = self._unique(name)
+        status, headers, value = self.call("step", name=name)
+        if status == 204:
+            value = work(headers["idempotency-key"])
+            self.call("store", value, name=name)
+        return value
+
+    def child(self, name, agent, data, **options):
+        """Runs a replicated job once, and returns its result. The worker takes other jobs meanwhile."""
+        name = self._unique(name)
+        self._slots.release()
+        try:
+            while True:
+                status, _, value = self.call("child", data, name=name, agent=agent, **options)
+                if status == 200:
+                    return value
+        finally:
+            self._slots.reclaim()
+
+    def progress(self, value):
+        self.call("progress", value)
+
+    def call(self, action, data=None, **query):
+        """Any gateway takes the request, so it is repeated until one answers."""
+        try:
+            path = f"/jobs/{self._id}/{action}?{urllib.parse.urlencode(query)}"
+            return mesh.insist(path, data, {"prefer": "wait=10"})
+        except mesh.MeshError as error:
+            if error.status == GONE:
+                self.cancelled.set()
+            raise
+
+    def _unique(self, name):
+        self._names[name] += 1
+        return name if self._names[name] == 1 else f"{name}#{self._names[name]}"
+
+
+class Slots:
+    """Counts the jobs that are running. A parent takes its slot back at once, even beyond the limit."""
+
+    def __init__(self, limit):
+        self._free = limit
+        self._changed = threading.Condition()
+
+    def acquire(self, timeout):
+        with self._changed:
+            is_free = self._changed.wait_for(lambda: self._free > 0, timeout)
+            self._free -= is_free
+            return is_free
+
+    def reclaim(self):
+        with self._changed:
+            self._free -= 1
+
+    def release(self):
+        with self._changed:
+            self._free += 1
+            self._changed.notify()
+
+
+def keep_lease(job):
+    """The gateway holds each request, and answers at once on cancellation."""
+    while not job.cancelled.is_set():
+        try:
+            job.call("extend")
+        except (mesh.MeshError, *mesh.NETWORK_ERRORS):
+            job.cancelled.wait(1)
+
+
+def run(job, handler):
+    """Returns False if the handler has failed."""
+    threading.Thread(target=keep_lease, args=(job,), daemon=True).start()
+    try:
+        try:
+            result = handler(job.event.get("data"), job)
+            if inspect.isgenerator(result):
+                for index, part in enumerate(result):
+                    job.call("parts", part, index=index)
+                result = None
+            job.call("reply", result)
+        except Postpone as postponement:
+            job.call("postpone", {"delay": postponement.seconds * 1000})
+    except Exception as error:
+        if job.cancelled.is_set():
+            return True
+        traceback.print_exc()
+        # A retry would get the same error from a child that has failed.
+        is_final = isinstance(error, mesh.MeshError) and error.status == CHILD_FAILED
+        job.call("fail", {"name": type(error).__name__, "message": str(error), "retry": not is_final})
+        return False
+    finally:
+        job.cancelled.set()
+    return True
+
+
+def host(agent, handlers, concurrency=1):
+    """Runs handlers[type](data, job) for each job, until SIGTERM or SIGINT. Running jobs then finish."""
+    stopping = threading.Event()
+    slots = Slots(concurrency)
+    failures = 0
+    for name in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(name, lambda *_: stopping.set())
+
+    def work(job):
+        nonlocal failures
+        try:
+            failures = 0 if run(job, handlers[job.event["type"]]) else failures + 1
+            # A broken worker fails quickly, and would otherwise take most jobs from the healthy ones.
+            if failures > 2:
+                stopping.wait(min(2 ** (failures - 3), 30))
+        except (mesh.MeshError, *mesh.NETWORK_ERRORS) as error:
+            print(f"The failure was not reported: {error}", file=sys.stderr)
+        finally:
+            slots.release()
+
+    path = mesh.agent_path(agent, "jobs", type=list(handlers))
+    while not stopping.is_set():
+        if not slots.acquire(timeout=0.2):
+            continue
+        pulled = None
+        try:
+            # The short wait bounds the time to stop. Breaking off a pull could drop a job that is on its way.
+            _, _, pulled = mesh.insist(path, headers={"prefer": "wait=2"}, seconds=1)
+        except (mesh.MeshError, *mesh.NETWORK_ERRORS) as error:
+            if getattr(error, "status", None) in (400, 401, 403):
+                sys.exit(str(error))
+            print(f"{error}; pulling again in 1 s", file=sys.stderr)
+            time.sleep(1)
+        if pulled is None:
+            slots.release()
+        else:
+            threading.Thread(target=work, args=(Job(pulled, slots),)).start()

@@ -1,0 +1,119 @@
+/** Applies a worker's request to a job that this gateway holds. */
+
+import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
+import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
+import { Media } from '../../../../protocols/http2/constants.ts'
+import {
+  parseFailure,
+  parsePostponement,
+  type WorkerAnswer,
+  type WorkerCall
+} from '../../../../protocols/http2/jobs.ts'
+import { fromPlain, toPlain } from '../../../../protocols/http2/plain.ts'
+import { problemOf } from '../../../../protocols/http2/problem.ts'
+import { PARAMETERS, parseQuery, parseTime } from '../../../../protocols/http2/query.ts'
+import type { JobAction } from '../../../../protocols/http2/resources.ts'
+import type { ChildOptions } from '../../../agent/types.ts'
+import { type LeasedJob, PENDING, STORE_MS } from './leased-job.ts'
+
+export const GONE = 410
+const ACCEPTED: WorkerAnswer = { status: 204 }
+
+export interface JobRequest extends WorkerCall {
+  readonly action: JobAction
+  readonly body: Uint8Array
+  readonly limit: DecodeLimit
+}
+
+export function refusal(error: unknown, status: number = problemOf(error).status): WorkerAnswer {
+  return { status, contentType: Media.problem, body: JSON.stringify({ ...problemOf(error), status }) }
+}
+
+export function gone(reason = 'The job has ended, was cancelled or has lost its lease.'): WorkerAnswer {
+  return refusal(new MeshError('ERR_SETTLED', reason), GONE)
+}
+
+/** Invariant: the status is 410 only once this gateway has nothing more to report, so another may then take the job. */
+export async function applyRequest(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer> {
+  if (job.takeInterruption() === undefined) {
+    const answer = await act(job, request).catch(refusal)
+    if (answer !== undefined && (FINAL.has(request.action) || job.takeInterruption() === undefined)) return answer
+  }
+  return (await job.ended()) === PENDING ? refusal(unstored()) : gone(job.takeInterruption())
+}
+
+const FINAL: ReadonlySet<JobAction> = new Set(['reply', 'fail', 'postpone'])
+
+/** Resolves with undefined if the job has moved or was cancelled before its reply was stored. */
+async function act(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer | undefined> {
+  const { action, path, body, limit, wait, contentType, dataForm } = request
+  const data = (): unknown => fromPlain({ 'content-type': contentType, 'ce-phoenixdata': dataForm }, body, limit)
+  const stepName = (): string => required('name', parseQuery(path, PARAMETERS.step).name)
+  job.extend()
+  switch (action) {
+    case 'extend':
+      // The answer is held back so that a cancellation reaches the worker at once.
+      if (wait !== undefined) await job.hold(new Promise(() => {}), Math.min(wait, job.leaseMs / 3))
+      return ACCEPTED
+    case 'working':
+      job.context.working()
+      return ACCEPTED
+    case 'parts':
+      await job.part(data(), parseQuery(path, PARAMETERS.parts, 'ignore').index)
+      return ACCEPTED
+    case 'progress':
+      await job.progress(data())
+      return ACCEPTED
+    case 'step': {
+      const step = await inTime(job, job.steps.begin(stepName()))
+      return typeof step === 'string' ? { ...ACCEPTED, idempotencyKey: step } : valueAnswer(step.value)
+    }
+    case 'store':
+      await inTime(job, job.steps.store(stepName(), data()))
+      return ACCEPTED
+    case 'child':
+      return child(job, request, data())
+    case 'reply':
+      job.reply(data())
+      return (await job.ended()) === false ? undefined : ACCEPTED
+    default:
+      if (action === 'fail') job.fail(parseFailure(body, limit))
+      else job.postpone(parsePostponement(body, limit))
+      await job.ended()
+      return ACCEPTED
+  }
+}
+
+async function child(job: LeasedJob, { path, wait }: JobRequest, data: unknown): Promise<WorkerAnswer> {
+  const { name, agent, at, ...query } = parseQuery(path, PARAMETERS.child)
+  const options = { ...query, ...(at !== undefined && { at: parseTime(at) }) } as ChildOptions
+  try {
+    const done = job.steps.child(required('name', name), required('agent', agent), data, options)
+    const result = await job.hold(done, Math.min(wait ?? STORE_MS, job.leaseMs / 3))
+    return result === PENDING ? ACCEPTED : valueAnswer(result)
+  } catch (error) {
+    // The usual status of a failed child's code could be a 5xx, which a worker would take for a fault of the gateway.
+    if (error instanceof RemoteError || propertyOf(error, 'code') === 'ERR_ABORTED') return refusal(error, 409)
+    throw error
+  }
+}
+
+async function inTime<T>(job: LeasedJob, work: Promise<T>): Promise<T> {
+  const value = await job.hold(work, STORE_MS)
+  if (value === PENDING) throw unstored()
+  return value
+}
+
+function unstored(): MeshError {
+  return new MeshError('ERR_NO_QUORUM', `The voters have not answered within ${STORE_MS} ms. Repeat the request.`)
+}
+
+function valueAnswer(value: unknown): WorkerAnswer {
+  const { headers, body } = toPlain(value)
+  return { status: 200, contentType: String(headers['content-type']), body }
+}
+
+function required(name: string, value: string | undefined): string {
+  if (value !== undefined) return value
+  throw new MeshError('ERR_USAGE', `The query parameter "${name}" is missing.`)
+}

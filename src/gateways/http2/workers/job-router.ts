@@ -1,0 +1,133 @@
+/** Takes a worker's request to the gateway that holds its job. */
+
+import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
+import {
+  type JobTicket,
+  parseTicket,
+  WORKER_CALLS,
+  type WorkerAnswer,
+  type WorkerCall
+} from '../../../../protocols/http2/jobs.ts'
+import { routeOf } from '../../../../protocols/http2/resources.ts'
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { DecodeReservation } from '../../../base/decode-budget.ts'
+import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
+import type { GatewayComponents } from '../../gateway.ts'
+import { applyRequest, GONE, gone, type JobRequest, refusal } from './job-actions.ts'
+import { keyOf, type LeasedJob, STORE_MS } from './leased-job.ts'
+
+const MAX_MOVED = 4_096
+/** The holders that one request tries. A further one means that the job is moving right now. */
+const MAX_HOLDERS = 4
+/** How long the holder of a replicated job has to answer, beyond the time for which it may hold the request. */
+const ANSWER_MS = 3_000
+const SLOW_BYTES_PER_MS = 500
+/** A part of any other job may wait this long for a slow reader. */
+const MAX_FORWARD_MS = 300_000
+
+export interface JobRouterHost {
+  /** The jobs that this gateway holds, by `keyOf`. */
+  readonly jobs: ReadonlyMap<string, LeasedJob>
+  /** The gateway is draining or has stopped, so it takes over no job. */
+  readonly isLeaving: boolean
+  /** Throws unless the caller may host the agent here. */
+  checkHost(caller: string, agent: string): void
+  /** Resolves with the instance id of the job's pool on this gateway. */
+  instanceOf(caller: string, ticket: JobTicket): Promise<string>
+}
+
+/**
+ * A job's id names the gateway that leased it. If that gateway cannot serve a replicated job, the leader either names
+ * the job's new holder or moves the job here.
+ */
+export class JobRouter {
+  readonly #components: GatewayComponents
+  readonly #host: JobRouterHost
+  readonly #channel: CallChannel<WorkerCall>
+  readonly #moved = new BoundedMap<string, string>(MAX_MOVED)
+  /** The open calls to the leader. A worker's heartbeat and its next request often arrive together. */
+  readonly #takeovers = new Map<string, Promise<string | undefined>>()
+
+  constructor(components: GatewayComponents, host: JobRouterHost) {
+    this.#components = components
+    this.#host = host
+    this.#channel = components.openChannel(WORKER_CALLS, (peer, call, body) => this.#serve(peer, call, body))
+  }
+
+  async route(id: string, request: JobRequest): Promise<WorkerAnswer> {
+    const { peer: self, departures } = this.#components
+    const { caller } = request
+    const key = keyOf(id, caller)
+    const ticket = parseTicket(id)
+    if (ticket === undefined) return gone()
+    if (!this.#host.jobs.has(key)) this.#host.checkHost(caller, ticket.agent)
+    let holder: string | undefined = this.#host.jobs.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
+    for (let tried = 0; tried < MAX_HOLDERS; tried++) {
+      const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
+      if (answer !== undefined && (answer.status !== GONE || ticket.job === undefined)) return answer
+      if (ticket.job === undefined) {
+        if (departures.isAbsent(holder)) return gone('The gateway that leased the job has stopped.')
+        break
+      }
+      const former: string = holder
+      holder = await this.#takeOver(key, caller, ticket, former)
+      if (holder === undefined) return answer ?? gone()
+      this.#moved.touch(key, holder)
+      if (holder === former && this.#host.isLeaving) break
+    }
+    return refusal(new MeshError('ERR_OVERLOADED', 'This gateway cannot reach the job now. Repeat the request.'))
+  }
+
+  async #apply(key: string, request: JobRequest): Promise<WorkerAnswer> {
+    const job = this.#host.jobs.get(key)
+    return job === undefined ? gone() : applyRequest(job, request)
+  }
+
+  /** Resolves with undefined if the holder has not answered. */
+  async #forward(holder: string, { job }: JobTicket, request: JobRequest): Promise<WorkerAnswer | undefined> {
+    const { departures, discovery } = this.#components
+    const { op, caller, path, contentType, dataForm, wait, body, action } = request
+    // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
+    if (job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
+    const held = action === 'extend' ? (wait ?? 0) : action === 'child' ? (wait ?? STORE_MS) : 0
+    const timeout = job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
+    const call = { op, caller, path, contentType, dataForm, wait }
+    return (this.#channel.call(holder, call, body, timeout) as Promise<WorkerAnswer>).catch(() => undefined)
+  }
+
+  async #serve(peer: string, call: WorkerCall, body: Uint8Array): Promise<WorkerAnswer> {
+    const { hostRefusal, decoding } = this.#components
+    const route = routeOf(call.path)
+    const ticket = route?.kind === 'job' ? parseTicket(route.id) : undefined
+    if (route?.kind !== 'job' || ticket === undefined || call.caller === undefined) return gone()
+    const forbidden = hostRefusal(call.caller, ticket.agent, peer)
+    if (forbidden !== undefined) return refusal(forbidden)
+    const limit = new DecodeReservation(decoding)
+    const request = { ...call, action: route.action, body, limit }
+    return this.#apply(keyOf(route.id, call.caller), request).finally(() => limit.release())
+  }
+
+  /** Resolves with the job's holder, or with undefined if the attempt is over. */
+  #takeOver(key: string, caller: string, ticket: JobTicket, former: string): Promise<string | undefined> {
+    const { clock, takeOver } = this.#components
+    const open = this.#takeovers.get(key)
+    if (open !== undefined) return open
+    const deadline = clock.monotonic() + STORE_MS
+    const holder = takeOver({
+      agent: ticket.agent,
+      id: ticket.job!,
+      key,
+      from: this.#host.isLeaving ? undefined : former,
+      instance: () => this.#host.instanceOf(caller, ticket),
+      isWanted: () => clock.monotonic() < deadline
+    })
+      .catch((error: unknown) => {
+        // A leader of 0.2.0 has ended the attempt with its gateway.
+        if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return undefined
+        throw new MeshError('ERR_NO_QUORUM', `${(error as Error).message} Repeat the request.`, { cause: error })
+      })
+      .finally(() => this.#takeovers.delete(key))
+    this.#takeovers.set(key, holder)
+    return holder
+  }
+}
