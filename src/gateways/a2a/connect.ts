@@ -14,9 +14,11 @@ import { Media } from '../../../protocols/http2/constants.ts'
 import type { Gatekeeper } from '../../base/ports.ts'
 import { gatedFetch } from '../../system/gated-fetch.ts'
 import { boundedBody } from '../bounded-body.ts'
+import { type Fetch, withCookies } from '../cookies.ts'
 import { isLoopback } from '../listener-config.ts'
 import { taggingIntegers } from './wire-json.ts'
 
+const legacyCompat = { enabled: true }
 const MAX_REDIRECTS = 5
 const UNSPECIFIED_HOSTS = ['0.0.0.0', '[::]']
 
@@ -29,23 +31,41 @@ export interface RemoteEndpoint {
   readonly limit: DecodeLimit
 }
 
-/** Fetches a remote agent's card, and creates a client for the version and binding that it offers. */
-export async function connect(
-  endpoint: RemoteEndpoint,
-  gate: Gatekeeper | undefined,
-  signal: AbortSignal
-): Promise<{ client: Client; card: AgentCard }> {
+/** The configured URL is a base, or else the card's own. Errors leave out its query, which may hold a key. */
+export async function fetchCard(endpoint: RemoteEndpoint, send: typeof fetch, signal: AbortSignal): Promise<AgentCard> {
   const url = new URL(endpoint.url)
-  if (!url.pathname.endsWith('.json')) url.pathname = url.pathname.replace(/\/?$/, `/${AGENT_CARD_PATH}`)
-  const options = { fetchImpl: confinedFetch(endpoint, gatedFetch(gate)), legacyCompat: { enabled: true } }
-  const fetchImpl: typeof fetch = (input, init) => options.fetchImpl(input, { ...init, signal })
-  const card = await new DefaultAgentCardResolver({ ...options, fetchImpl }).resolve(url.href, '')
-  const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)]
-  return { card, client: await new ClientFactory({ transports }).createFromAgentCard(card) }
+  const fetchImpl: typeof fetch = async (input, init) => {
+    const response = await send(input, { ...init, signal })
+    if (response.ok) return response
+    await response.body?.cancel()
+    throw new Error(
+      `It answered the request for its card at ${new URL(String(input)).pathname} with HTTP ${response.status}.`
+    )
+  }
+  const read = async (href: string): Promise<AgentCard> => {
+    const card = await new DefaultAgentCardResolver({ fetchImpl, legacyCompat }).resolve(href, '')
+    // This refuses JSON that is not a usable card.
+    await createClient(card, send)
+    return card
+  }
+  if (url.pathname.endsWith('.json')) return read(url.href)
+  url.pathname = url.pathname.replace(/\/?$/, `/${AGENT_CARD_PATH}`)
+  return read(url.href).catch((error: unknown) => read(endpoint.url).catch(() => Promise.reject(error)))
 }
 
-/** Neither a card nor a redirect can direct the node's requests, or its token, to another origin. */
-function confinedFetch({ url, token, maxBytes, limit }: RemoteEndpoint, send: typeof fetch): typeof fetch {
+/** Creates a client for the version and binding that the card offers. */
+export function createClient(card: AgentCard, fetchImpl: typeof fetch): Promise<Client> {
+  const options = { fetchImpl, legacyCompat }
+  const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)]
+  return new ClientFactory({ transports }).createFromAgentCard(card)
+}
+
+/** Has its own cookies. Neither a card nor a redirect can direct the node's requests, or its token, to another origin. */
+export function createFetch(
+  { url, token, maxBytes, limit }: RemoteEndpoint,
+  gate: Gatekeeper | undefined
+): typeof fetch {
+  const send = withCookies(gatedFetch(gate), new URL(url))
   const { origin } = new URL(url)
   const guard = (json: Uint8Array): Uint8Array => {
     checkData(json, 'json', limit)
@@ -70,7 +90,7 @@ function confinedFetch({ url, token, maxBytes, limit }: RemoteEndpoint, send: ty
 }
 
 /** Follows the redirects that keep the method and the body, such as one that adds a trailing slash. */
-async function fetchWithin(home: URL, first: URL, init: RequestInit, send: typeof fetch): Promise<Response> {
+async function fetchWithin(home: URL, first: URL, init: RequestInit, send: Fetch): Promise<Response> {
   let target = confine(home, first, 'card')
   for (let redirects = 0; ; redirects++) {
     const response = await send(target, { ...init, redirect: 'manual' })

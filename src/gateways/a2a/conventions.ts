@@ -27,6 +27,9 @@ export const Extension = {
   cancel: 'a2acancel'
 } as const
 
+/** How long a message waits while an earlier one opens their context at a remote agent. */
+export const MAX_OPENING_MS = 30_000
+
 /** With the other extensions, this fits the header of a replicated job. */
 const MAX_REQUEST_BYTES = 6_144
 

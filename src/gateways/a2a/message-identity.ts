@@ -26,3 +26,10 @@ export function derivedId(...values: readonly unknown[]): string {
     .digest('hex')
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(13, 16)}-a${hex.slice(17, 20)}-${hex.slice(20, 32)}`
 }
+
+/** Maps a task's id to that of the context which it opens, and back. The version and variant of the UUID are kept. */
+export function mirroredId(id: string): string {
+  return id.replace(/[\da-f]/g, (digit, at) =>
+    at === 14 || at === 19 ? digit : (15 - Number(`0x${digit}`)).toString(16)
+  )
+}

@@ -16,6 +16,7 @@ import type { A2aConfig } from './config.ts'
 import { JobTasks } from './job-tasks.ts'
 import { LEGACY_VERSION, serveJsonRpc } from './json-rpc.ts'
 import { LocalTasks } from './local-tasks.ts'
+import { RemoteContexts } from './remote-contexts.ts'
 import { MeshRequestHandler } from './request-handler.ts'
 import { ResponseWriter } from './response-writer.ts'
 import type { Session } from './task-store.ts'
@@ -55,7 +56,8 @@ export class A2aMount implements HttpMount {
     })
     const local = new LocalTasks(table, clock)
     const replicated = this.#config.tasks === 'replicated' ? new JobTasks(components, this.#config.taskTtl) : undefined
-    const handler = new MeshRequestHandler(local, replicated, (event) => components.emit(event))
+    const contexts = new RemoteContexts(local, replicated && components)
+    const handler = new MeshRequestHandler(local, replicated, contexts, (event) => components.emit(event))
     const userBuilder = async (request: unknown): Promise<Session> => (request as { session: Session }).session
     this.#started = { handler, local, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
     await table.open()

@@ -1,17 +1,15 @@
 import type { AgentCard } from '@a2a-js/sdk'
-import type { Client } from '@a2a-js/sdk/client'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { describeThrown, MeshError, propertyOf, RemoteError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { Context } from '../../agent/types.ts'
-import type { Gatekeeper, Timer } from '../../base/ports.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { AgentContract } from '../../contracts/types.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
-import { connect, type RemoteEndpoint } from './connect.ts'
+import { createFetch, fetchCard, type RemoteEndpoint } from './connect.ts'
 import { Extension, RELAY_TAG } from './conventions.ts'
 import { refusalOf } from './refusal.ts'
 import { RemoteCalls } from './remote-calls.ts'
-import { cancelTask } from './remote-task.ts'
 
 const CARD_TIMEOUT_MS = 5_000
 const CARD_REFRESH_MS = 60_000
@@ -22,10 +20,11 @@ export class RemoteA2aAgent implements Gateway {
   readonly #name: string
   readonly #endpoint: RemoteEndpoint
   readonly #leaving = new AbortController()
-  readonly #calls = new RemoteCalls()
-  #connection: { client: Client; card: AgentCard } | undefined
+  #calls!: RemoteCalls
+  #createFetch!: () => typeof fetch
+  /** The last usable card, which stays in use while a refresh fails. */
+  #card: AgentCard | undefined
   #registered: { agent: Agent; contract: string } | undefined
-  #gate: Gatekeeper | undefined
   #timer: Timer | undefined
 
   constructor(name: string, endpoint: RemoteEndpoint) {
@@ -35,7 +34,9 @@ export class RemoteA2aAgent implements Gateway {
 
   /** A remote agent that is down does not fail the node's start. Its calls report the problem. */
   async start(components: GatewayComponents): Promise<void> {
-    this.#gate = components.gate
+    const { clock, callerOf, gate } = components
+    this.#createFetch = () => createFetch(this.#endpoint, gate)
+    this.#calls = new RemoteCalls({ clock, callerOf, createFetch: this.#createFetch, card: () => this.#card! })
     await this.#refresh(components)
     if (this.#registered === undefined) await this.#register(components, undefined)
   }
@@ -52,7 +53,7 @@ export class RemoteA2aAgent implements Gateway {
 
   async #refresh(components: GatewayComponents): Promise<void> {
     try {
-      await this.#register(components, (await this.#connect(this.#leaving.signal)).card)
+      await this.#register(components, await this.#fetchCard(this.#leaving.signal))
     } catch (error) {
       const { message } = this.#toMeshError(error)
       if (!this.#leaving.signal.aborted) components.emit({ kind: 'a2a-card-failed', agent: this.#name, message })
@@ -61,10 +62,10 @@ export class RemoteA2aAgent implements Gateway {
     this.#timer = components.clock.after(CARD_REFRESH_MS, () => void this.#refresh(components))
   }
 
-  async #connect(signal: AbortSignal): Promise<{ client: Client; card: AgentCard }> {
+  async #fetchCard(signal: AbortSignal): Promise<AgentCard> {
     const bounded = AbortSignal.any([signal, AbortSignal.timeout(CARD_TIMEOUT_MS)])
-    this.#connection = await connect(this.#endpoint, this.#gate, bounded)
-    return this.#connection
+    this.#card = await fetchCard(this.#endpoint, this.#createFetch(), bounded)
+    return this.#card
   }
 
   /** Replaces the instance if its contract has changed. */
@@ -93,10 +94,8 @@ export class RemoteA2aAgent implements Gateway {
 
   async *#call(skill: string, message: Message, context: Context): AsyncGenerator<unknown> {
     try {
-      const { client } = this.#connection ?? (await this.#connect(context.signal))
-      const cancelled = message.extensions?.[Extension.cancel]
-      if (typeof cancelled === 'string') return await cancelTask(client, cancelled)
-      return yield* this.#calls.call(client, skill, message, context)
+      if (this.#card === undefined) await this.#fetchCard(context.signal)
+      return yield* this.#calls.call(skill, message, context)
     } catch (error) {
       throw this.#toMeshError(error)
     }

@@ -1,15 +1,20 @@
 /** Tracks a task that runs on a remote A2A agent. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { type SendMessageRequest, type StreamResponse, Task, TaskState, type TaskStatus } from '@a2a-js/sdk'
-import type { Client } from '@a2a-js/sdk/client'
+import { type Part, type SendMessageRequest, type StreamResponse, Task, TaskState, type TaskStatus } from '@a2a-js/sdk'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { backoff, RETRY_MAX } from '../../base/core/retry.ts'
+import { withDeadline } from '../../base/deadline.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
 import { fromParts, isText, textOf } from './parts.ts'
-import { applyArtifact, isInterrupted, isTerminal, needsAuthorization, statusEvent } from './task-model.ts'
+import type { RemoteClient } from './remote-client.ts'
+import { applyArtifact, isInterrupted, isTerminal, needsAuthorization, partsAfter, statusEvent } from './task-model.ts'
 
 export interface FollowOptions {
+  readonly clock: Clock
   readonly signal: AbortSignal
+  /** How long to repeat a message that the agent has not taken, in ms. */
+  readonly sendWait: number
   /** HTTP headers. */
   readonly serviceParameters: Record<string, string>
   /** How long to wait for an authorization that is given outside the protocol, in ms. */
@@ -18,9 +23,10 @@ export interface FollowOptions {
 
 const FIRST_POLL_MS = 50
 const MAX_POLL_MS = 2_000
-/** Consecutive failed polls after which the call fails. */
-const MAX_POLL_FAILURES = 8
-const CANCEL_TIMEOUT_MS = 2_000
+/** Consecutive polls that the agent refuses, after which the call fails. An outage does not count. */
+const MAX_POLL_REFUSALS = 8
+/** A stream without events may have lost its connection, so the task is read at this interval. */
+const SILENCE_MS = 15_000
 
 /**
  * Follows one message to a remote A2A agent until its task ends or waits for the caller. A snapshot is yielded without
@@ -28,15 +34,15 @@ const CANCEL_TIMEOUT_MS = 2_000
  */
 export class RemoteTask {
   readonly task: Task = Task.fromJSON({})
-  readonly #client: Client
+  readonly #client: RemoteClient
   readonly #options: FollowOptions
   /** Aborted when the wait for an authorization is over. */
   readonly #patience = new AbortController()
   readonly #signal: AbortSignal
-  #timer: NodeJS.Timeout | undefined
+  #timer: Timer | undefined
   #snapshot: Task | undefined
 
-  constructor(client: Client, options: FollowOptions) {
+  constructor(client: RemoteClient, options: FollowOptions) {
     this.#client = client
     this.#options = options
     this.#signal = AbortSignal.any([options.signal, this.#patience.signal])
@@ -82,58 +88,94 @@ export class RemoteTask {
    */
   async *follow(start: SendMessageRequest | Task): AsyncGenerator<StreamResponse> {
     try {
-      yield* 'id' in start ? this.#apply({ payload: { $case: 'task', value: start } }) : this.#send(start)
+      yield* 'id' in start ? this.#applyTask(start) : this.#send(start)
       if (this.#isOpen && !this.task.id) throw new Error('It answered with neither a message nor a task.')
       if (needsAuthorization(this.task.status)) yield { payload: undefined }
       yield* this.#poll()
     } catch (error) {
       if (!needsAuthorization(this.task.status) || this.#options.signal.aborted) throw error
     } finally {
-      clearTimeout(this.#timer)
-      if (this.#isWorking && this.task.id) await cancelTask(this.#client, this.task.id).catch(() => {})
+      this.#timer?.cancel()
+      if (this.#isWorking && this.task.id) await this.#client.cancel(this.task.id).catch(() => {})
     }
   }
 
   async *#send(request: SendMessageRequest): AsyncGenerator<StreamResponse> {
-    const options = { signal: this.#signal, serviceParameters: this.#options.serviceParameters }
+    const { clock, serviceParameters, sendWait } = this.#options
+    const { taskId } = request.message!
+    const closing = new AbortController()
+    const signal = AbortSignal.any([this.#signal, closing.signal])
+    const events = this.#client.send(request, { signal, serviceParameters }, sendWait)
     // The first snapshot of a continued task may still show its previous state. That counts only if nothing follows.
     let previous: TaskStatus | undefined
-    let mayBeStale = Boolean(request.message?.taskId)
     try {
-      for await (const event of this.#client.sendMessageStream(request, options)) {
-        const { payload } = event
+      for (let next = events.next(), isFirst = true; ; ) {
+        const result = await withDeadline(
+          next.catch(() => {}),
+          clock,
+          { timeout: SILENCE_MS }
+        ).then(
+          () => next,
+          () => {}
+        )
+        if (result?.done) break
+        if (result === undefined) {
+          const id = this.task.id || taskId
+          const value = id ? await Promise.race([this.peek(id), next.then(() => undefined)]) : undefined
+          // The stream would repeat what the task has, so polling takes over for good.
+          if (value && this.#isAhead(value, previous)) return yield* this.#applyTask(value)
+          continue
+        }
+        const { payload } = result.value
         previous = undefined
-        if (mayBeStale && payload?.$case === 'task' && isInterrupted(payload.value.status)) {
+        if (isFirst && taskId && payload?.$case === 'task' && isInterrupted(payload.value.status)) {
           previous = payload.value.status
-          yield* this.#apply({ payload: { $case: 'task', value: { ...payload.value, status: undefined } } })
-        } else yield* this.#apply(event)
-        mayBeStale = false
+          yield* this.#applyTask({ ...payload.value, status: undefined })
+        } else yield* this.#apply(result.value)
         if (!this.#isOpen) return
+        ;[next, isFirst] = [events.next(), false]
       }
       if (previous !== undefined) yield* this.#apply(statusEvent(this.task, previous))
     } catch (error) {
-      // The task outlives a broken stream, and polling takes over.
-      if (!this.task.id || error instanceof MeshError) throw error
+      // The task outlives a broken stream, and polling takes over. An answer has arrived if its task has stopped waiting.
+      if (error instanceof MeshError) throw error
+      if (this.task.id) return
+      const value = taskId && !this.#client.isRefusal(error) ? await this.peek(taskId) : undefined
+      if (value === undefined || isInterrupted(value.status)) throw error
+      yield* this.#applyTask(value)
+    } finally {
+      closing.abort()
     }
   }
 
+  /** Whether the task has changes that its stream has not delivered. Before any event, only its end is certainly one. */
+  #isAhead({ status, artifacts }: Task, previous: TaskStatus | undefined): boolean {
+    if (!this.task.id) return isTerminal(status)
+    const known = (id: string): Part[] => this.task.artifacts.find(({ artifactId }) => artifactId === id)?.parts ?? []
+    const hasNewParts = artifacts.some(({ artifactId, parts }) => partsAfter(known(artifactId), parts)?.length !== 0)
+    return hasNewParts || differs(status, previous ?? this.task.status)
+  }
+
   async *#poll(): AsyncGenerator<StreamResponse> {
-    let failures = 0
-    for (let delay = FIRST_POLL_MS; this.#isOpen; delay = Math.min(2 * delay, MAX_POLL_MS)) {
-      await sleep(delay, undefined, { signal: this.#signal })
+    for (let polls = 0, refusals = 0, max = MAX_POLL_MS; this.#isOpen; polls++) {
+      await this.#client.pause(backoff(FIRST_POLL_MS, polls, max), this.#signal)
       try {
-        const value = await this.#get(this.task.id)
-        failures = 0
-        yield* this.#apply({ payload: { $case: 'task', value } })
+        yield* this.#applyTask(await this.#get(this.task.id))
+        ;[refusals, max] = [0, MAX_POLL_MS]
       } catch (error) {
-        if (error instanceof MeshError || ++failures === MAX_POLL_FAILURES) throw error
+        if (error instanceof MeshError) throw error
+        if (!this.#client.isRefusal(error)) max = RETRY_MAX
+        else if (++refusals === MAX_POLL_REFUSALS) throw error
       }
     }
   }
 
   #get(id: string): Promise<Task> {
-    const { serviceParameters } = this.#options
-    return this.#client.getTask({ tenant: '', id, historyLength: 0 }, { signal: this.#signal, serviceParameters })
+    return this.#client.get(id, { signal: this.#signal, serviceParameters: this.#options.serviceParameters })
+  }
+
+  #applyTask(value: Task): Generator<StreamResponse> {
+    return this.#apply({ payload: { $case: 'task', value } })
   }
 
   *#apply(event: StreamResponse): Generator<StreamResponse> {
@@ -162,9 +204,7 @@ export class RemoteTask {
     const { task } = this
     const { status } = given
     const value = { ...given, status: undefined, history: [] }
-    const isNewStatus =
-      status !== undefined &&
-      (status.state !== task.status?.state || !isDeepStrictEqual(status.message, task.status.message))
+    const isNewStatus = differs(status, task.status)
     const isFirst = task.status === undefined
     if (isNewStatus) this.#setStatus(status)
     if (!isDeepStrictEqual(value, this.#snapshot)) {
@@ -172,20 +212,21 @@ export class RemoteTask {
       for (const artifact of value.artifacts) applyArtifact(task.artifacts, artifact, false)
       yield { payload: { $case: 'task', value } }
     }
-    if (isNewStatus && !(isFirst && this.#isWorking && status.message === undefined)) yield statusEvent(task, status)
+    if (status && isNewStatus && !(isFirst && this.#isWorking && status.message === undefined))
+      yield statusEvent(task, status)
   }
 
   #setStatus(status: TaskStatus | undefined): void {
     const waited = needsAuthorization(this.task.status)
     this.task.status = status
-    if (!needsAuthorization(status)) clearTimeout(this.#timer)
+    if (!needsAuthorization(status)) this.#timer?.cancel()
     if (!needsAuthorization(status) || waited) return
     const wait = this.#options.authorizationWait()
-    if (wait > 0) this.#timer = setTimeout(() => this.#patience.abort(), wait)
+    if (wait > 0) this.#timer = this.#options.clock.after(wait, () => this.#patience.abort())
     else this.#patience.abort()
   }
 }
 
-export async function cancelTask(client: Client, id: string): Promise<void> {
-  await client.cancelTask({ tenant: '', id, metadata: undefined }, { signal: AbortSignal.timeout(CANCEL_TIMEOUT_MS) })
+function differs(status: TaskStatus | undefined, known: TaskStatus | undefined): boolean {
+  return status !== undefined && (status.state !== known?.state || !isDeepStrictEqual(status.message, known.message))
 }

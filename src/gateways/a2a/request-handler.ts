@@ -25,9 +25,10 @@ import { cardOf } from './card.ts'
 import { Extension } from './conventions.ts'
 import type { A2aEvent } from './events.ts'
 import type { LocalTasks } from './local-tasks.ts'
-import { derivedId, digestOf, hasMessage } from './message-identity.ts'
+import { derivedId, digestOf, hasMessage, mirroredId } from './message-identity.ts'
 import { withContent } from './parts.ts'
 import { errorOf } from './refusal.ts'
+import type { RemoteContexts } from './remote-contexts.ts'
 import { listPage } from './task-list.ts'
 import { isInterrupted, isTerminal, needsAuthorization, snapshot } from './task-model.ts'
 import type { Feed, Session, Step, TaskRecord, TaskStore } from './task-store.ts'
@@ -58,6 +59,7 @@ interface Accepted {
 export class MeshRequestHandler implements A2ARequestHandler {
   readonly #local: LocalTasks
   readonly #replicated: TaskStore | undefined
+  readonly #contexts: RemoteContexts
   readonly #emit: (event: A2aEvent) => void
   readonly #draining = new AbortController()
 
@@ -67,9 +69,15 @@ export class MeshRequestHandler implements A2ARequestHandler {
   readonly deleteTaskPushNotificationConfig = refusePush
 
   /** With `replicated`, new tasks go there, and the tasks that `local` already has stay in it. */
-  constructor(local: LocalTasks, replicated: TaskStore | undefined, emit: (event: A2aEvent) => void) {
+  constructor(
+    local: LocalTasks,
+    replicated: TaskStore | undefined,
+    contexts: RemoteContexts,
+    emit: (event: A2aEvent) => void
+  ) {
     this.#local = local
     this.#replicated = replicated
+    this.#contexts = contexts
     this.#emit = emit
   }
 
@@ -204,7 +212,7 @@ export class MeshRequestHandler implements A2ARequestHandler {
       const id = derivedId(...identity, attempt)
       const feed = await this.#find(session, id)
       if (feed === undefined) {
-        const task = Task.fromJSON({ id, contextId: message!.contextId || derivedId(id) })
+        const task = Task.fromJSON({ id, contextId: message!.contextId || mirroredId(id) })
         return { owner, agent, skill: '', task }
       }
       if (attempt === MAX_ATTEMPTS || !wasNotTaken(feed.record)) return feed
@@ -235,7 +243,12 @@ export class MeshRequestHandler implements A2ARequestHandler {
       referenceTaskIds[index] = (await this.#find(session, id))?.record.remote?.taskId || id
     }
     const isUndecided = isRelay(agent) && record.task.status === undefined
-    const call = callOf(request, { agent, record, referenceTaskIds, extensions: session.extensions })
+    const options = { agent, record, referenceTaskIds, extensions: session.extensions }
+    if (isUndecided && request.message!.contextId) {
+      const contextId = await this.#contexts.find(session, record.task, callOf(request, options).type)
+      if (contextId !== undefined) record.remote = { taskId: '', contextId }
+    }
+    const call = callOf(request, options)
     const feed = await this.#storeOf(session, record.task.id).start(session, record, call)
     if (feed === undefined) return undefined
     const omitted = call.extensions[Extension.omitted]
@@ -258,7 +271,7 @@ function asksForAuthorization({ event }: Step): boolean {
 /** A waiting task has no call to abort. The task is cancelled here even if the remote agent cannot be told. */
 async function cancelRemote({ agent, skill, task, remote }: TaskRecord, { proxy, trace }: Session): Promise<void> {
   if (!remote?.taskId) return
-  const options = { type: skill, trace, key: task.contextId, timeout: CANCEL_TIMEOUT_MS }
+  const options = { type: skill, trace, key: task.contextId, subject: task.contextId, timeout: CANCEL_TIMEOUT_MS }
   try {
     if (!(await proxy.discover({ name: agent })).some((each) => each.name === agent && isRelay(each))) return
     await proxy.request(agent, undefined, { ...options, extensions: { [Extension.cancel]: remote.taskId } })

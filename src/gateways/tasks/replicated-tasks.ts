@@ -19,7 +19,7 @@ const NEXT_TURN_POLL_MS = 500
 const NEVER_MS = 2 ** 40
 
 export interface ReplicatedTasksOptions {
-  readonly protocol: 'a2a' | 'mcp'
+  readonly protocol: 'a2a' | 'a2a-context' | 'mcp'
   /** The caller's authenticated name, which is also the name of `sender`. */
   readonly owner: string
   readonly sender: Agent
@@ -60,6 +60,16 @@ export class ReplicatedTasks {
     const status = await this.#store(task, number, data, { record }, { ...options, maxRetries: retries, ttl })
     if (status !== 'conflict' && number > 1) await jobs.cancel(task.agent, this.#jobId(task, number - 1))
     return status
+  }
+
+  /** Stores `record` in a job that never runs, unless the name is taken. Resolves with the job that has the name. */
+  async claim(name: TaskName, type: string, record: unknown): Promise<Turn | undefined> {
+    const read = (): Promise<Turn | string | undefined> => this.#reader(name, 1).head().catch(evicted)
+    const claim =
+      (await read()) ?? (await this.#store(name, 1, undefined, { record }, { type, delay: NEVER_MS }).then(read))
+    if (typeof claim !== 'object') return undefined
+    if (claim.state === 'working') await this.#options.jobs.cancel(name.agent, this.#jobId(name, 1))
+    return claim
   }
 
   /** All turns with all their parts. The list is empty if the task is unknown or has expired. */
