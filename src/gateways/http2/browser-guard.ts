@@ -22,8 +22,8 @@ export class BrowserGuard {
     this.#proxy = proxy
   }
 
-  /** Returns the reason to refuse a request, if there is one. */
-  check(request: GuardedRequest): MeshError | undefined {
+  /** Returns the reason to refuse a request, if there is one. `isAllowedOrigin` leaves only the check of the Host. */
+  check(request: GuardedRequest, isAllowedOrigin = false): MeshError | undefined {
     const { authority = '', headers } = request
     if (this.#loopbackOnly && authority !== this.#lastAllowedHost) {
       if (isLoopback(hostnameOf(authority))) this.#lastAllowedHost = authority
@@ -33,7 +33,7 @@ export class BrowserGuard {
       }
     }
     const site = headers['sec-fetch-site']
-    if (site === 'same-origin') return undefined
+    if (isAllowedOrigin || site === 'same-origin') return undefined
     if ((site === undefined || site === 'none') && !this.#isOtherPage(request)) return undefined
     return new MeshError('ERR_FORBIDDEN', 'Requests from web pages of another origin are not allowed')
   }

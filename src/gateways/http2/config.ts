@@ -18,6 +18,8 @@ export interface Http2Options {
    * removes the path. Default: the request's `Host`, or its `X-Forwarded-*` headers on loopback with credentials.
    */
   publicUrl?: string | undefined
+  /** The origins of the web pages that may call the listener, such as `https://app.example.com`. Default: none. */
+  origins?: readonly string[] | undefined
   /** The server's certificate, key and trusted authorities, as PEM strings or file paths. */
   cert?: string | undefined
   key?: string | undefined
@@ -65,6 +67,8 @@ export interface Http2PeerOptions {
 const PEM = 'must be a PEM string or the path of a PEM file'
 const PEER = 'must be named by its address, such as https://dc2.example:8443'
 const PUBLIC_URL = 'must be an http or https URL without a query or credentials, such as https://api.example.com/mesh'
+const WEB_ORIGIN =
+  'must be an origin as a browser sends it, such as https://app.example.com: in lower case, without a wildcard, a default port or a slash at the end'
 
 const pem = v.optional(v.pipe(v.string(PEM), v.minLength(1, PEM)))
 const label = v.optional(v.pipe(v.string('must be a string'), v.minLength(1, 'must not be empty')))
@@ -94,6 +98,7 @@ export const http2 = v.pipe(
     {
       listen: v.optional(hostAndPort('127.0.0.1:8443')),
       publicUrl: v.optional(v.pipe(v.string(PUBLIC_URL), v.check(isBaseUrl, PUBLIC_URL))),
+      origins: v.optional(v.array(v.pipe(v.string(WEB_ORIGIN), v.check(isWebOrigin, WEB_ORIGIN)), 'must be a list')),
       cert: pem,
       key: pem,
       ca: pem,
@@ -189,6 +194,12 @@ export function acceptsTokens(config: { tokens: object; oauth?: object | undefin
 function isBaseUrl(text: string): boolean {
   const url = URL.parse(text)
   return url !== null && /^https?:$/.test(url.protocol) && url.href === url.origin + url.pathname
+}
+
+/** Browser extensions and desktop apps have schemes of their own, for which `URL.origin` is `null`. */
+function isWebOrigin(text: string): boolean {
+  const url = URL.parse(text)
+  return url !== null && /^[^*,]+$/.test(url.host) && text === `${url.protocol}//${url.host}`
 }
 
 /** Requires the canonical form, because the origin identifies the peer in targets and receipts. */

@@ -45,6 +45,8 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   /** Set if the caller's credentials expire. Calls `expire` at that time. */
   scheduleExpiry: ((expire: () => void) => Timer) | undefined
   #expiry: Timer | undefined
+  /** Added to the response, whichever route gives it. */
+  commonHeaders: ResponseHeaders | undefined
   /** Monotonic time since which the server has been waiting for the client, or infinity. */
   waitingSince = Number.POSITIVE_INFINITY
   setIndex = -1
@@ -166,7 +168,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
       this.reset()
       return
     }
-    this.sendResponse(status, headers, body)
+    this.sendResponse(status, withCommon(headers, this.commonHeaders), body)
     this.#answered()
   }
 
@@ -181,7 +183,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
    */
   open(status: number, headers: ResponseHeaders, isSubscription?: () => boolean): void {
     if (this.over) return
-    this.sendHeaders(status, headers, () => this.#drained())
+    this.sendHeaders(status, withCommon(headers, this.commonHeaders), () => this.#drained())
     this.#expiry = this.scheduleExpiry?.(() => {
       if (this.over || !(this.method === 'GET' || isSubscription?.())) return
       this.end()
@@ -240,6 +242,11 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     if (!answered) this.onGone?.()
     this.onClosed?.()
   }
+}
+
+function withCommon(own: ResponseHeaders, common: ResponseHeaders | undefined): ResponseHeaders {
+  if (common === undefined) return own
+  return { ...own, ...common, ...(own.vary && common.vary && { vary: `${own.vary}, ${common.vary}` }) }
 }
 
 function brokenOff(): MeshError {

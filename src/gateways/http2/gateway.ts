@@ -123,6 +123,7 @@ export class Http2Gateway implements Gateway {
       maxBytes: messageBytes,
       loopbackOnly,
       publicUrl,
+      origins: config.origins ?? [],
       oauth,
       mounts,
       authenticated: !open,

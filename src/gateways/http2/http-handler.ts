@@ -16,6 +16,7 @@ import type { RefusalReporter } from '../refusal-reporter.ts'
 import { AgentListing } from './agent-listing.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { CallReader, type CallRoute, type HttpCall } from './call-reader.ts'
+import { applyCors } from './cors.ts'
 import type { HttpExchange, ResponseHeaders } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
 import { type HttpCaller, type HttpMount, isMountedAt, serveMount } from './mount.ts'
@@ -70,6 +71,7 @@ export interface HttpHandlerOptions {
   /** Requires a loopback name in the Host header. */
   loopbackOnly: boolean
   publicUrl: PublicUrl
+  origins: readonly string[]
   mounts: readonly HttpMount[]
   /** Whether callers need credentials. */
   authenticated: boolean
@@ -125,15 +127,17 @@ export class HttpHandler {
   readonly #authenticated: boolean
   readonly #oauth: ProtectedResource | undefined
   readonly #guard: BrowserGuard
+  readonly #origins: readonly string[]
   readonly #publicUrl: PublicUrl
   readonly #mounts: readonly HttpMount[]
 
   constructor(
     components: GatewayComponents,
     refusals: RefusalReporter,
-    { maxBytes, loopbackOnly, publicUrl, mounts, authenticated, oauth, workers }: HttpHandlerOptions
+    { maxBytes, loopbackOnly, publicUrl, origins, mounts, authenticated, oauth, workers }: HttpHandlerOptions
   ) {
     this.#guard = new BrowserGuard(loopbackOnly, HOST_ADVICE, publicUrl)
+    this.#origins = origins
     this.#publicUrl = publicUrl
     this.#mounts = mounts
     this.#authenticated = authenticated
@@ -175,7 +179,8 @@ export class HttpHandler {
   }
 
   #answer(exchange: HttpExchange): Promise<void> | undefined {
-    const forbidden = this.#guard.check(exchange)
+    const forbidden = this.#guard.check(exchange, applyCors(exchange, this.#origins))
+    if (exchange.over) return undefined
     if (forbidden !== undefined) return this.#refuseClient(exchange, forbidden)
     const route = this.#routeOf(exchange.path)
     if (route === undefined) return this.#answerMounted(exchange)
