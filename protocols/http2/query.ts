@@ -35,6 +35,8 @@ const ADDRESSED = {
 
 const REQUEST = { ...ADDRESSED, idempotent: ['boolean', 'Retry the request if its worker dies'] } as const
 
+const DURABLE = ['string', 'With replicated, store the call as a job, so that its id holds at every gateway'] as const
+
 const DURATION = [0, 2 ** 40] as const
 
 const SUBMIT = {
@@ -78,8 +80,8 @@ const RETRY = { discardSteps: ['boolean', 'Forget the stored steps, so that each
 
 export const PARAMETERS = {
   topic: { ...MESSAGE, durable: ['string', 'With replicated, answer once a majority of the control plane has it'] },
-  messages: { ...ADDRESSED, delivery: ['string', 'at-most-once, at-least-once or exactly-once'] },
-  requests: REQUEST,
+  messages: { ...ADDRESSED, durable: DURABLE, delivery: ['string', 'at-most-once, at-least-once or exactly-once'] },
+  requests: { ...REQUEST, durable: DURABLE },
   streams: REQUEST,
   jobs: {
     type: ['array', 'Take only jobs of this type. Repeat it for several types'],
@@ -158,12 +160,12 @@ export function timeOf(text: string): Date | undefined {
   return day && !Number.isNaN(date.getTime()) && new Date(day).toJSON()?.startsWith(day) ? date : undefined
 }
 
-/** Whether the query of a publication has `durable=replicated`. Throws `ERR_USAGE` for another value. */
+/** Whether the query has `durable=replicated`. Throws `ERR_USAGE` for another value. */
 export function asksReplication(pathAndQuery: string): boolean {
   const start = pathAndQuery.indexOf('?')
   const values = start < 0 ? [] : new URLSearchParams(pathAndQuery.slice(start)).getAll('durable')
   if (values.every((value) => value === 'replicated')) return values.length > 0
-  throw invalid('durable', `must be "replicated". To store a publication on this node, send "prefer: respond-async"`)
+  throw invalid('durable', `must be "replicated". To store a message on this node, send "prefer: respond-async"`)
 }
 
 function invalid(name: string, problem: string): MeshError {

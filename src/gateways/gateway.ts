@@ -53,6 +53,8 @@ export interface GatewayComponents {
   readonly name: string
   readonly clock: Clock
   readonly store: Store
+  /** The default timeout of a request, in ms. */
+  readonly requestTimeout: number
   /** Bounds the decoded size of everything that a gateway reads. */
   readonly decoding: DecodeBudget
   /** Connection admission. Undefined if the network has no external access. */

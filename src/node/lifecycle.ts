@@ -79,6 +79,7 @@ export class Lifecycle {
       emit,
       gate: services.platform.network.gate,
       store: services.store,
+      requestTimeout: services.config.limits.requestTimeout,
       decoding: services.decoding,
       register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),

@@ -3,6 +3,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { receivedTrace } from '../../../protocols/envelope/trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { USER_AGENT } from '../../../protocols/http2/constants.ts'
 import { fromBinary, fromHttp } from '../../../protocols/http2/events.ts'
 import { fromHeaderValue } from '../../../protocols/http2/header-values.ts'
 import { fromPlain, isPlainCall, plainTypeOf } from '../../../protocols/http2/plain.ts'
@@ -36,12 +37,15 @@ const NOTHING = new Uint8Array(0)
 /** Turns a request into calls, whether it holds CloudEvents or plain data. */
 export class CallReader {
   readonly #clock: Clock
+  readonly #replicatesIds: boolean
   /** Consecutive requests usually have the same query string. */
   #lastPath = ''
   #lastQuery: HttpCall['options'] = {}
 
-  constructor(clock: Clock) {
+  /** With `replicatesIds`, every call that has an id is replicated. */
+  constructor(clock: Clock, replicatesIds = false) {
     this.#clock = clock
+    this.#replicatesIds = replicatesIds
   }
 
   /** `body` is undefined if it is streamed. */
@@ -54,8 +58,11 @@ export class CallReader {
     const optionsOf = OPTIONS_OF[kind]
     // An event has no attribute for some options of a job, such as its delay.
     let query = kind === 'submit' ? this.#queryOf(kind, exchange.path) : undefined
-    // Webhook senders add parameters of their own, so the rest of a publication's query is not read.
-    if (kind === 'topic' && asksReplication(exchange.path)) query = { durable: 'replicated', timeout: prefer.wait }
+    // Another mesh expects the guarantees that its sender has chosen.
+    const isImplied = this.#replicatesIds && headers['user-agent'] !== USER_AGENT
+    // Webhook senders add parameters of their own, so the rest of the query is not read.
+    if (kind !== 'submit' && (asksReplication(exchange.path) || isImplied))
+      query = kind === 'topic' ? { durable: 'replicated', timeout: prefer.wait } : { durable: 'replicated' }
     const events =
       body === undefined ? [fromBinary(headers, NOTHING, now)] : fromHttp(headers, body, now, exchange.limit)
     return events.map((event) => {
@@ -75,7 +82,7 @@ export class CallReader {
     if (path === this.#lastPath) return this.#lastQuery
     const query: Record<string, unknown> = parseQuery(path, PARAMETERS[kind])
     if (typeof query.at === 'string') query.at = parseTime(query.at)
-    if (kind === 'topic' && asksReplication(path)) query.durable = 'replicated'
+    if (asksReplication(path)) query.durable = 'replicated'
     // The agent validates the other values.
     this.#lastQuery = query
     this.#lastPath = path
@@ -88,6 +95,7 @@ export class CallReader {
     const { async, wait } = preferencesOf(headers)
     const { traceparent, tracestate, 'idempotency-key': id } = headers
     if (typeof id === 'string') options.id ??= fromHeaderValue(id)
+    if (this.#replicatesIds && options.id !== undefined) options.durable = 'replicated'
     if (wait !== undefined && (kind !== 'topic' || options.durable === 'replicated')) options.timeout ??= wait
     if (async && (kind === 'messages' || kind === 'topic')) options.durable ??= true
     const trace = traceparent === undefined ? undefined : receivedTrace(traceparent, tracestate)

@@ -39,6 +39,8 @@ export interface Http2Options {
    * Default: every name on a plain loopback listener without credentials, otherwise none.
    */
   workers?: Readonly<Record<string, readonly string[]>> | undefined
+  /** `'replicated'` gives `durable=replicated` to every call with an id. It needs a control plane. Default `'local'`. */
+  idempotency?: 'local' | 'replicated' | undefined
   /** Maximum concurrent connections. Default 1,000. */
   connections?: number | undefined
   /** Maximum concurrent requests per connection. Default 100. */
@@ -125,6 +127,7 @@ export const http2 = v.pipe(
           'must be an object'
         )
       ),
+      idempotency: v.optional(v.picklist(['local', 'replicated'], "must be 'local' or 'replicated'")),
       connections: count('clients', 1_000, 1_000_000),
       streams: count('requests', 100, 2 ** 31 - 1),
       timeout: count('milliseconds', 30_000, 2 ** 31 - 1),

@@ -124,6 +124,7 @@ export class Http2Gateway implements Gateway {
       loopbackOnly,
       publicUrl,
       origins: config.origins ?? [],
+      replicatesIds: config.idempotency === 'replicated',
       oauth,
       mounts,
       authenticated: !open,

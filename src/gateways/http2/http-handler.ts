@@ -26,6 +26,7 @@ import { targetOf } from './options.ts'
 import { ProxyAgents } from './proxy-agents.ts'
 import type { PublicUrl } from './public-url.ts'
 import { refuse, usageProblem } from './refuse.ts'
+import { jobIdOf, requestAsJob } from './replicated/calls.ts'
 import { JobRoutes } from './replicated/job-routes.ts'
 import { SseSubscription } from './sse-subscription.ts'
 import { acceptsEvents, StreamingRequests } from './streaming-requests.ts'
@@ -72,6 +73,8 @@ export interface HttpHandlerOptions {
   loopbackOnly: boolean
   publicUrl: PublicUrl
   origins: readonly string[]
+  /** Whether every call with an id is replicated. */
+  replicatesIds: boolean
   mounts: readonly HttpMount[]
   /** Whether callers need credentials. */
   authenticated: boolean
@@ -134,7 +137,17 @@ export class HttpHandler {
   constructor(
     components: GatewayComponents,
     refusals: RefusalReporter,
-    { maxBytes, loopbackOnly, publicUrl, origins, mounts, authenticated, oauth, workers }: HttpHandlerOptions
+    {
+      maxBytes,
+      loopbackOnly,
+      publicUrl,
+      origins,
+      replicatesIds,
+      mounts,
+      authenticated,
+      oauth,
+      workers
+    }: HttpHandlerOptions
   ) {
     this.#guard = new BrowserGuard(loopbackOnly, HOST_ADVICE, publicUrl)
     this.#origins = origins
@@ -142,7 +155,7 @@ export class HttpHandler {
     this.#mounts = mounts
     this.#authenticated = authenticated
     this.#oauth = oauth
-    this.#reader = new CallReader(components.clock)
+    this.#reader = new CallReader(components.clock, replicatesIds)
     this.#workers = new WorkerRoutes(components, this.#calls, workers)
     this.#jobs = new JobRoutes(components, maxBytes, publicUrl)
     this.#components = components
@@ -225,9 +238,7 @@ export class HttpHandler {
         if (route.kind === 'streams' || acceptsEvents(exchange)) return this.#streaming.answer(exchange, caller, route)
         return this.#request(exchange, caller, route)
       case 'messages':
-        return this.#each(exchange, route, (call) =>
-          this.#proxies.as(caller, call.source).send(targetOf(route.agent, call), call.data, call.options)
-        )
+        return this.#each(exchange, route, (call) => this.#send(exchange, caller, route.agent, call))
       case 'topic':
         if (exchange.method === 'GET') return new SseSubscription(this.#components, exchange, route.topic).run(caller)
         return this.#each(exchange, route, (call) => this.#publish(caller, route.topic, call))
@@ -349,12 +360,22 @@ export class HttpHandler {
     exchange.onGone = () => departure.abort(new Error('The client disconnected'))
     call.options.signal = departure as unknown as AbortSignal
     const proxy = this.#proxies.as(caller, call.source)
-    const reply = await inTrace(call, () => proxy.request(targetOf(route.agent, call), call.data, call.options))
+    const reply = await (call.options.durable === 'replicated'
+      ? this.#jobs.run(exchange, caller, (job) => requestAsJob(this.#components, job, proxy, route.agent, call))
+      : inTrace(call, () => proxy.request(targetOf(route.agent, call), call.data, call.options)))
     let response: EventContent
     if (headers.accept?.includes(Media.event) || modeOf(headers) === 'structured')
       response = toHttp(reply, 'structured')
     else response = isPlainCall(headers) ? toPlain(reply.data) : replyToHttp(reply, call.trace !== undefined)
     exchange.answer(200, response.headers, response.body)
+  }
+
+  #send(exchange: HttpExchange, caller: string, agent: string, call: HttpCall): Promise<unknown> {
+    const { source, data, options } = call
+    if (options.durable !== 'replicated')
+      return this.#proxies.as(caller, source).send(targetOf(agent, call), data, options)
+    const job = { ...call, options: { ...options, id: jobIdOf(caller, call) } }
+    return this.#submit(exchange, caller, agent, job).then((receipt) => ({ ...receipt, id: options.id ?? receipt.id }))
   }
 
   async #publish(caller: string, topic: string, { source, data, options }: HttpCall): Promise<unknown> {

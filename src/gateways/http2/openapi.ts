@@ -38,7 +38,10 @@ const SCHEMAS = {
     { specversion: STRING, id: STRING, source: STRING, type: STRING },
     { subject: STRING, time: STRING, datacontenttype: STRING, data: {}, data_base64: STRING }
   ),
-  Receipt: record({ id: STRING, status: STRING }, { attempts: INTEGER, peer: STRING }),
+  Receipt: record(
+    { id: STRING, status: STRING },
+    { attempts: INTEGER, peer: STRING, state: ref('JobState'), location: STRING }
+  ),
   Publication: record(
     { id: STRING, topic: STRING },
     { subscribers: INTEGER, sequence: INTEGER, status: { const: 'duplicate' } }
@@ -57,6 +60,7 @@ const SCHEMAS = {
 }
 
 const PREFER = header('prefer', 'wait=<seconds> bounds the wait. respond-async answers once a message is stored')
+const KEY = header('idempotency-key', 'The id, if the query has none')
 const TAGGED = {
   ...header(
     'ce-phoenixdata',
@@ -122,7 +126,7 @@ function contentOf(input: JsonSchema, schema: object): object {
 function callerPaths(): Record<string, object> {
   const call = (route: CallRoute, id: string, summary: string, body: object): object => {
     const query = inQuery(PARAMETERS[route], route === 'messages' ? undefined : 'type')
-    return { post: operation(id, summary, [inPath('name'), ...query, PREFER], responsesOf(route), body) }
+    return { post: operation(id, summary, [inPath('name'), ...query, KEY, PREFER], responsesOf(route), body) }
   }
   const published = { 202: { description: 'Published', content: json(ref('Publication')) }, ...PARTIAL }
   const subscribed = { 200: { description: 'A CloudEvent per message', content: { [Media.events]: {} } } }

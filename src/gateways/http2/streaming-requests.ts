@@ -1,4 +1,5 @@
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { isWhole } from '../../../protocols/http2/content.ts'
 import { EVENT_STREAM_HEADERS, HEARTBEAT, HEARTBEAT_MS } from '../../../protocols/http2/event-stream.ts'
@@ -20,6 +21,8 @@ import type { HttpExchange } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
 import { targetOf } from './options.ts'
 import type { ProxyAgents } from './proxy-agents.ts'
+
+const NOT_REPLICATED = 'A streamed reply cannot be replicated. Post to /replicated/jobs/{agent}, and follow its events.'
 
 /**
  * Serves streaming HTTP requests. The reply is always streamed, and so is the request body unless it is JSON or an
@@ -45,6 +48,7 @@ export class StreamingRequests {
     const type = exchange.headers['content-type']
     const whole = route.kind === 'requests' || isWhole(type) ? await exchange.body(this.#maxBytes) : undefined
     const call = this.#reader.one(route, exchange, whole)
+    if (call.options.durable === 'replicated') throw new MeshError('ERR_USAGE', NOT_REPLICATED)
     const gone = new AbortController()
     exchange.onGone = () => gone.abort()
     const options = { ...call.options, signal: gone.signal }

@@ -596,7 +596,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   givenUp(send: JobSend, error: unknown): void {
     if (this.#stopped) return
-    const shape = boundedError(toAnswerShape(finalError(send, error as MeshError)))
+    const final = finalError(send, error as MeshError)
+    const shape = boundedError({ ...toAnswerShape(final), thrown: wasThrown(final) })
     const { attempts } = send
     this.#settle(send)
     send.error = shape

@@ -39,7 +39,7 @@ import { streamJobEvents } from './job-events.ts'
 export type JobRoute = Exclude<ReplicatedRoute, { kind: 'submit' }>
 type JobName = Pick<JobRecord, 'agent' | 'id'>
 
-interface JobCall {
+export interface JobCall {
   readonly exchange: HttpExchange
   readonly clock: Clock
   /** Acts for the authenticated caller. */
@@ -69,15 +69,18 @@ export class JobRoutes {
     this.#maxBytes = maxBytes
   }
 
-  async answer(exchange: HttpExchange, caller: string, route: JobRoute): Promise<void> {
+  answer(exchange: HttpExchange, caller: string, route: JobRoute): Promise<void> {
+    return this.run(exchange, caller, async (call) => dispatch(call, route, await exchange.body(this.#maxBytes)))
+  }
+
+  async run<T>(exchange: HttpExchange, caller: string, serve: (call: JobCall) => Promise<T>): Promise<T> {
     const abort = new AbortController()
     exchange.onGone = () => abort.abort()
     this.#inFlight.add(abort)
     try {
-      const body = await exchange.body(this.#maxBytes)
       const { clock, jobs } = this.#components
       const prefix = this.#publicUrl.prefixOf(exchange)
-      await dispatch({ exchange, clock, prefix, jobs: jobs(caller), signal: abort.signal }, route, body)
+      return await serve({ exchange, clock, prefix, jobs: jobs(caller), signal: abort.signal })
     } catch (error) {
       // If the signal is aborted and the client is still there, the gateway is stopping.
       throw abort.signal.aborted ? stoppedError() : error
@@ -175,7 +178,7 @@ function pathOfPage(query: Record<string, string | number>): string {
 /** Answers 200 with the result, 409 if there will be none, or 202 with the record if the wait ends first. */
 async function result(call: JobCall, name: JobName): Promise<void> {
   const { exchange, prefix } = call
-  const job = await waitForEnd(call, name)
+  const job = await waitForEnd(call, name, pollTimeOf(exchange.headers))
   if (hasResult(job)) {
     const { headers, body } = toPlain(job.result)
     exchange.answer(200, { ...headers, ...UNCACHED }, body)
@@ -185,10 +188,9 @@ async function result(call: JobCall, name: JobName): Promise<void> {
 }
 
 /** Returns the latest record once the job has finished, the client's wait is over, or the node stops. */
-async function waitForEnd({ exchange, jobs, signal, clock }: JobCall, name: JobName): Promise<JobRecord> {
-  const timeout = pollTimeOf(exchange.headers)
+export async function waitForEnd({ jobs, signal, clock }: JobCall, name: JobName, timeout: number): Promise<JobRecord> {
   let job = await requireJob(jobs, name, { signal })
-  if (isFinished(job.state) || timeout === 0) return job
+  if (isFinished(job.state) || timeout <= 0) return job
   try {
     for await (const update of watchUntil(jobs, name, { after: SKIP_PROGRESS, timeout, signal }, clock)) {
       if (update.kind === 'state') job = update.job

@@ -1,0 +1,47 @@
+/** Runs messages and requests as replicated jobs, so that a retry at any gateway finds the first call. */
+
+import { createHash } from 'node:crypto'
+import type { Message } from '../../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
+import type { Agent } from '../../../agent/agent.ts'
+import { describeJob, hasResult, isFinished } from '../../../jobs/records.ts'
+import { sourceOf } from '../../../messaging/source.ts'
+import { noAgentError } from '../../../routing/errors.ts'
+import type { GatewayComponents } from '../../gateway.ts'
+import type { HttpCall } from '../call-reader.ts'
+import { inTrace } from '../in-trace.ts'
+import { targetOf } from '../options.ts'
+import { type JobCall, waitForEnd } from './job-routes.ts'
+
+/** The ids of jobs are shared by all callers, while that of a call is unique only for its caller and source. */
+export function jobIdOf(caller: string, { source, options: { id } }: HttpCall): string | undefined {
+  const scope = createHash('sha256').update(JSON.stringify([caller, source]))
+  return id && `${id}@${scope.digest('base64url').slice(0, 22)}`
+}
+
+/** Resolves and rejects like `proxy.request()`. The job continues after a timeout, so that a retry gets its outcome. */
+export async function requestAsJob(
+  components: GatewayComponents,
+  context: JobCall,
+  proxy: Agent,
+  agent: string,
+  call: HttpCall
+): Promise<Message> {
+  const { jobs, clock, signal } = context
+  const { idempotent: _, timeout = components.requestTimeout, ...rest } = call.options
+  const deadline = clock.monotonic() + timeout
+  const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, timeout, signal }
+  // A new job would wait for days for a misspelt agent.
+  const isUnknown = !components.discovery.crowded && Iterator.from(components.agents(agent)).next().done
+  if (isUnknown && !(options.id && (await jobs.get(agent, options.id, { timeout, signal })))) throw noAgentError(agent)
+  const { id } = await inTrace(call, () => proxy.send(targetOf(agent, call), call.data, options))
+  const job = await waitForEnd(context, { agent, id }, deadline - clock.monotonic())
+  if (!isFinished(job.state)) {
+    const summary = `${describeJob(job)} is still ${job.state} after ${timeout} ms.`
+    throw new MeshError('ERR_TIMEOUT', `${summary} It continues. Repeat the request with the same id to get its reply.`)
+  }
+  // A record does not say whether the handler threw its error, but the rejection of `result()` does.
+  const data = hasResult(job) ? job.result : await jobs.result(agent, id, { signal })
+  const time = new Date(job.finishedAt ?? 0).toISOString()
+  return { specversion: '1.0', id, source: sourceOf(job.worker ?? '', agent), type: `${job.type}.reply`, time, data }
+}
