@@ -10,6 +10,13 @@ import { temporaryFolder } from '../../kit/folder.ts'
 import { until } from '../../kit/until.ts'
 import { RpcClient, stateOf, TOKENS } from './kit.ts'
 
+/** The callers may do nothing but call the agent. */
+const RULES = [
+  { effect: 'allow', action: 'vote', from: '*', to: 'control-plane' },
+  { effect: 'allow', action: 'host', from: '*', to: '*' },
+  { effect: 'allow', action: 'request', from: '*', to: 'partner' }
+] as const
+
 /** An agent that accepts only its own ids. With `isSticky`, each request without a cookie goes to a new replica. */
 class Partner implements Disposable {
   url = ''
@@ -66,8 +73,9 @@ for (const tasks of ['local', 'replicated'] as const) {
     let relays: Node[] = []
     let partner: Partner
     let seed: Node
+    const rules: NodeOptions = tasks === 'local' ? {} : { authority: RULES }
     const start = async (options: NodeOptions): Promise<Node> =>
-      scope.adopt(await createNode({ bootstrap: seed?.multiaddrs ?? [], ...options }), (node) =>
+      scope.adopt(await createNode({ bootstrap: seed?.multiaddrs ?? [], ...rules, ...options }), (node) =>
         node.stop({ drain: false })
       )
     const at = (index: number, token?: string) => new RpcClient(`${gateways[index]!.endpoints[0]}/a2a/partner`, token)
