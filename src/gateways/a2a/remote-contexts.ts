@@ -1,6 +1,7 @@
 /** Finds the id that a remote agent has given to a client's context. */
 
 import type { Task } from '@a2a-js/sdk'
+import { propertyOf } from '../../../protocols/errors.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { ReplicatedTasks } from '../tasks/replicated-tasks.ts'
 import { MAX_OPENING_MS } from './conventions.ts'
@@ -51,18 +52,23 @@ export class RemoteContexts {
     // A context outlasts its tasks, for as long as the control plane retains their jobs.
     const ttl = Number.POSITIVE_INFINITY
     const tasks = new JobTasks(this.#components, ttl)
-    yield tasks.open(session, mirroredId(contextId))
+    yield tasks.open(session, mirroredId(contextId)).catch(skipForbidden)
     const claims = new ReplicatedTasks({ protocol: 'a2a-context', owner, sender, jobs: jobs(owner), clock, ttl })
     for (let number = 1; number <= MAX_CLAIMS; number++) {
-      const claim = await claims.claim({ agent, id: derivedId(contextId, number) }, type, id)
+      const claim = await claims.claim({ agent, id: derivedId(contextId, number) }, type, id).catch(skipForbidden)
       if (claim === undefined) continue
       if (claim.record === id) return
       let feed: Feed | undefined
-      while (!(feed = await tasks.open(session, String(claim.record)))) {
+      while (!(feed = await tasks.open(session, String(claim.record)).catch(skipForbidden))) {
         if (Math.abs(clock.now() - claim.createdAt) > CLAIM_GRACE_MS) break
         await new Promise<void>((resolve) => clock.after(CLAIM_POLL_MS, resolve))
       }
       yield feed
     }
   }
+}
+
+/** Under access rules, a name that no `host` rule binds is a different caller at each gateway. */
+function skipForbidden(error: unknown): undefined {
+  if (propertyOf(error, 'code') !== 'ERR_FORBIDDEN') throw error
 }

@@ -10,10 +10,11 @@ import { temporaryFolder } from '../../kit/folder.ts'
 import { until } from '../../kit/until.ts'
 import { RpcClient, stateOf, TOKENS } from './kit.ts'
 
-/** The callers may do nothing but call the agent. */
+/** The callers may do nothing but call the agent. No rule binds the name "bob". */
 const RULES = [
   { effect: 'allow', action: 'vote', from: '*', to: 'control-plane' },
-  { effect: 'allow', action: 'host', from: '*', to: '*' },
+  { effect: 'allow', action: 'host', from: '*', to: 'partner' },
+  { effect: 'allow', action: 'host', from: '*', to: 'alice' },
   { effect: 'allow', action: 'request', from: '*', to: 'partner' }
 ] as const
 
@@ -142,6 +143,14 @@ for (const tasks of ['local', 'replicated'] as const) {
         const second = await at(0, TOKENS.bob).send('hi', { contextId })
         const third = await namesake.request('partner', 'hi', { subject: contextId, key: contextId })
         assert.equal(new Set([remoteOf(first), remoteOf(second), third.data]).size, 3)
+      }
+    })
+
+    it('is not shared with a namesake at another gateway that the rules do not bind', async () => {
+      for (const chosen of [undefined, 'unbound']) {
+        const first = await at(0, TOKENS.bob).send('hi', { contextId: chosen })
+        const second = await at(1, TOKENS.bob).send('hi', { contextId: first.contextId })
+        assert.equal(remoteOf(second) === remoteOf(first), rules.authority === undefined)
       }
     })
 
