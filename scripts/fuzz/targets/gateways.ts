@@ -36,6 +36,7 @@ import {
   formatHandle,
   parseHandle
 } from '../../../src/gateways/mcp/relay/frames.ts'
+import { unqualify } from '../../../src/gateways/mcp/resource-owners.ts'
 import { parseTaskMessage } from '../../../src/gateways/mcp/tasks/host.ts'
 import { parseJobFilter } from '../../../src/jobs/filter-text.ts'
 import { type Target, target } from './target.ts'
@@ -169,8 +170,10 @@ export const gateways: readonly Target[] = [
   }),
   target({
     name: 'MCP handle and session id',
-    read: (input) => [parseHandle(text(input)), capabilitiesIn(text(input))],
-    inputs: [HANDLE, `id.${Buffer.from('{"roots":{}}').toString('base64url')}`].map((each) => Buffer.from(each))
+    read: (input) => [parseHandle(text(input)), capabilitiesIn(text(input)), unqualify('a', text(input))],
+    inputs: [HANDLE, 'ui://phoenix-mesh/a/ui://page', `id.${Buffer.from('{"roots":{}}').toString('base64url')}`].map(
+      (each) => Buffer.from(each)
+    )
   }),
   target({
     name: 'MCP task message',

@@ -1,6 +1,7 @@
 /** The capability and the tool metadata of the MCP Apps extension, in which a tool's result is shown in a page. */
 
 import { propertyOf } from '../../../protocols/errors.ts'
+import { digestOf } from '../../contracts/summaries.ts'
 import { isJsonObject } from '../json-values.ts'
 import type { JsonObject } from './relay/frames.ts'
 
@@ -11,6 +12,11 @@ const OLDER_KEYS = ['ui/resourceUri', 'openai/outputTemplate']
 
 export function declaresApps(capabilities: unknown): boolean {
   return propertyOf(propertyOf(capabilities, 'extensions'), APPS_EXTENSION) !== undefined
+}
+
+/** An entry of `APP_METADATA`. */
+export function nameDigest(name: string): string {
+  return digestOf(name.slice(0, 64)).slice(0, 8)
 }
 
 export function isVisibleTo(user: 'model' | 'app', { _meta }: JsonObject): boolean {

@@ -4,9 +4,9 @@ import { propertyOf } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import { Catalog } from './catalog.ts'
 import type { ClientSession } from './client-session.ts'
-import { type ClientChannel, HostedCalls } from './hosted-calls.ts'
+import { HostedCalls } from './hosted-calls.ts'
 import { HostedContent } from './hosted-content.ts'
-import { HostedLists } from './hosted-lists.ts'
+import type { Outcome } from './relay/frames.ts'
 import type { ToolCallSettings } from './tool-call.ts'
 
 const LISTENER = { modern: true, capabilities: {} }
@@ -14,16 +14,15 @@ const LISTENER = { modern: true, capabilities: {} }
 export class CallerView {
   readonly catalog: Catalog
   readonly hosted: HostedCalls
+  readonly content: HostedContent
   readonly settings: ToolCallSettings
 
   constructor(agent: () => Agent, expose: readonly string[], settings: ToolCallSettings) {
     this.catalog = new Catalog(agent, expose, settings.clock)
     this.hosted = new HostedCalls(this.catalog, settings.clock, settings.limit)
+    this.content = new HostedContent(this.catalog, this.hosted, settings.clock)
     this.settings = settings
-  }
-
-  content(request: Pick<ClientChannel, 'signal' | 'trace'>): HostedContent {
-    return new HostedContent(this.catalog, this.hosted, new HostedLists(this.catalog, this.hosted, request))
+    settings.tasks?.presentWith((server, outcome) => this.content.present(server, outcome as Outcome))
   }
 
   /** A single server's instructions are passed on unchanged. Several get a heading each. */
@@ -45,9 +44,8 @@ export class CallerView {
   /** Subscribes to the resources that a `subscriptions/listen` request names, until `signal` aborts. */
   async listen(request: unknown, session: ClientSession, signal: AbortSignal): Promise<void> {
     const uris = propertyOf(propertyOf(propertyOf(request, 'params'), 'notifications'), 'resourceSubscriptions')
-    const content = this.content({ signal, trace: undefined })
     const subscribe = async (uri: string): Promise<void> => {
-      if ('error' in (await content.subscribe({ uri }, session, LISTENER))) return
+      if ('error' in (await this.content.subscribe({ uri }, session, LISTENER))) return
       if (signal.aborted) session.unsubscribe(uri)
       else signal.addEventListener('abort', () => session.unsubscribe(uri))
     }

@@ -1,19 +1,33 @@
 /** Lists the agents that an MCP client may call. */
 
-import type { Tool } from '@modelcontextprotocol/server'
+import { ProtocolError, ProtocolErrorCode, type Tool } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
 import type { Agent } from '../../agent/agent.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import { Interner } from '../../base/interner.ts'
 import type { Clock } from '../../base/ports.ts'
 import { digestOf } from '../../contracts/summaries.ts'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { isExposed } from '../expose.ts'
-import { type ForwardedMethod, LISTS, type ListName, REVISION_METADATA } from './conventions.ts'
+import { type AppTools, appToolsOf, definitionFor } from './app-tools.ts'
+import { pagesOf } from './apps.ts'
+import {
+  type ForwardedMethod,
+  LISTS,
+  type ListName,
+  metadataOf,
+  RESOURCE_LISTS,
+  REVISION_METADATA
+} from './conventions.ts'
 import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
+import type { ServerResources } from './resource-owners.ts'
 import { type MeshTool, toolsOf, withDetails } from './tool-definitions.ts'
 
 const DETAILS_PER_QUERY = 1_000
+/** A name stays ambiguous for this long after one of its servers has gone, because that server's pages are still open. */
+const CONTESTED_MS = 600_000
+const MAX_CONTESTED = 1_024
 /** How long a call waits for a stale catalog to be refreshed. A host that does not answer must not delay it more. */
 const REFRESH_WAIT_MS = 250
 /** The name and the index of the next tool. The index serves if that tool has gone. */
@@ -23,9 +37,10 @@ const CURSOR = v.tuple([v.string(), v.pipe(v.number(), v.safeInteger(), v.minVal
 const snapshots = new Interner<Snapshot>()
 const operationDigests = new WeakMap<OperationDescription, string>()
 
-interface Snapshot {
+export interface Snapshot extends Pick<AppTools, 'contested'> {
   readonly agents: readonly AgentDescription[]
   readonly tools: ReadonlyMap<string, MeshTool>
+  readonly resourceServers: readonly (Pick<ServerResources, 'program' | 'pages'> & { agent: AgentDescription })[]
   /** Text that changes whenever the list does. */
   readonly versions: Readonly<Record<ListName, string>>
 }
@@ -43,6 +58,7 @@ export class Catalog {
   readonly #unsubscribe: () => void
   /** The whole definitions of the summarized tools that the caller has called. */
   readonly #called = new WeakMap<MeshTool, MeshTool>()
+  readonly #contested = new BoundedMap<string, { servers: readonly string[]; until: number }>(MAX_CONTESTED)
   #snapshot: Snapshot | undefined
   #isStale = true
   #refreshing: Promise<unknown> | undefined
@@ -56,20 +72,22 @@ export class Catalog {
     this.#unsubscribe = agent().onDiscoveryChange(() => this.#invalidate())
   }
 
-  /** One page of `tools/list`. */
-  async listTools(cursor?: string): Promise<{ tools: Tool[]; nextCursor?: string }> {
+  /** One page of `tools/list`. `hasApps` is undefined if the client's capabilities are unknown. */
+  async listTools(cursor?: string, hasApps?: boolean): Promise<{ tools: Tool[]; nextCursor?: string }> {
     const [name, index] = cursor === undefined ? [undefined, 0] : decodeCursor(CURSOR, cursor)
-    const all = [...(await this.#refresh()).tools.values()]
+    const all = [...(await this.#refresh()).tools.values()].filter(({ isAlias }) => hasApps || !isAlias)
     const named = all.findIndex(({ definition }) => definition.name === name)
     const tools: Tool[] = []
     const schemaIds = new Map<string, string>()
     let bytes = 0
     for (let at = named < 0 ? index : named; at < all.length; ) {
-      for (const { definition, digest } of await this.#detailed(all.slice(at, at + DETAILS_PER_QUERY))) {
+      for (const tool of await this.#detailed(all.slice(at, at + DETAILS_PER_QUERY))) {
+        const { definition, digest } = tool
         bytes += Buffer.byteLength(JSON.stringify(definition))
         if (bytes > PAGE_BYTES && tools.length > 0) return { tools, nextCursor: encodeCursor([definition.name, at]) }
         // A summary remains only if its host has failed, which discovery reports, or the tool has just changed.
-        if (digest === undefined) tools.push(withoutReusedId(definition, schemaIds))
+        const shown = digest === undefined ? definitionFor(tool, hasApps) : undefined
+        if (shown !== undefined) tools.push(withoutReusedId(shown, schemaIds))
         at++
       }
     }
@@ -78,10 +96,14 @@ export class Catalog {
 
   async tool(name: string): Promise<MeshTool | undefined> {
     const tool = (await this.#cached())?.tools.get(name) ?? (await this.#refresh()).tools.get(name)
-    if (tool?.digest === undefined) return tool
-    const [whole] = await this.#detailed([this.#called.get(tool) ?? tool])
-    this.#called.set(tool, whole!)
-    return whole
+    const rivals = tool === undefined || tool.isAlias ? this.#contested.get(name) : undefined
+    if (rivals !== undefined && rivals.until > performance.now()) {
+      const message = `The tool name "${name}" is ambiguous: the servers ${rivals.servers.join(', ')} have it. Use its listed name, or expose only one of them to this client.`
+      throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
+    }
+    if (tool?.digest !== undefined) this.#called.set(tool, (await this.#detailed([this.#called.get(tool) ?? tool]))[0]!)
+    const whole = tool && (this.#called.get(tool) ?? tool)
+    return whole && definitionFor(whole, true) && whole
   }
 
   async agents(): Promise<readonly AgentDescription[]> {
@@ -99,7 +121,13 @@ export class Catalog {
 
   /** The names of the hosted servers that support a method, sorted. */
   async serversWith(method: ForwardedMethod): Promise<string[]> {
-    return revisionsOf((await this.#refresh()).agents, method).map(({ name }) => name)
+    return serversWith(await this.agents(), method).map(({ name }) => name)
+  }
+
+  /** The current snapshot, or the previous one if a host is slow to describe its agents. */
+  recent(): Promise<Snapshot> {
+    if (this.#snapshot === undefined) return this.#refresh()
+    return withDeadline(this.#refresh(), this.#clock, { timeout: REFRESH_WAIT_MS }).catch(() => this.#snapshot!)
   }
 
   /** Returns a function that removes the listener. */
@@ -144,6 +172,9 @@ export class Catalog {
     const next = snapshots.intern(key, () => snapshotOf(agents))
     this.#snapshot = next
     this.#applied = sequence
+    const until = performance.now() + CONTESTED_MS
+    for (const [name, servers] of [...(previous?.contested ?? []), ...next.contested])
+      this.#contested.touch(name, { servers, until })
     for (const list of LISTS) {
       if (previous === undefined || previous.versions[list] === next.versions[list]) continue
       for (const listener of this.#listeners) listener(list)
@@ -167,21 +198,30 @@ function digestOnce(operation: OperationDescription): string {
 }
 
 function snapshotOf(agents: readonly AgentDescription[]): Snapshot {
-  const tools = toolsOf(agents)
+  const listed = toolsOf(agents)
+  const { aliases, contested } = appToolsOf(agents, listed)
+  const tools = new Map([...listed, ...aliases])
+  const byAgent = Map.groupBy(listed.values(), ({ agent }) => agent)
+  const hasResources = (agent: AgentDescription): boolean =>
+    (['resources/read', ...RESOURCE_LISTS] as const).some((method) => metadataOf(agent, method))
+  const resourceServers = agents.filter(hasResources).map((agent) => {
+    const own = byAgent.get(agent.name) ?? []
+    const program = digestOf(own.map(({ type }) => type).join() || String(agent.description))
+    return { agent, program, pages: new Set(own.flatMap(({ definition }) => pagesOf(definition))) }
+  })
   const versions = {
     tools: digestOf(JSON.stringify([...tools.values()])),
     resources: JSON.stringify(revisionsOf(agents, 'resources/list')),
     prompts: JSON.stringify(revisionsOf(agents, 'prompts/list'))
   }
-  return { agents, tools, versions }
+  return { agents, tools, contested, resourceServers, versions }
 }
 
-function revisionsOf(
-  agents: readonly AgentDescription[],
-  method: ForwardedMethod
-): { name: string; revision: unknown }[] {
-  return agents.flatMap(({ name, operations }) => {
-    const revision = operations.find(({ type }) => type === method)?.metadata?.[REVISION_METADATA]
-    return revision === undefined ? [] : [{ name, revision }]
-  })
+function revisionsOf(agents: readonly AgentDescription[], method: ForwardedMethod): [string, unknown][] {
+  return serversWith(agents, method).map((agent) => [agent.name, metadataOf(agent, method)![REVISION_METADATA]])
+}
+
+/** The hosted servers that support a method, sorted by name. */
+export function serversWith(agents: readonly AgentDescription[], method: ForwardedMethod): AgentDescription[] {
+  return agents.filter((agent) => metadataOf(agent, method)?.[REVISION_METADATA] !== undefined)
 }

@@ -4,6 +4,7 @@ import { ProtocolError, ProtocolErrorCode } from '@modelcontextprotocol/server'
 import type { HostedCalls } from './hosted-calls.ts'
 import { wants } from './relay/client-profile.ts'
 import type { ClientProfile, JsonObject, Outcome, RpcMessage } from './relay/frames.ts'
+import { qualify, type ServerUri } from './resource-owners.ts'
 
 const MAX_SUBSCRIPTIONS = 1_024
 
@@ -59,9 +60,9 @@ export class ClientSession {
   }
 
   /** With `counted`, the subscription lasts until it has been ended as often as it was made. */
-  async subscribe(agent: string, params: JsonObject, profile: ClientProfile, counted = false): Promise<Outcome> {
+  async subscribe(owner: ServerUri, params: JsonObject, profile: ClientProfile, counted = false): Promise<Outcome> {
     const uri = String(params.uri)
-    const subscription = this.#subscriptions.get(uri) ?? this.#open(uri, agent, params, profile)
+    const subscription = this.#subscriptions.get(uri) ?? this.#open(uri, owner, params, profile)
     subscription.holders = counted ? subscription.holders + 1 : 1
     let isActive = false
     try {
@@ -84,13 +85,21 @@ export class ClientSession {
     for (const ended of this.#logs.values()) ended.abort()
   }
 
-  #open(uri: string, agent: string, params: JsonObject, profile: ClientProfile): Subscription {
+  #open(uri: string, owner: ServerUri, params: JsonObject, profile: ClientProfile): Subscription {
     if (this.#closed || this.#subscriptions.size >= MAX_SUBSCRIPTIONS) {
       const message = this.#closed ? 'The session has ended.' : `A client may have ${MAX_SUBSCRIPTIONS} subscriptions.`
       throw new ProtocolError(ProtocolErrorCode.InvalidRequest, message)
     }
     const ended = new AbortController()
-    const outcome = this.#hosted.subscribe(agent, params, profile, ended.signal, (update) => this.sink?.(update))
+    const deliver = (update: RpcMessage): void => {
+      const isQualified = owner.uri !== uri && typeof update.params?.uri === 'string'
+      this.sink?.(
+        isQualified
+          ? { ...update, params: { ...update.params, uri: qualify(owner.agent, update.params!.uri as string) } }
+          : update
+      )
+    }
+    const outcome = this.#hosted.subscribe(owner.agent, { ...params, uri: owner.uri }, profile, ended.signal, deliver)
     const subscription = { ended, outcome, holders: 0 }
     this.#subscriptions.set(uri, subscription)
     return subscription

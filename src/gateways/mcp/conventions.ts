@@ -3,6 +3,7 @@
 import { createRequire } from 'node:module'
 import type { Progress } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
+import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 
 const { version } = createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }
 
@@ -33,6 +34,8 @@ export const LIST_FIELDS = {
   'prompts/list': { field: 'prompts', key: 'name', type: 'Prompt' }
 } as const
 
+export const RESOURCE_LISTS = ['resources/list', 'resources/templates/list'] as const
+
 export type ListMethod = keyof typeof LIST_FIELDS
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0))
@@ -55,7 +58,16 @@ export const PER_CALLER_TAG = 'mcp-per-caller'
 export const TOOL_METADATA = 'mcpTool'
 /** Operation metadata that marks a forwarded method. It counts the changes of the server's list. */
 export const REVISION_METADATA = 'mcpRevision'
+/** Metadata of `resources/read` on a server with pages: the digests of all its tool names, whatever the caller may call. */
+export const APP_METADATA = 'mcpApp'
 /** The message extension that asks a hosted tool to reply with a stream of `ToolPart`. */
 export const PROGRESS_EXTENSION = 'mcpprogress'
 
 export type ToolPart = { progress: Progress } | { result: unknown }
+
+export function metadataOf(
+  { operations }: AgentDescription,
+  method: ForwardedMethod
+): OperationDescription['metadata'] {
+  return operations.find(({ type }) => type === method)?.metadata
+}

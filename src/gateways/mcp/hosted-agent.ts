@@ -7,7 +7,9 @@ import type { RequestHandler, WithOptions } from '../../agent/types.ts'
 import { contractOf } from '../../contracts/define.ts'
 import { summarize } from '../../contracts/summaries.ts'
 import type { AgentContract, AgentDescription, OperationDescription } from '../../contracts/types.ts'
+import { nameDigest, pagesOf } from './apps.ts'
 import {
+  APP_METADATA,
   FORWARDED_METHODS,
   LIST_FIELDS,
   LISTENING_METHODS,
@@ -23,6 +25,7 @@ import { advertisingTasks, withTasks } from './tasks/host.ts'
 /** Subscriptions and listeners stay open, so each holds a slot for as long as its client is connected. `MAX_CALLS` limits them. */
 const LISTENER_OPTIONS = { concurrency: 2 * MAX_CALLS }
 const MAX_INSTRUCTIONS = 65_536
+const MAX_SUMMARY_URI = 128
 
 export interface HostedAgentOptions extends ListHandlerOptions {
   readonly name: string
@@ -46,11 +49,13 @@ export function hostedAgent(options: HostedAgentOptions): {
     const relay: RequestHandler = (message, context) => server.handle(message, context, { shared, tool })
     handle[type] = withTasks(relay, tool, server, shared)
   }
+  const hasPages = tools.values().some((tool) => pagesOf(tool).length > 0)
+  const app = hasPages && { [APP_METADATA]: Array.from(tools.values(), ({ name }) => nameDigest(name)).join() }
   const capabilities = upstream.client.getServerCapabilities()
   for (const [method, capability] of Object.entries(FORWARDED_METHODS)) {
     if (capabilities?.[capability] === undefined) continue
     if (method === 'resources/subscribe' && !capabilities.resources?.subscribe) continue
-    const metadata = { [REVISION_METADATA]: revisions.get(capability) ?? 0 }
+    const metadata = { [REVISION_METADATA]: revisions.get(capability) ?? 0, ...(method === 'resources/read' && app) }
     operations.push({ type: method, kind: 'request', description: `The MCP method ${method}`, metadata })
     const relay: RequestHandler = (message, context) => server.handle(message, context, { shared })
     if (Object.hasOwn(LIST_FIELDS, method)) handle[method] = listHandler(method as ListMethod, options)
@@ -76,7 +81,9 @@ function contractFor(agent: AgentDescription): AgentContract {
   if (bytes.length <= MAX_CONTRACT_BYTES) return contractOf(decodeAnswer(bytes)[0]!)
   const operations = agent.operations.map((operation) => {
     const tool = operation.metadata?.[TOOL_METADATA] as Partial<Tool> | undefined
-    return tool === undefined ? operation : summarize(operation, { [TOOL_METADATA]: { name: tool.name } })
+    const resourceUri = pagesOf(tool).find(({ length }) => length <= MAX_SUMMARY_URI)
+    const summary = { name: tool?.name, ...(resourceUri && { _meta: { ui: { resourceUri } } }) }
+    return tool === undefined ? operation : summarize(operation, { [TOOL_METADATA]: summary })
   })
   return contractOf({ ...agent, operations })
 }

@@ -1,39 +1,75 @@
 /** Routes the requests for a resource or a prompt to its hosted server. */
 
-import { ProtocolError, ProtocolErrorCode, ResourceNotFoundError, UriTemplate } from '@modelcontextprotocol/server'
+import { ProtocolError, ProtocolErrorCode, ResourceNotFoundError } from '@modelcontextprotocol/server'
 import { propertyOf } from '../../../protocols/errors.ts'
+import { withDeadline } from '../../base/deadline.ts'
+import type { Clock } from '../../base/ports.ts'
 import { isJsonObject } from '../json-values.ts'
-import type { Catalog } from './catalog.ts'
+import { type Catalog, type Snapshot, serversWith } from './catalog.ts'
 import type { ClientSession } from './client-session.ts'
-import type { ForwardedMethod } from './conventions.ts'
+import { type ForwardedMethod, RESOURCE_LISTS } from './conventions.ts'
 import type { ClientChannel, HostedCalls } from './hosted-calls.ts'
-import type { HostedLists, Listed } from './hosted-lists.ts'
+import { HostedLists } from './hosted-lists.ts'
+import { ListCache, NO_KEYS } from './list-cache.ts'
 import { stringIn } from './mesh-requests.ts'
 import { type ClientProfile, type JsonObject, type Outcome, parseHandle } from './relay/frames.ts'
+import {
+  candidatesFor,
+  claimantsOf,
+  mapUris,
+  publicUri,
+  qualify,
+  type ServerResources,
+  type ServerUri,
+  unqualify
+} from './resource-owners.ts'
 
 const LEGACY_NOT_FOUND = -32_002
+/** How long lists may take if one of them already names the owner. Also the delay before the next candidate is asked. */
+const GRACE_MS = 250
+/** How long lists may take otherwise. */
+const LIST_WAIT_MS = 2_000
 
-interface Owner {
-  readonly agent: string
-  readonly peer?: string
-}
+type Owner = ServerUri & { readonly peer?: string | undefined }
+type Ask = (owner: Owner, channel: ClientChannel) => Promise<Outcome>
 
-/** Serves one MCP request. */
+/** Serves one caller. */
 export class HostedContent {
   readonly #catalog: Catalog
   readonly #hosted: HostedCalls
-  readonly #lists: HostedLists
+  readonly #clock: Pick<Clock, 'after'>
+  readonly #lists: ListCache
 
-  constructor(catalog: Catalog, hosted: HostedCalls, lists: HostedLists) {
+  constructor(catalog: Catalog, hosted: HostedCalls, clock: Pick<Clock, 'after' | 'monotonic'>) {
     this.#catalog = catalog
     this.#hosted = hosted
-    this.#lists = lists
+    this.#clock = clock
+    this.#lists = new ListCache(new HostedLists(catalog, hosted, {}), clock)
+  }
+
+  /** Returns a function that gives the URI under which clients see a server's resource. */
+  async publicUris(waitMs: number = LIST_WAIT_MS): Promise<(server: string, uri: string, isLink?: boolean) => string> {
+    const servers = await this.#resources(await this.#catalog.recent(), waitMs)
+    return (server, uri, isLink = false) => publicUri(servers, server, uri, isLink)
+  }
+
+  /** Gives the URIs in a server's result their public forms. A read has already waited for the lists. */
+  async present(server: string, outcome: Outcome, readUri?: string): Promise<Outcome> {
+    const uris = new Set<string>()
+    if ('result' in outcome) mapUris(outcome.result, (uri) => String(uri !== readUri && uris.add(uri)))
+    if (!('result' in outcome) || uris.size === 0) return outcome
+    const uriOf = await this.publicUris(readUri === undefined ? LIST_WAIT_MS : 0)
+    return { result: mapUris(outcome.result, (uri) => (uris.has(uri) ? uriOf(server, uri, true) : uri)) }
   }
 
   async readResource(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
     const uri = stringIn(params, 'uri')
     const owners = await this.#ownersOf('resources/read', uri, parseHandle(params.requestState)?.agent)
-    const outcome = await firstResult(uri, owners, (owner) => this.#call(owner, 'resources/read', params, channel))
+    const outcome = await this.#firstResult(uri, owners, channel, async (owner, hedged) => {
+      const read = await this.#call(owner, 'resources/read', { ...params, uri: owner.uri }, hedged)
+      if ('error' in read || owner.uri === uri) return this.present(owner.agent, read, uri)
+      return { result: mapUris(read.result, (each) => qualify(owner.agent, each)) }
+    })
     if (!channel.profile.modern) return outcome
     if ('result' in outcome) {
       // The answer depends on the caller's rights, so no cache may share it.
@@ -48,15 +84,18 @@ export class HostedContent {
   async subscribe(params: JsonObject, session: ClientSession, profile: ClientProfile): Promise<Outcome> {
     const uri = stringIn(params, 'uri')
     const owners = await this.#ownersOf('resources/subscribe', uri)
-    if (owners.length > 0) {
-      return firstResult(uri, owners, ({ agent }) => session.subscribe(agent, params, profile, profile.modern))
-    }
+    const ask = (owner: Owner): Promise<Outcome> => session.subscribe(owner, params, profile, profile.modern)
+    // A session has one subscription per URI, so the servers are asked strictly in turn.
+    if (owners.length > 0) return this.#firstResult(uri, owners, undefined, ask)
     return { error: { code: ProtocolErrorCode.MethodNotFound, message: `No server offers subscriptions to "${uri}".` } }
   }
 
   async getPrompt(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
-    const { server: agent, item: name } = await this.#findPrompt(stringIn(params, 'name'))
-    return this.#call({ agent }, 'prompts/get', { ...params, name }, channel)
+    const { agent, name } = await this.#findPrompt(stringIn(params, 'name'))
+    return this.present(
+      agent,
+      await this.#call({ agent }, 'prompts/get', { ...withOwnUris(agent, params), name }, channel)
+    )
   }
 
   async complete(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
@@ -64,82 +103,106 @@ export class HostedContent {
     const ref = isJsonObject(params.ref) ? params.ref : {}
     const none = { result: { completion: { values: [] } } }
     if (ref.type === 'ref/prompt') {
-      const { server: agent, item: name } = await this.#findPrompt(stringIn(ref, 'name'))
-      if (!(await this.#catalog.serversWith(method)).includes(agent)) return none
+      const { agent, name } = await this.#findPrompt(stringIn(ref, 'name'))
+      if (!serversWith((await this.#catalog.recent()).agents, method).some((each) => each.name === agent)) return none
       return this.#call({ agent }, method, { ...params, ref: { ...ref, name } }, channel)
     }
     const uri = stringIn(ref, 'uri')
     const owners = await this.#ownersOf(method, uri)
-    return owners.length === 0 ? none : firstResult(uri, owners, (owner) => this.#call(owner, method, params, channel))
+    const ask: Ask = (owner, hedged) =>
+      this.#call(owner, method, { ...params, ref: { ...ref, uri: owner.uri } }, hedged)
+    return owners.length === 0 ? none : this.#firstResult(uri, owners, channel, ask)
   }
 
-  async #findPrompt(name: string): Promise<Listed<string>> {
-    let servers = (await this.#catalog.serversWith('prompts/get')).filter((server) => name.startsWith(`${server}_`))
-    if (servers.length > 1) {
-      const prompts = await this.#lists.prompts()
-      servers = prompts.filter(({ server, item }) => `${server}_${item.name}` === name).map(({ server }) => server)
-    }
-    const [server] = servers
-    if (server === undefined) throw new ProtocolError(ProtocolErrorCode.InvalidParams, `Unknown prompt "${name}".`)
-    return { server, item: name.slice(server.length + 1) }
+  /** Lists are needed only for servers with names such as `git` and `git_hub`. */
+  async #findPrompt(full: string, waitMs: number = GRACE_MS): Promise<{ agent: string; name: string }> {
+    const servers = serversWith((await this.#catalog.recent()).agents, 'prompts/get').filter(({ name }) =>
+      full.startsWith(`${name}_`)
+    )
+    if (servers.length === 0) throw new ProtocolError(ProtocolErrorCode.InvalidParams, `Unknown prompt "${full}".`)
+    const prompts = servers.map(({ name: agent }) => ({ agent, name: full.slice(agent.length + 1) }))
+    if (prompts.length === 1) return prompts[0]!
+    const lists = await Promise.all(servers.map((server) => this.#lists.keys(server, 'prompts/list', waitMs)))
+    const listed = prompts.find(({ name }, index) => lists[index]!.has(name))
+    return listed ?? (waitMs === GRACE_MS ? this.#findPrompt(full, LIST_WAIT_MS) : prompts.at(-1)!)
   }
 
   /**
-   * The servers to try, in order. A URI that no server lists may come from a link that another gateway relayed, or from
-   * free text. Only then does it reach unrelated servers, those with the same scheme first.
+   * The servers to try, in order. A URI that no server claims may come from a link that another gateway relayed, or from
+   * free text. Only then does it reach unrelated servers.
    */
   async #ownersOf(method: ForwardedMethod, uri: string, continued?: string): Promise<Owner[]> {
-    const [servers, readable] = await Promise.all(
-      [method, 'resources/read' as const].map((each) => this.#catalog.serversWith(each))
-    )
-    const capable = (owners: Owner[]): Owner[] => owners.filter(({ agent }) => servers!.includes(agent))
-    if (continued !== undefined && servers!.includes(continued)) return [{ agent: continued }]
-    const link = this.#hosted.originOf(uri)
-    if (new Set([...servers!, ...readable!]).size <= 1) return link ? capable([link]).concat(others(link)) : others()
-    const lists = await Promise.all(
-      [this.#lists.resources(), this.#lists.templates()].map((each) => each.catch(() => []))
-    )
-    const entries = lists.flat() as Listed<{ uri?: string; uriTemplate?: string }>[]
-    const listed = entries.find(({ item }) => item.uri === uri || fits(item.uriTemplate, uri))
-    const known: Owner[] = [
-      ...(link ? [link] : []),
-      ...(listed && listed.server !== link?.agent ? [{ agent: listed.server }] : [])
-    ]
-    if (listed !== undefined) return capable(known)
-    const scheme = uri.slice(0, uri.indexOf(':') + 1)
-    const hasScheme = ({ agent }: Owner): boolean =>
-      entries.some(({ server, item }) => server === agent && (item.uri ?? item.uriTemplate)?.startsWith(scheme))
-    return [...capable(known), ...others(link).sort((a, b) => Number(hasScheme(b)) - Number(hasScheme(a)))]
-
-    function others(except?: Owner): Owner[] {
-      return servers!.filter((agent) => agent !== except?.agent).map((agent) => ({ agent }))
+    const snapshot = await this.#catalog.recent()
+    const capable = serversWith(snapshot.agents, method).map(({ name }) => name)
+    const linker = this.#hosted.originOf(uri)?.agent
+    let agents = capable.filter((agent) => agent === continued || unqualify(agent, uri) !== undefined)
+    let servers: ServerResources[] = []
+    for (const waitMs of [GRACE_MS, LIST_WAIT_MS]) {
+      if (agents.length > 0) break
+      servers = await this.#resources(snapshot, waitMs)
+      agents = claimantsOf(servers, uri, linker)
     }
+    agents =
+      agents.length > 0 ? agents.filter((agent) => capable.includes(agent)) : candidatesFor(servers, uri, capable)
+    return agents
+      .sort((a, b) => Number(b === linker) - Number(a === linker))
+      .map((agent) => {
+        const own = unqualify(agent, uri) ?? uri
+        const link = this.#hosted.originOf(own)
+        return { agent, uri: own, peer: link?.agent === agent ? link.peer : undefined }
+      })
   }
 
-  #call({ agent, peer }: Owner, type: ForwardedMethod, params: JsonObject, channel: ClientChannel): Promise<Outcome> {
+  /** A single server is not asked for its lists. */
+  #resources({ resourceServers }: Snapshot, waitMs: number): Promise<ServerResources[]> {
+    const methods = resourceServers.length > 1 ? RESOURCE_LISTS : []
+    return Promise.all(
+      resourceServers.map(async ({ agent, ...known }) => {
+        const lists = await Promise.all(methods.map((method) => this.#lists.keys(agent, method, waitMs)))
+        return { ...known, name: agent.name, uris: lists[0] ?? NO_KEYS, templates: lists[1] ?? NO_KEYS }
+      })
+    )
+  }
+
+  #call(
+    { agent, peer }: Omit<Owner, 'uri'>,
+    type: ForwardedMethod,
+    params: JsonObject,
+    channel: ClientChannel
+  ): Promise<Outcome> {
     return this.#hosted.call({ agent, peer, type, params, idempotent: true }, channel)
   }
-}
 
-/** If all servers fail, the first one's failure counts. */
-async function firstResult(uri: string, owners: Owner[], ask: (owner: Owner) => Promise<Outcome>): Promise<Outcome> {
-  let first: Promise<Outcome> | undefined
-  for (const owner of owners) {
-    const asked = ask(owner)
-    first ??= asked
-    const outcome = await asked.catch((error: unknown) => {
-      if (propertyOf(error, 'code') === 'ERR_ABORTED') throw error
-    })
-    if (outcome && 'result' in outcome) return outcome
+  /**
+   * With a channel, these are hedged requests: a slow server is overtaken, unless it linked the URI. If all servers fail,
+   * the first one's failure counts.
+   */
+  async #firstResult(uri: string, owners: Owner[], channel: ClientChannel | undefined, ask: Ask): Promise<Outcome> {
+    const ended = new AbortController()
+    const hedged = channel && { ...channel, signal: AbortSignal.any([channel.signal, ended.signal]) }
+    const asked: Promise<Outcome>[] = []
+    const succeeded = async (each: Promise<Outcome>): Promise<Outcome> =>
+      'result' in (await each) ? each : Promise.reject()
+    for (const owner of owners) {
+      asked.push(ask(owner, hedged!))
+      const bounds = hedged && owner.peer === undefined && owner !== owners.at(-1) ? { timeout: GRACE_MS } : undefined
+      const outcome = await withDeadline(Promise.any(asked.map(succeeded)), this.#clock, bounds).catch(({ errors }) => {
+        if (propertyOf(errors?.at(-1), 'code') === 'ERR_ABORTED') throw errors.at(-1)
+      })
+      if (!outcome) continue
+      ended.abort()
+      return outcome
+    }
+    return asked[0] ?? Promise.reject(new ResourceNotFoundError(uri))
   }
-  if (first === undefined) throw new ResourceNotFoundError(uri)
-  return first
 }
 
-function fits(template: string | undefined, uri: string): boolean {
-  try {
-    return template !== undefined && (template === uri || new UriTemplate(template).match(uri) !== null)
-  } catch {
-    return false
+/** Restores the server's own URIs, which a model may have copied from a link into the arguments. */
+export function withOwnUris(server: string, params: JsonObject): JsonObject {
+  if (!isJsonObject(params.arguments)) return params
+  const own = (value: unknown): unknown => (typeof value === 'string' ? (unqualify(server, value) ?? value) : value)
+  return {
+    ...params,
+    arguments: Object.fromEntries(Object.entries(params.arguments).map(([key, value]) => [key, own(value)]))
   }
 }

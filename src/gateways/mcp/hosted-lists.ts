@@ -1,6 +1,6 @@
 /** Lists the resources and prompts of hosted MCP servers. */
 
-import { type Prompt, ProtocolErrorCode, type Resource, type ResourceTemplateType } from '@modelcontextprotocol/server'
+import { type Prompt, ProtocolErrorCode } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
 import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
@@ -16,24 +16,28 @@ import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
 import type { HostedCalls } from './hosted-calls.ts'
 import { withDigits } from './large-integers.ts'
 import { toProtocolError, withFailover } from './mesh-requests.ts'
+import type { JsonObject } from './relay/frames.ts'
+import { qualify } from './resource-owners.ts'
 
 /** For a server that would otherwise hold up the lists of other servers. */
 const LIST_TIMEOUT_MS = 15_000
 /** A page is filled for this long, so that a client does not time out on a slow server with many pages. */
 const PAGE_MS = 10_000
 const MAX_PART_BYTES = 2 ** 20
+/** Limits the part of a list that is kept for routing. */
+const MAX_KEY_PARTS = 16
 
 /** The servers that have more entries, each with the position of its next one. */
 const CURSOR = v.array(v.tuple([v.string(), POSITION]))
 
-type ContentList = ListMethod & ForwardedMethod
+export type ContentList = ListMethod & ForwardedMethod
 
 interface MergedPage<T> {
   readonly listed: Listed<T>[]
   readonly more: { nextCursor?: string }
 }
 
-export interface Listed<T> {
+interface Listed<T> {
   readonly server: string
   readonly item: T
 }
@@ -50,15 +54,18 @@ export class HostedLists {
     this.#request = { signal, trace }
   }
 
-  async listResources(cursor?: string): Promise<{ resources: Resource[] }> {
-    const { listed, more } = await this.#page<Resource>('resources/list', cursor)
-    const byUri = Map.groupBy(listed, ({ item }) => item.uri)
-    return { resources: Array.from(byUri.values(), ([first]) => first!.item), ...more }
-  }
-
-  async listTemplates(cursor?: string): Promise<{ resourceTemplates: ResourceTemplateType[] }> {
-    const { listed, more } = await this.#page<ResourceTemplateType>('resources/templates/list', cursor)
-    return { resourceTemplates: listed.map(({ item }) => item), ...more }
+  /** The page may be newer than the cached lists, so a URI that two servers have in it is qualified in any case. */
+  async listResources(method: ContentList, uris: Promise<typeof qualify>, cursor?: string): Promise<JsonObject> {
+    const { field, key } = LIST_FIELDS[method]
+    const [{ listed, more }, uriOf] = await Promise.all([this.#page<Record<string, string>>(method, cursor), uris])
+    const entries = [...Map.groupBy(listed, ({ item }) => item[key]!)].flatMap(([uri, same]) => {
+      const byServer = [...Map.groupBy(same, ({ server }) => server)]
+      return byServer.map(([server, [first]]) => ({
+        ...first!.item,
+        [key]: (byServer.length > 1 ? qualify : uriOf)(server, uri)
+      }))
+    })
+    return { [field]: entries, ...more }
   }
 
   async listPrompts(cursor?: string): Promise<{ prompts: Prompt[] }> {
@@ -66,24 +73,16 @@ export class HostedLists {
     return { prompts: listed.map(({ server, item }) => ({ ...item, name: `${server}_${item.name}` })), ...more }
   }
 
-  resources(): Promise<Listed<Resource>[]> {
-    return this.#all('resources/list')
-  }
-
-  templates(): Promise<Listed<ResourceTemplateType>[]> {
-    return this.#all('resources/templates/list')
-  }
-
-  prompts(): Promise<Listed<Prompt>[]> {
-    return this.#all('prompts/list')
-  }
-
-  async #all<T>(method: ContentList): Promise<Listed<T>[]> {
-    const pages = [await this.#page<T>(method, undefined)]
-    for (let cursor = pages[0]!.more.nextCursor; cursor !== undefined; cursor = pages.at(-1)!.more.nextCursor) {
-      pages.push(await this.#page<T>(method, cursor))
+  /** The URIs, templates or names in one server's list. */
+  async keys(server: string, method: ContentList): Promise<string[]> {
+    const keys: string[] = []
+    let from: ListPosition | undefined
+    for (let parts = 0; parts === 0 || (from !== undefined && parts < MAX_KEY_PARTS); parts++) {
+      const part = await this.#part<JsonObject>(server, method, { from, bytes: MAX_PART_BYTES }, LIST_TIMEOUT_MS)
+      for (const item of part.items) keys.push(String(item[LIST_FIELDS[method].key]))
+      from = part.next
     }
-    return pages.flatMap(({ listed }) => listed).sort(byServer)
+    return keys
   }
 
   /**

@@ -8,12 +8,13 @@ import {
   type ServerContext
 } from '@modelcontextprotocol/server'
 import { isJsonObject } from '../json-values.ts'
-import { APPS } from './apps.ts'
+import { APPS, declaresApps, mapPages, pagesOf } from './apps.ts'
 import type { CallerView } from './caller-view.ts'
 import { channelOf } from './client-channel.ts'
 import type { ClientSession } from './client-session.ts'
-import { IMPLEMENTATION } from './conventions.ts'
+import { IMPLEMENTATION, RESOURCE_LISTS } from './conventions.ts'
 import type { ClientChannel } from './hosted-calls.ts'
+import { withOwnUris } from './hosted-content.ts'
 import { HostedLists } from './hosted-lists.ts'
 import { isJsonRpcError, stringIn, toProtocolError, traceOf } from './mesh-requests.ts'
 import type { JsonObject, Outcome } from './relay/frames.ts'
@@ -45,18 +46,30 @@ export const RELAYED_METHODS: ReadonlySet<string> = new Set([
 ])
 
 export function createMeshServer(view: CallerView, session: ClientSession, instructions?: string): RelayServer {
-  const { catalog, hosted, settings } = view
+  const { catalog, hosted, content, settings } = view
   const server = new RelayServer(IMPLEMENTATION, { capabilities, ...(instructions !== undefined && { instructions }) })
   const lists = (context: ServerContext): HostedLists =>
     new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context) })
-  server.setRequestHandler('tools/list', async ({ params }, { mcpReq }) => {
-    const page = await catalog.listTools(params?.cursor)
-    return { ...page, tools: page.tools.map((tool) => forRevision(tool, mcpReq.envelope !== undefined)) }
+  server.setRequestHandler('tools/list', async ({ params }, context) => {
+    const { modern, id, capabilities } = channelOf(server, context, session, 0).profile
+    const page = await catalog.listTools(
+      params?.cursor,
+      modern || id !== undefined ? declaresApps(capabilities) : undefined
+    )
+    const tools = page.tools.map((tool) => forRevision(tool, context.mcpReq.envelope !== undefined))
+    if (!tools.some((tool) => pagesOf(tool).length > 0)) return { ...page, tools }
+    const [uriOf, { tools: known }] = await Promise.all([content.publicUris(), catalog.recent()])
+    return {
+      ...page,
+      tools: tools.map((tool) => mapPages(tool, (uri) => uriOf(known.get(tool.name)?.agent ?? '', uri)))
+    }
   })
-  server.setRequestHandler('resources/list', ({ params }, context) => lists(context).listResources(params?.cursor))
-  server.setRequestHandler('resources/templates/list', ({ params }, context) =>
-    lists(context).listTemplates(params?.cursor)
-  )
+  for (const method of RESOURCE_LISTS) {
+    server.setRequestHandler(
+      method,
+      ({ params }, context) => lists(context).listResources(method, content.publicUris(), params?.cursor) as never
+    )
+  }
   server.setRequestHandler('prompts/list', ({ params }, context) => lists(context).listPrompts(params?.cursor))
   server.setRequestHandler('logging/setLevel', ({ params }) => {
     session.setLogLevel(params.level)
@@ -110,7 +123,7 @@ class RelayedRequest {
 
   async #serveContent(method: string, params: JsonObject): Promise<Outcome> {
     const channel = this.#channel()
-    const content = this.#view.content(channel)
+    const { content } = this.#view
     if (method === 'resources/read') return content.readResource(params, channel)
     if (method === 'prompts/get') return content.getPrompt(params, channel)
     if (method === 'completion/complete') return content.complete(params, channel)
@@ -135,9 +148,10 @@ class RelayedRequest {
       const isPool = tool.kind === 'hosted' && (await catalog.describe(tool.agent))?.instances !== 1
       return isPool ? hosted.peerOf(tool.agent, tool.type) : undefined
     }
-    const task = settings.tasks?.call(tool, params, this.#context, { session: this.#session.id, peer })
+    const own = tool.kind === 'hosted' ? withOwnUris(tool.agent, params) : params
+    const task = settings.tasks?.call(tool, own, this.#context, { session: this.#session.id, peer })
     if (task !== undefined) return { result: await task }
-    if (tool.kind === 'hosted') return this.#callHosted(tool, params)
+    if (tool.kind === 'hosted') return this.#view.content.present(tool.agent, await this.#callHosted(tool, own))
     const result = await new ToolCall(catalog.agent(), tool, this.#context, settings).run(args)
     const { outputSchema } = forRevision(tool.definition, this.#context.mcpReq.envelope !== undefined)
     return { result: this.#server.projectCallToolResult(result, outputSchema) }

@@ -21,6 +21,10 @@ export interface MeshTool extends ArgumentForm {
   readonly kind: OperationDescription['kind'] | 'hosted'
   /** Present if the definition is only a summary. See `withDetails`. */
   readonly digest?: string | undefined
+  /** The name that a hosted tool has on its server. */
+  readonly ownName: string
+  /** This entry offers a tool to its server's pages under `ownName`. */
+  readonly isAlias?: boolean
 }
 
 /** Discovery returns the same operation objects until their host changes. */
@@ -46,11 +50,11 @@ export function withDetails(tools: readonly MeshTool[], agents: readonly AgentDe
     const found = tool.digest === undefined ? undefined : described.get(tool.agent)
     const operation = found?.byType.get(tool.type)
     const whole = operation && validToolOf(found!.agent, operation)
-    return whole === undefined ? tool : renamed(whole, tool.definition.name)
+    return whole === undefined ? tool : renamed({ ...tool, ...whole }, tool.definition.name)
   })
 }
 
-function renamed(tool: MeshTool, name: string): MeshTool {
+export function renamed(tool: MeshTool, name: string): MeshTool {
   return { ...tool, definition: { ...tool.definition, name } }
 }
 
@@ -91,6 +95,7 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
     definition,
     agent: agent.name,
     type,
+    ownName,
     kind: isJsonObject(hosted) ? 'hosted' : kind,
     ...form,
     digest: operation.digest

@@ -29,6 +29,8 @@ export class ScriptedServer implements Disposable {
   on: Record<string, (request: ScriptedRequest) => void> = {}
   /** The results of requests without a session, by method. */
   stateless: Record<string, object> = {}
+  /** Sees every request and notification. */
+  onRequest = (_method: string, _params: object): void => {}
   resume = (_lastEventId: string, response: ServerResponse): unknown => response.writeHead(400).end()
   readonly #server = createServer((request, response) => void this.#serve(request, response))
 
@@ -54,6 +56,7 @@ export class ScriptedServer implements Disposable {
       return response.writeHead(200, EVENTS).flushHeaders()
     }
     const { id, method, params = {} } = (await json(request)) as ScriptedRequest
+    this.onRequest(method, params)
     const reply = (result: object): void =>
       void response.setHeader('content-type', 'application/json').end(JSON.stringify({ jsonrpc: '2.0', id, result }))
     if (method === 'initialize') {

@@ -57,10 +57,16 @@ export class CallerTasks {
   readonly #sender: () => Agent
   /** The open notification streams of 2025 clients, by session id. */
   readonly #streams = new Map<string | undefined, { server: Server; closed: AbortSignal }>()
+  #present = async (_server: string, outcome: Outcome): Promise<Outcome> => outcome
 
   constructor(store: TaskStore, sender: () => Agent) {
     this.#store = store
     this.#sender = sender
+  }
+
+  /** Sets the function that adapts the outcome of a hosted tool for the client. */
+  presentWith(present: (server: string, outcome: Outcome) => Promise<Outcome>): void {
+    this.#present = present
   }
 
   install(server: Server): void {
@@ -215,7 +221,10 @@ export class CallerTasks {
 
   async #get(taskId: string): Promise<TaskView> {
     const stored = await this.#store.get(taskId).catch(rethrow)
-    if (stored !== undefined) return viewOf(stored)
+    const view = stored && viewOf(stored)
+    if (view?.outcome && view.stored.record.kind === 'hosted')
+      return { ...view, outcome: await this.#present(view.stored.agent, view.outcome) }
+    if (view !== undefined) return view
     const message = 'Task not found. It has expired, belongs to another caller, or was kept by another gateway.'
     throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
   }
