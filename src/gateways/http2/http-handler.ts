@@ -222,7 +222,8 @@ export class HttpHandler {
   #refuseAndClose(exchange: HttpExchange, error: unknown): undefined {
     exchange.endKeepAlive()
     refuse(exchange, problemOf(error))
-    exchange.session.close()
+    // Other calls on the connection may depend on later requests that reach this node, such as a cancellation.
+    if (exchange.session.open === 1) exchange.session.close()
   }
 
   #fail(exchange: HttpExchange, error: unknown): undefined {
@@ -253,8 +254,6 @@ export class HttpHandler {
         return this.#describe(exchange, caller)
       case 'health': // Never reached: it is answered before the caller is authenticated.
       case 'agents':
-        // Another mesh that follows the list gets an empty one from a draining node.
-        if (exchange.headers['if-none-match'] === undefined) this.#calls.assertAccepting()
         return void this.#listing.answer(exchange)
       case 'submit':
         return this.#each(exchange, route, (call) => this.#submit(exchange, caller, route.agent, call), locationOf)

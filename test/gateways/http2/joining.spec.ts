@@ -131,7 +131,7 @@ describe('a draining gateway', () => {
     const stopped = gateway.node.stop({ timeout: 60_000 })
     await until('the drain', async () => (await fetch(`${gateway.url}/healthz`)).status === 503)
 
-    for (const path of ['/agents', '/openapi.json', CARD, '/healthz']) {
+    for (const path of ['/openapi.json', CARD, '/healthz']) {
       const { status, headers } = await fetch(gateway.url + path)
       assert.deepEqual([path, status, headers.get('retry-after'), headers.get('connection')], [path, 503, '1', 'close'])
     }

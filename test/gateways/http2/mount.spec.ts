@@ -27,6 +27,7 @@ describe('a handler mounted on the HTTP listener', () => {
       clock: systemClock,
       decoding,
       joinGate,
+      openChannel() {},
       emit() {},
       refused() {}
     } as unknown as GatewayComponents)
