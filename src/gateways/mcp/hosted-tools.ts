@@ -14,17 +14,20 @@ import type { Upstream } from './upstream.ts'
 const MAX_TOOLS = 20_000
 const MAX_TOOL_BYTES = 4 * MAX_CONTRACT_BYTES
 const MAX_LIST_BYTES = 256 * 2 ** 20
-const PAGE_TIMEOUT_MS = 300_000
 const TOOLS_PER_TURN = 50
 const TYPE = /^[^\p{Cc}\p{Cs}]{1,255}$/u
 
 /** Returns the tools by message type. `report` hears of each tool that is changed or left out. */
-export async function readTools(upstream: Upstream, report: (problem: string) => void): Promise<Map<string, Tool>> {
+export async function readTools(
+  upstream: Upstream,
+  pageTimeout: number,
+  report: (problem: string) => void
+): Promise<Map<string, Tool>> {
   const tools = new Map<string, Tool>()
   if (upstream.client.getServerCapabilities()?.tools === undefined) return tools
   const isLegacy = upstream.client.getProtocolEra() !== 'modern'
   const fetchPage = (cursor: string | undefined): Promise<Page> =>
-    upstream.listPage('tools/list', { cursor }, PAGE_TIMEOUT_MS).catch((error: unknown) => {
+    upstream.listPage('tools/list', { cursor }, pageTimeout).catch((error: unknown) => {
       if (cursor !== undefined || propertyOf(error, 'code') !== ProtocolErrorCode.MethodNotFound) throw error
       report('The server advertises tools but does not implement tools/list, so it is hosted without tools.')
       return { items: [], nextCursor: undefined }

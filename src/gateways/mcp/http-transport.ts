@@ -87,7 +87,7 @@ export class HttpTransport implements Transport {
   async send(message: JSONRPCMessage, options?: SendOptions): Promise<void> {
     if (!('method' in message)) return this.#post(this.#sessionThatAsked(message.id), message)
     if ('id' in message) return this.#request(message, options)
-    if (message.method === INITIALIZED) return this.#listen(this.#session)
+    if (message.method === INITIALIZED && this.#session.listener === undefined) return this.#listen(this.#session)
     if (message.method === CANCELLED) return this.#cancel(message, message.params?.requestId as RequestId)
     return this.#post(this.#session, message)
   }

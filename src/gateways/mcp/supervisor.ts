@@ -9,21 +9,28 @@ import { gatedFetch } from '../../system/gated-fetch.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { APPS } from './apps.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
-import type { ListName } from './conventions.ts'
+import { LISTS, type ListName } from './conventions.ts'
 import { hostedAgent } from './hosted-agent.ts'
 import { readTools } from './hosted-tools.ts'
+import { digestOfSet, ListRevisions } from './list-revisions.ts'
 import { CallerSessions } from './relay/caller-sessions.ts'
 import { RELAYED_CAPABILITIES } from './relay/client-profile.ts'
 import { HostedServer } from './relay/hosted-server.ts'
 import { HostedSession } from './relay/hosted-session.ts'
-import type { Upstream } from './upstream.ts'
+import { PROBE_INTERVAL_MS, SILENT, type Upstream } from './upstream.ts'
 
 const BACKOFF_BASE_MS = 250
 /** Also the uptime after which the backoff starts over. */
 const BACKOFF_MAX_MS = 30_000
 /** How long the node's start waits. A slower server joins when it is ready. */
 const START_WAIT_MS = 10_000
-const PROBE_INTERVAL_MS = 5_000
+const FIRST_LIST_TIMEOUT_MS = 300_000
+/** A server without sessions cannot announce that a deployment has changed its lists. */
+const RELIST_MS = 30_000
+/** The least time between two lists that unknown tools cause. */
+const EARLY_RELIST_MS = 2_000
+/** Unless the server announces a change, the pause is at least this many times as long as a list takes. */
+const RELIST_FACTOR = 20
 const WITHDRAW_TIMEOUT_MS = 1_000
 const MAX_REPORTED = 20_000
 const OUTPUT_TAIL_LENGTH = 1_000
@@ -41,21 +48,31 @@ export interface SupervisorOptions {
   readonly rng: RandomSource
 }
 
+type Definition = ReturnType<typeof hostedAgent> & { readonly digest: string; readonly tools: number }
+
 /**
  * Supervisor of one hosted MCP server. The agent is registered only while the server is connected, so calls go to the
- * rest of the pool during a restart. A single loop does all connecting and registering.
+ * rest of the pool during a restart. A single loop does all connecting and listing.
  */
 export class Supervisor {
   readonly #options: SupervisorOptions
   readonly #components: GatewayComponents
   readonly #firstAttempt = Promise.withResolvers<void>()
-  readonly #revisions = new Map<ListName, number>()
+  readonly #revisions = new ListRevisions()
   /** Lost connections that are finishing their calls or closing. */
   readonly #retiring = new Set<Upstream>()
   readonly #reported = new Set<string>()
   readonly #server: HostedServer
   #upstream: Upstream | undefined
   #agent: Agent | undefined
+  /** The agent that the connected server's last list describes. */
+  #definition: Definition | undefined
+  #published: Definition | undefined
+  /** In monotonic ms. */
+  #listedAt = 0
+  /** The least pause between lists. A busy server delays a list, so the fastest one counts. */
+  #listPause = Infinity
+  #relistMs = RELIST_MS
   #stale = false
   #leaving = false
   #outputTail = ''
@@ -69,6 +86,10 @@ export class Supervisor {
       components,
       callerSessions: options.server.sessions === 'per-caller' ? this.#createCallerSessions() : undefined,
       onUnanswerable: (capability) => this.#reportOnce('mcp-relay-problem', unanswerable(capability)),
+      onUnknownTool: () => {
+        this.#relistMs = EARLY_RELIST_MS
+        if (this.#upstream?.isOpen) this.#wake()
+      },
       rethrow: ({ upstream }, error) => this.#rethrow(upstream, error)
     })
   }
@@ -110,6 +131,7 @@ export class Supervisor {
       this.#outputTail = ''
       const error = await Promise.race([this.#serve(session), upstream.lost]).catch((reason: unknown) => reason)
       this.#wake()
+      this.#definition = this.#published = undefined
       await Promise.all([withdraw(this.#agent), this.#retire(upstream)])
       if (this.#leaving) return
       if (clock.monotonic() - began > BACKOFF_MAX_MS) failures = 0
@@ -146,6 +168,7 @@ export class Supervisor {
         this.#outputTail = `${this.#outputTail} ${message}`.slice(-OUTPUT_TAIL_LENGTH)
         emit({ kind: 'mcp-server-output', agent, message })
       },
+      onLiveness: () => this.#review(),
       onRootsWithheld: () => this.#reportOnce('mcp-relay-problem', NO_ROOTS),
       onAmbiguous: (method) => emit({ kind: 'mcp-relay-problem', agent, message: ambiguous(method) }),
       onShared: (...callers) => {
@@ -163,6 +186,7 @@ export class Supervisor {
       maxSessions: server.maxSessions ?? ('url' in server ? MAX_URL_SESSIONS : MAX_PROCESSES),
       idleTimeout: (server.sessionIdleTimeout as number | undefined) ?? SESSION_IDLE_MS,
       trustRoots: server.trustRoots === true,
+      hasProcesses: !('url' in server),
       // The tools are those of the supervisor's own session.
       create: () => this.#createSession((list) => list !== 'tools' && this.#listChanged(list)),
       onEnded: (caller, reason) => emit({ kind: 'mcp-session-ended', agent: name, caller, reason })
@@ -170,7 +194,7 @@ export class Supervisor {
   }
 
   #listChanged(list: ListName): void {
-    this.#revisions.set(list, (this.#revisions.get(list) ?? 0) + 1)
+    this.#revisions.increment(list)
     this.#stale = true
     if (this.#upstream?.isOpen) this.#wake()
   }
@@ -178,46 +202,91 @@ export class Supervisor {
   async #serve(session: HostedSession): Promise<void> {
     const { upstream } = session
     await session.connect()
-    const tools = await this.#register(session)
+    const tools = await this.#list(session, FIRST_LIST_TIMEOUT_MS)
     if (upstream.isOpen) this.#components.emit({ kind: 'mcp-server-up', agent: this.#options.name, tools })
     this.#firstAttempt.resolve()
+    upstream.monitor()
     while (upstream.isOpen) {
-      if (!this.#stale) await this.#sleep(PROBE_INTERVAL_MS)
-      await (this.#stale ? this.#refresh(session) : upstream.probe())
+      const wait = this.#listedAt + Math.max(this.#relistMs, this.#listPause) - this.#components.clock.monotonic()
+      if (upstream.isSilent) await this.#sleep(PROBE_INTERVAL_MS)
+      else await (this.#stale || wait <= 0 ? this.#refresh(session) : this.#sleep(wait))
     }
   }
 
   /** If the list cannot be read, the previous tools stay in service until a later attempt succeeds. */
   async #refresh(session: HostedSession): Promise<void> {
     const { upstream } = session
+    const wasAnnounced = this.#stale
     try {
-      await this.#register(session)
+      if (!wasAnnounced) await upstream.checkCapabilities().catch(() => {})
+      // A list counts as a call in flight, so a long timeout would delay the restart of a hung server.
+      await this.#list(session, Math.max(RELIST_MS, this.#listPause))
     } catch (error) {
       await upstream.probe()
       if (!upstream.isOpen) return
       const message = `The list of tools could not be updated. ${toRemoteShape(error).message}`
       this.#components.emit({ kind: 'mcp-list-problem', agent: this.#options.name, message })
+      this.#listedAt = this.#components.clock.monotonic()
       await this.#sleep(PROBE_INTERVAL_MS)
-      this.#stale = true
+      this.#stale ||= wasAnnounced
     }
   }
 
-  /** A contract cannot change, so a new instance replaces the old one. Returns the number of tools. */
-  async #register(shared: HostedSession): Promise<number> {
+  /** Reads the tools, and publishes them if anything has changed. Returns their number. */
+  async #list(shared: HostedSession, timeout: number): Promise<number> {
     const { upstream } = shared
+    const { clock } = this.#components
+    const began = clock.monotonic()
     this.#stale = false
+    this.#relistMs = RELIST_MS
     const report = (problem: string): void => this.#reportOnce('mcp-list-problem', problem)
-    const tools = await readTools(upstream, report)
-    if (this.#leaving) return tools.size
+    const tools = await readTools(upstream, timeout, report)
+    if (!upstream.isOpen) return tools.size
+    this.#listedAt = clock.monotonic()
+    this.#listPause = Math.min(this.#listPause, RELIST_FACTOR * (this.#listedAt - began))
+    for (const list of LISTS) this.#revisions.compare(upstream, list, () => this.#listChanged(list))
     const { name, maxBytes } = this.#options
-    const server = this.#server
-    const revisions = this.#revisions
-    const { contract, handle } = hostedAgent({ name, server, shared, tools, revisions, maxBytes, report })
-    const agent = await this.#components.register(contract, { handle })
-    const obsolete = upstream.isOpen ? this.#agent : agent
-    if (upstream.isOpen) this.#agent = agent
-    await withdraw(obsolete)
+    const revisions = this.#revisions.counts
+    const digest = digestOfSet([...tools, ...revisions])
+    if (digest !== this.#definition?.digest) {
+      const agent = hostedAgent({ name, server: this.#server, shared, tools, revisions, maxBytes, report })
+      this.#definition = { ...agent, digest, tools: tools.size }
+    }
+    await this.#publish()
     return tools.size
+  }
+
+  /**
+   * A silent server may only be busy, so it leaves the pool until it answers. It stays if no other host could take its
+   * calls, if callers have sessions here, or if a client's answer is on its way.
+   */
+  get #wanted(): Definition | undefined {
+    if (!this.#upstream?.isSilent || this.#server.isPerCaller || this.#server.hasQuestions) return this.#definition
+    return [...this.#components.agents(this.#options.name)].some(({ local }) => !local) ? undefined : this.#definition
+  }
+
+  /** If the registration fails, the next list repeats it and reports the error. */
+  #review(): void {
+    const [wanted, agent] = [this.#wanted, this.#options.name]
+    if (wanted === this.#published || this.#leaving) return
+    if (wanted !== undefined) this.#components.emit({ kind: 'mcp-server-up', agent, tools: wanted.tools })
+    else this.#components.emit({ kind: 'mcp-server-down', agent, message: SILENT, retryIn: PROBE_INTERVAL_MS })
+    this.#publish().catch(() => {})
+  }
+
+  /** A contract cannot change, so a new instance replaces the old one. */
+  async #publish(): Promise<void> {
+    const wanted = this.#wanted
+    if (wanted === this.#published || this.#leaving) return
+    this.#published = wanted
+    const registered = wanted && this.#components.register(wanted.contract, { handle: wanted.handle })
+    const agent = await registered?.catch((error: unknown) => {
+      this.#published = undefined
+      throw error
+    })
+    const obsolete = wanted === this.#published ? this.#agent : agent
+    if (wanted === this.#published) this.#agent = agent
+    await withdraw(obsolete)
   }
 
   /** These problems recur with every list or call. */

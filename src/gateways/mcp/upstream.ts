@@ -1,6 +1,5 @@
 /** The client connection to a hosted MCP server. */
 
-import { isDeepStrictEqual } from 'node:util'
 import {
   Client,
   type McpSubscription,
@@ -12,11 +11,13 @@ import {
 import * as v from 'valibot'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
 import type { JsonGuard } from '../bounded-body.ts'
 import { guardedFetch, refusalIn, responseGuard } from './bounded-input.ts'
 import { ChildTransport } from './child-transport.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
 import { IMPLEMENTATION, LISTS, type ListMethod, type ListName } from './conventions.ts'
+import { Liveness } from './core/liveness.ts'
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
 import type { Page } from './list-pages.ts'
@@ -33,16 +34,17 @@ const DISCOVER_TIMEOUT_MS = 5_000
 const SLOW_HANDSHAKE_MS = 500
 const LISTEN_TIMEOUT_MS = 10_000
 const LIST_DEBOUNCE_MS = 50
-/** A server is lost after this many probes in a row were refused or timed out. */
-const MAX_FAILED_PROBES = 3
+export const PROBE_INTERVAL_MS = 5_000
 /** A longer line disconnects the child. The margin lets most oversized results fail only their own call. */
 const READ_BUFFER_MESSAGES = 8
-const RELAYED = new Set<string>([...LISTS, 'completions', 'logging', 'tasks'])
+export const SILENT = 'The server does not answer pings.'
+const RELAYED = [...LISTS, 'completions', 'logging', 'tasks']
 
 export interface UpstreamOptions {
   readonly server: McpCommandServer | McpUrlServer
   readonly maxBytes: number
   readonly limit: DecodeLimit
+  readonly clock: Clock
   /** For a server behind a URL. */
   readonly fetch: typeof fetch
   /** What the node declares as a client of a 2025 server. */
@@ -54,6 +56,8 @@ export interface UpstreamOptions {
   /** Receives the child's standard error, and other output that is not a message. */
   onOutput(line: string): void
   onRootsWithheld(): void
+  /** A probe has failed, or a silent server has answered. */
+  onLiveness?(): void
   /** A new session has replaced an expired one, so the server has forgotten subscriptions and the log level. */
   onSessionRenewed?(): void
 }
@@ -64,13 +68,13 @@ export class Upstream {
   readonly #lost = Promise.withResolvers<never>()
   readonly #guard: JsonGuard
   readonly #children = new Set<Upstream>()
+  readonly #liveness = new Liveness()
   #client: Client
   #transport: Transport | undefined
   #channel: RawChannel | undefined
   #pinger: Pinger | undefined
   #open = true
-  #inFlight = 0
-  #failedProbes = 0
+  #nextProbe: Timer | undefined
   #probing: Promise<void> | undefined
   /** The server came back with other capabilities or another revision than the client has negotiated. */
   #isOutdated = false
@@ -109,6 +113,10 @@ export class Upstream {
     return this.#open
   }
 
+  get isSilent(): boolean {
+    return this.#liveness.isSilent
+  }
+
   async connect(): Promise<void> {
     const { server, parent } = this.#options
     try {
@@ -123,6 +131,7 @@ export class Upstream {
     hideListEntries(this.#transport!)
     if (server.trustRoots !== true) withholdRoots(this.#transport!, this.#options.onRootsWithheld)
     this.#channel = new RawChannel(this.#transport!, this.isModern, this.#options.listener)
+    this.#noteAnswers(this.#transport!)
     this.#watch(this.#client.autoOpenedSubscription)
   }
 
@@ -161,16 +170,46 @@ export class Upstream {
     await this.#pinger?.ping()
   }
 
-  /** Checks a server behind a URL, which has no process or connection whose end would show that it is gone. */
+  /** Probes the server periodically until the connection ends. */
+  monitor(): void {
+    if (!this.#open) return
+    this.#nextProbe = this.#options.clock.after(PROBE_INTERVAL_MS, () => void this.probe().then(() => this.monitor()))
+  }
+
+  /** Counts as a call in flight until it is disposed. A busy server also delays the probes of the parent. */
+  hold(): Disposable {
+    const { calls } = this.#liveness
+    const outer = this.#options.parent?.hold()
+    const call = {
+      [Symbol.dispose]: (): void => {
+        outer?.[Symbol.dispose]()
+        if (calls.delete(call) && calls.size === 0) this.#onIdle()
+      }
+    }
+    calls.add(call)
+    return call
+  }
+
+  /** Repeats the handshake between calls, because a server without sessions cannot show that it was redeployed. */
+  async checkCapabilities(): Promise<void> {
+    if (!(this.#transport instanceof HttpTransport) || this.hasHttpSession || this.#liveness.calls.size > 0) return
+    const protocolVersion = this.#client.getNegotiatedProtocolVersion()
+    const params = { protocolVersion, capabilities: this.#options.capabilities, clientInfo: IMPLEMENTATION }
+    const request = this.isModern ? { method: 'server/discover' } : { method: 'initialize', params }
+    const { capabilities } = await this.#client.request(request, v.looseObject({}), { timeout: DISCOVER_TIMEOUT_MS })
+    if (!this.isModern) await this.#transport.send({ jsonrpc: '2.0', method: 'notifications/initialized' })
+    this.#isOutdated = !this.#hasCapabilities(capabilities)
+  }
+
   async probe(): Promise<void> {
-    if (!this.#open || !('url' in this.#options.server)) return
+    if (!this.#open) return
     this.#probing ??= this.#probe().finally(() => (this.#probing = undefined))
     await this.#probing
   }
 
   /** Closes the connection after the calls in flight. A server that takes no new calls may still finish those. */
   async retire(): Promise<void> {
-    if (this.#inFlight > 0) this.#idle ??= new Promise<void>((resolve) => (this.#onIdle = resolve))
+    if (this.#liveness.calls.size > 0) this.#idle ??= new Promise<void>((resolve) => (this.#onIdle = resolve))
     await this.#idle
     await Promise.all(Array.from(this.#children, (child) => child.retire()))
     await this.close()
@@ -186,26 +225,41 @@ export class Upstream {
   }
 
   async #probe(): Promise<void> {
+    this.#liveness.onProbeSent(this.#options.clock.monotonic())
     try {
       // One failed connection proves little, because the server may just have closed an idle one.
       await this.ping().catch((error: unknown) => (error instanceof TypeError ? this.ping() : Promise.reject(error)))
-      this.#failedProbes = 0
+      this.#onAnswer()
     } catch (error) {
-      if (this.#provesLoss(error)) return this.#fail(callErrorOf(error))
+      if (this.#provesLoss(error)) return this.#fail(isTimeout(error) ? new Error(SILENT) : callErrorOf(error))
+      this.#options.onLiveness?.()
     }
-    if (this.#isOutdated && this.#inFlight === 0) this.#fail(new Error('The server has changed its capabilities.'))
-    else await this.#resubscribe()
+    const isIdle = this.#liveness.calls.size === 0
+    if (this.#isOutdated && isIdle) this.#fail(new Error('The server has changed its capabilities.'))
+    else if (!this.isSilent) await this.#resubscribe()
   }
 
   #provesLoss(error: unknown): boolean {
     const status = statusOf(error)
     const timedOut = isTimeout(error)
-    if (status === 429 || (timedOut && this.#inFlight > 0)) {
-      this.#failedProbes = 0
-      return false
-    }
+    if (status === 429) this.#onAnswer()
     const mayPass = timedOut || status === 401 || status === 403 || (status !== undefined && isTransient(status))
-    return !mayPass || ++this.#failedProbes >= MAX_FAILED_PROBES
+    return !mayPass || this.#liveness.onProbeFailed(this.#options.clock.monotonic(), timedOut)
+  }
+
+  /** Notifications do not count, because a thread of a deadlocked server may still send them. */
+  #noteAnswers(transport: Transport): void {
+    const { onmessage } = transport
+    transport.onmessage = (message, extra) => {
+      if ('id' in message) this.#onAnswer()
+      onmessage?.(message, extra)
+    }
+  }
+
+  #onAnswer(): void {
+    const wasSilent = this.isSilent
+    this.#liveness.onAnswer()
+    if (wasSilent) this.#options.onLiveness?.()
   }
 
   #watch(subscription: McpSubscription | undefined): void {
@@ -227,14 +281,14 @@ export class Upstream {
     for (const list of LISTS) if (capabilities?.[list] !== undefined) this.#options.onListChanged(list)
   }
 
+  #hasCapabilities(capabilities: unknown): boolean {
+    const known = this.#client.getServerCapabilities()
+    return RELAYED.every((name) => !propertyOf(capabilities, name) === !propertyOf(known, name))
+  }
+
   #renewed({ capabilities, protocolVersion }: Readonly<Record<string, unknown>>): void {
-    const offered = (given: unknown): string[] =>
-      Object.keys(given ?? {})
-        .filter((key) => RELAYED.has(key))
-        .sort()
-    this.#isOutdated =
-      protocolVersion !== this.#client.getNegotiatedProtocolVersion() ||
-      !isDeepStrictEqual(offered(capabilities), offered(this.#client.getServerCapabilities()))
+    const isSameRevision = protocolVersion === this.#client.getNegotiatedProtocolVersion()
+    this.#isOutdated = !isSameRevision || !this.#hasCapabilities(capabilities)
     this.#reportListsChanged()
     this.#options.onSessionRenewed?.()
   }
@@ -245,6 +299,7 @@ export class Upstream {
 
   #fail(reason: unknown): void {
     this.#open = false
+    this.#nextProbe?.cancel()
     this.#lost.reject(reason)
   }
 
@@ -328,17 +383,14 @@ export class Upstream {
   }
 
   async #track<T>(call: Promise<T>, signal: AbortSignal): Promise<T> {
-    this.#inFlight++
+    using _ = this.hold()
     try {
-      const result = await call
-      this.#failedProbes = 0
-      return result
+      return await call
     } catch (error) {
       const isAnswer = error instanceof ProtocolError || statusOf(error) !== undefined
-      if (!signal.aborted && !isAnswer) await this.probe()
+      // A URL has no process whose end would show that the server is gone.
+      if (!signal.aborted && !isAnswer && 'url' in this.#options.server) await this.probe()
       throw refusalIn(error) ?? callErrorOf(error)
-    } finally {
-      if (--this.#inFlight === 0) this.#onIdle()
     }
   }
 }

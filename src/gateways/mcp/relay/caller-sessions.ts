@@ -18,6 +18,7 @@ export interface CallerSessionsOptions {
   readonly maxSessions: number
   readonly idleTimeout: number
   readonly trustRoots: boolean
+  readonly hasProcesses: boolean
   create(): HostedSession
   onEnded(caller: string, reason: SessionEnd): void
 }
@@ -72,7 +73,7 @@ export class CallerSessions {
   }
 
   #open(call: RelayedCall): Entry {
-    const { name, maxSessions, trustRoots, clock } = this.#options
+    const { name, maxSessions, trustRoots, hasProcesses, clock } = this.#options
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
     if (this.#entries.size >= maxSessions) {
       const idle = this.#longestIdle()
@@ -87,7 +88,8 @@ export class CallerSessions {
       throw new MeshError('ERR_LINK_CLOSED', message, { cause })
     })
     const entry: Entry = { session, ready, leases: 0, usedAt: clock.monotonic() }
-    ready.catch(() => {})
+    // The supervisor's own session probes a URL.
+    ready.then(() => hasProcesses && session.upstream.monitor()).catch(() => {})
     session.upstream.lost.catch(() => this.#end(call.caller, entry, 'lost'))
     this.#entries.set(call.caller, entry)
     return entry

@@ -10,6 +10,7 @@ import { agentOf } from '../../../messaging/source.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { LISTENING_METHODS, PROGRESS_EXTENSION } from '../conventions.ts'
+import { withDigits } from '../large-integers.ts'
 import { paramHeaders } from '../param-headers.ts'
 import type { CallerSessions, Lease } from './caller-sessions.ts'
 import { PLAIN_CLIENT } from './client-profile.ts'
@@ -31,6 +32,8 @@ import { invalidState } from './revisions.ts'
 export const MAX_CALLS = 16_384
 /** Answers need handler slots too, so beyond this number, calls give up theirs while they wait for an answer. */
 const MAX_WAITING_READERS = 64
+/** The official servers report an unknown tool as an error or as an error result, with no code of its own. */
+const UNKNOWN_TOOL = /-3260[12]|unknown tool|no such tool|tool .*not found/i
 
 export interface HostedServerOptions {
   readonly name: string
@@ -39,6 +42,8 @@ export interface HostedServerOptions {
   readonly callerSessions: CallerSessions | undefined
   /** A question was refused because its client lacks this capability. */
   onUnanswerable(capability: string): void
+  /** A call has failed in a way that suggests outdated tools. */
+  onUnknownTool(): void
   /** Rejects with the error that the caller should see. */
   rethrow(session: HostedSession, error: unknown): Promise<never>
 }
@@ -65,6 +70,10 @@ export class HostedServer {
 
   get busy(): boolean {
     return this.#calls.size > 0
+  }
+
+  get hasQuestions(): boolean {
+    return this.#calls.values().some((call) => call.hasQuestions)
   }
 
   get isPerCaller(): boolean {
@@ -185,6 +194,9 @@ export class HostedServer {
     const outcome = await session.run(call, request, headers).catch((error: unknown) => this.rethrow(session, error))
     checkDepth(outcome)
     if (call.missing !== undefined) this.#options.onUnanswerable(Object.keys(call.missing).join())
+    const failure = 'error' in outcome ? outcome.error : outcome.result.isError === true && outcome.result.content
+    if (tool && failure && UNKNOWN_TOOL.test(JSON.stringify(withDigits(failure)).slice(0, 500)))
+      this.#options.onUnknownTool()
     call.finish(outcome)
   }
 

@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RequestId } from '@modelcontextprotocol/client'
-import type { Clock } from '../../../base/ports.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { withDigits } from '../large-integers.ts'
 import { Upstream, type UpstreamOptions } from '../upstream.ts'
@@ -21,7 +20,6 @@ const MAX_LOG_LINE = 1_000
 const FOR_THE_SDK = /^notifications\/(\w+\/list_changed|subscriptions\/acknowledged|tasks\/status)$/
 
 export interface HostedSessionOptions extends Omit<UpstreamOptions, 'listener' | 'onSessionRenewed'> {
-  readonly clock: Clock
   /** A second caller has used the session. */
   onShared(first: string, second: string): void
   onAmbiguous(method: string): void

@@ -11,12 +11,14 @@ import { keepDigits, TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskS
 import { HostedTask } from './hosted-task.ts'
 
 const object = v.looseObject({})
+/** An answer becomes a JSON-RPC response, so other fields, such as `method`, are dropped. */
+const answer = v.union([v.object({ result: v.unknown() }), v.object({ error: v.unknown() })])
 const taskMessage = v.pipe(
   v.string(),
   v.parseJson({ reviver: keepDigits }),
   v.union([
     v.object({ params: object, capabilities: v.optional(object), ttl: v.number() }),
-    v.object({ run: v.string(), answers: v.record(v.string(), object) })
+    v.object({ run: v.string(), answers: v.record(v.string(), answer) })
   ])
 )
 
@@ -47,6 +49,7 @@ export function withTasks(
   runningTasks.set(server, tasks)
   async function* run(message: Message, start: TaskStart, signal: AbortSignal): AsyncGenerator<string> {
     using lease = await server.lease(message, signal, shared)
+    using _ = lease.session.upstream.hold()
     const ended = new AbortController()
     const task = new HostedTask(lease.session.upstream.client, tool, AbortSignal.any([signal, ended.signal]))
     tasks.set(task.id, task)

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { handled } from '../../../src/base/deadline.ts'
+import type { Agent, McpSessionOptions, Node } from '../../../src/index.ts'
+import { temporaryFolder } from '../../kit/folder.ts'
+import { until } from '../../kit/until.ts'
+import { Scope } from './kit.ts'
+import { connect, eventsOf, GATEWAY } from './relay/kit.ts'
+import { ScriptedServer } from './scripted-server.ts'
+
+/** Runs in a child with one thread. A call with `until` blocks it until that file exists. */
+function serve(ignoresPing: boolean): void {
+  const { existsSync } = process.getBuiltinModule('node:fs')
+  const say = (message: object): void => console.log(JSON.stringify({ jsonrpc: '2.0', ...message }))
+  const tools = [{ name: 'work', inputSchema: { type: 'object' } }]
+  const greeting = {
+    protocolVersion: '2025-11-25',
+    capabilities: { tools: {} },
+    serverInfo: { name: 's', version: '1' }
+  }
+  const done = { content: [], structuredContent: { pid: process.pid } }
+  const lines = process.getBuiltinModule('node:readline').createInterface(process.stdin)
+  lines.on('line', (line) => {
+    const { id, method, params } = JSON.parse(line)
+    const { until, asks } = params?.arguments ?? {}
+    if (id === undefined || (ignoresPing && method === 'ping')) return
+    while (until !== undefined && !existsSync(until)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
+    const question = { message: 'Keep it?', requestedSchema: { type: 'object', properties: {} } }
+    if (asks) say({ id, method: 'elicitation/create', params: question })
+    else say({ id, result: method === 'initialize' ? greeting : method === 'tools/list' ? { tools } : done })
+  })
+}
+
+describe('a hosted MCP server that answers no ping [slow]', function () {
+  this.timeout(180_000)
+  const scope = new Scope()
+  const command = (ignoresPing = false) => ({ command: process.execPath, args: ['-e', `(${serve})(${ignoresPing})`] })
+  const eventually = (what: string, test: () => unknown): Promise<void> => until(what, test, 150_000)
+  let gateway: Node
+  let caller: Agent
+  let folder: string
+
+  async function host(name: string, server: object = command(), options: McpSessionOptions = {}): Promise<Node> {
+    const servers = { [name]: { ...server, ...options } as never }
+    const node = await scope.node({ bootstrap: gateway.multiaddrs, mcp: { servers } })
+    await until(name, () => gateway.agents(name).some(({ peer }) => peer === String(node.peerId)))
+    return node
+  }
+  const pidOf = async (name: string, data: object = {}, timeout = 170_000): Promise<number> =>
+    (await caller.request(name, data, { type: 'work', timeout })).data.structuredContent.pid
+  const hang = (name: string): Promise<void> => assert.rejects(pidOf(name, { until: `${folder}/never` }, 1_000))
+
+  /** They run at the same time, because each takes three real timeouts. */
+  const scenarios: Record<string, () => Promise<void>> = {
+    async 'leaves its pool, and is restarted'() {
+      const hosts = [await host('pool'), await host('pool')]
+      const ups = hosts.map((each) => eventsOf(each, 'mcp-server-up'))
+      await hang('pool')
+      await eventually('the withdrawal', () => gateway.agents('pool').length === 1)
+      assert.equal(new Set(await Promise.all(Array.from({ length: 8 }, () => pidOf('pool')))).size, 1)
+      await eventually('the restart', () => ups.flat().length > 0 && gateway.agents('pool').length === 2)
+    },
+    async "is replaced as a caller's process, although calls keep coming"() {
+      const ended = eventsOf(await host('own', command(true), { sessions: 'per-caller' }), 'mcp-session-ended')
+      const first = await pidOf('own')
+      await hang('own')
+      await eventually('a new process', async () => (await pidOf('own', {}, 3_000).catch(() => first)) !== first)
+      assert.equal(ended[0]?.reason, 'lost')
+    },
+    async 'is reconnected behind a URL, although calls keep coming'() {
+      const server = scope.use(new ScriptedServer())
+      const downs = eventsOf(await host('url', await server.listen()), 'mcp-server-down')
+      server.on = { ping() {}, 'tools/list'() {}, 'tools/call'() {} }
+      await eventually('the loss', () => pidOf('url', {}, 3_000).catch(() => downs.length > 0))
+    },
+    async 'finishes a long call outside its pool, and may then ask a question'() {
+      await Promise.all([host('s'), host('s')])
+      const call = (await connect(scope, gateway, 'ada')).call('work', { until: `${folder}/done`, asks: true })
+      await eventually('the withdrawal', () => gateway.agents('s').length === 1)
+      assert.ok((await call).pid > 0)
+      await eventually('the return', () => gateway.agents('s').length === 2)
+    },
+    async 'stays listed as the last host, and keeps its process'() {
+      const downs = eventsOf(await host('only', command(true)), 'mcp-server-down')
+      assert.equal(await pidOf('only'), await pidOf('only', { until: `${folder}/done` }))
+      assert.deepEqual(downs, [])
+    }
+  }
+  const outcomes = new Map<string, Promise<void>>()
+
+  before(async () => {
+    folder = scope.use(await temporaryFolder()).path
+    gateway = await scope.node(GATEWAY)
+    caller = await gateway.agent('caller')
+    for (const [title, run] of Object.entries(scenarios)) outcomes.set(title, handled(run()))
+    // The long calls outlast the restarts of the hung servers.
+    await Promise.allSettled([...outcomes.values()].slice(0, 3))
+    await writeFile(`${folder}/done`, '')
+  })
+  after(() => scope.disposeAsync())
+
+  for (const title of Object.keys(scenarios)) it(title, () => outcomes.get(title))
+})
