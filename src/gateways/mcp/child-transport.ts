@@ -10,6 +10,8 @@ import type { McpCommandServer } from './config.ts'
 import { messageIn } from './exact-messages.ts'
 
 const MAX_LOG_LINE = 1_000
+/** Python's SDK logs each request by default, in two lines. The node's pings and lists would fill the log. */
+const PROBE_LOG = /Processing request of type +(server\.py|Ping|List)|^ +(Ping|List\w+)Request *$/
 
 export interface ChildTransportOptions {
   readonly server: McpCommandServer
@@ -93,7 +95,7 @@ export class ChildTransport implements Transport {
 
   #log(text: string): void {
     for (const line of text.split(/\r?\n/)) {
-      if (line !== '') this.#options.onOutput(line.slice(0, MAX_LOG_LINE).toWellFormed())
+      if (line !== '' && !PROBE_LOG.test(line)) this.#options.onOutput(line.slice(0, MAX_LOG_LINE).toWellFormed())
     }
   }
 }
