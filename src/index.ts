@@ -113,6 +113,7 @@ export type { Http2Options, Http2PeerOptions } from './gateways/http2/config.ts'
 export type { OAuthOptions } from './gateways/http2/oauth/config.ts'
 export type { McpCommandServer, McpOptions, McpSessionOptions, McpUrlServer } from './gateways/mcp/config.ts'
 export type { McpEvent } from './gateways/mcp/events.ts'
+export type { TaskEvent } from './gateways/tasks/types.ts'
 export type { Gossip } from './gossip/api-types.ts'
 export type {
   GossipMap,

@@ -36,6 +36,7 @@ const DESCRIPTION = v.object({
       input: document,
       output: document,
       metadata: document,
+      idempotent: v.exactOptional(v.boolean()),
       digest: text,
       validated: v.exactOptional(v.boolean())
     })

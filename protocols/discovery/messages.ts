@@ -15,6 +15,8 @@ export interface OperationDescription {
   readonly output?: JsonSchema
   /** Application-defined JSON from the contract. */
   readonly metadata?: Readonly<Record<string, unknown>>
+  /** Whether a gateway may repeat a call whose worker was lost. */
+  readonly idempotent?: boolean
   /** Present if this is only a summary. Name the type in the query's `details` to get the whole description. */
   readonly digest?: string
 }

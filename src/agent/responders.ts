@@ -241,13 +241,14 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const { call } = run
     let timer = this.#limit(run)
     let slot: Slot | undefined
-    if (call.control !== undefined) {
-      const renew = (call.control.renew = () => {
+    if (call.job !== undefined) {
+      const renew = (): void => {
         timer?.cancel()
         timer = this.#limit(run)
-      })
+      }
+      if (call.control !== undefined) call.control.renew = renew
       const interrupt = (reason: MeshError): void => call.interrupt!(INTERRUPTED, reason)
-      slot = this.lend(call.job!, { maxDuration: this.#maxDuration, renew, interrupt, released: () => timer?.cancel() })
+      slot = this.lend(call.job, { maxDuration: this.#maxDuration, renew, interrupt, released: () => timer?.cancel() })
     }
     let finished = false
     let returned: (() => void) | undefined

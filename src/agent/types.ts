@@ -49,6 +49,7 @@ export interface Context {
   /**
    * Calls `fn` and resolves once the voters have stored its value. A later attempt of the replicated job gets that value
    * without the call. A repeated name is numbered in call order. Outside a replicated job, it just calls `fn`.
+   * A replicated MCP or A2A task counts as one if its operation is `idempotent`.
    *
    * Rejects with what `fn` throws, and then stores nothing. `ERR_UNREPRESENTABLE` and `ERR_MESSAGE_TOO_LARGE` mean that
    * the value cannot be stored. Unless the handler catches them, the job fails without a retry.

@@ -36,6 +36,7 @@ const schema = v.optional(
 const messageFields = {
   description: v.optional(string),
   input: schema,
+  idempotent: v.optional(v.boolean('must be true or false')),
   metadata: v.optional(v.custom(isPlainObject, 'must be an object'))
 }
 const section = (fields: v.ObjectEntries): v.GenericSchema =>

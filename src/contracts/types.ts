@@ -15,6 +15,11 @@ export interface OperationContract {
   readonly input?: StandardSchemaV1 | JsonSchema | undefined
   /** Types and describes the reply, or each part of a stream. It is not checked at run time. */
   readonly output?: StandardSchemaV1 | JsonSchema | undefined
+  /**
+   * The handler may run again for the same call. If its worker is lost, MCP and A2A gateways then repeat the call, and a
+   * replicated task keeps its steps. Default false.
+   */
+  readonly idempotent?: boolean | undefined
   /** Application-defined JSON, which discovery passes on. */
   readonly metadata?: Readonly<Record<string, unknown>> | undefined
 }

@@ -26,6 +26,7 @@ import type { CertificateEvent } from '../system/tls/certificates.ts'
 import type { Metric } from '../telemetry/metric.ts'
 import type { A2aEvent } from './a2a/events.ts'
 import type { McpEvent } from './mcp/events.ts'
+import type { TaskEvent } from './tasks/types.ts'
 
 /** Only a `ready` node should be given traffic. */
 export type Readiness = 'starting' | 'joining' | `catching-up: ${string}` | 'ready' | 'draining'
@@ -84,7 +85,7 @@ export interface GatewayComponents {
   agents(name?: string): Iterable<AgentLocation>
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
-  emit(event: A2aEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent): void
+  emit(event: A2aEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent | TaskEvent): void
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
   metrics(): Metric[]

@@ -28,6 +28,8 @@ export interface TurnPage {
 }
 
 export interface TurnJobs extends Jobs {
+  /** Whether this node knows of a voter. */
+  readonly hasControlPlane: boolean
   readTurn(agent: string, id: string, query: TurnQuery): Promise<TurnPage | undefined>
   /** Yields at least the turns of that submitter, newest first, with their subjects. */
   listTurns(submitter: string, options: ListJobsOptions): AsyncIterable<TurnRecord>

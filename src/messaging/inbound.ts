@@ -48,7 +48,7 @@ export interface JobOutput {
   readonly commitsOnce: boolean
   /** Set by the handler's queue once the run continues asynchronously. */
   slot: RunSlot | undefined
-  /** `signal` is that of the handler. Undefined for the turn of a task, which stores no steps. */
+  /** `signal` is that of the handler. Undefined for a task's turn that is never repeated, and so stores no steps. */
   stepRunner(signal: AbortSignal): StepRunner | undefined
   readonly steps: { readonly willWait: boolean } | undefined
   /** Set from the start for a run that was taken over. */

@@ -7,6 +7,7 @@ import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { A2aEvent } from '../gateways/a2a/events.ts'
 import type { McpEvent } from '../gateways/mcp/events.ts'
+import type { TaskEvent } from '../gateways/tasks/types.ts'
 import type { GossipEvent } from '../gossip/types.ts'
 import type { JobEvent } from '../jobs/events.ts'
 import type { LinkEvent } from '../links/link-table.ts'
@@ -64,6 +65,7 @@ export type NodeEventBody =
   | RestoredEvent
   | CertificateEvent
   | McpEvent
+  | TaskEvent
   | GroupEvent
   | AuthorityEvent
   | RoleEvent

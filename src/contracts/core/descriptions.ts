@@ -27,7 +27,13 @@ export function merge(descriptions: Iterable<AgentDescription>): AgentDescriptio
     return {
       ...(group.find((each) => each.description !== undefined) ?? group[0]!),
       tags: [...new Set(group.flatMap((each) => each.tags))],
-      operations: Array.from(operations.values(), (same) => same.find((each) => each.input) ?? same[0]!),
+      operations: Array.from(operations.values(), (same) => {
+        const operation = same.find((each) => each.input) ?? same[0]!
+        // A repeated call may run on any instance.
+        return operation.idempotent && !same.every((each) => each.idempotent)
+          ? { ...operation, idempotent: false }
+          : operation
+      }),
       instances: group.reduce((sum, each) => sum + each.instances, 0)
     }
   })

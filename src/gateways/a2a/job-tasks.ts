@@ -49,11 +49,11 @@ export class JobTasks implements TaskStore {
   async start(
     session: Session,
     record: TaskRecord,
-    { message, type, data, extensions }: TurnCall
+    { message, type, data, extensions, idempotent }: TurnCall
   ): Promise<Feed | undefined> {
     const { id, contextId: subject } = record.task
     const number = (this.#lengths.get(record) ?? 0) + 1
-    const turn = { type, data, subject, extensions, trace: session.trace, record: Message.toJSON(message) }
+    const turn = { type, data, subject, extensions, idempotent, trace: session.trace, record: Message.toJSON(message) }
     const status = await this.#tasksOf(session).submit({ agent: record.agent, id }, number, turn)
     if (status !== 'stored') return undefined
     const now = this.#components.clock.now()
@@ -110,7 +110,10 @@ function continues({ state, number, parts, error }: StoredTurn): boolean {
 /** Applies stored turns to a task, in order. Parts have no time of their own, so they take that of their turn. */
 class Replay {
   readonly record: TaskRecord
-  #current: { turn: Turn; createdAt: number } | undefined
+  /** `before` is the record as the turn found it. */
+  #current: { turn: Turn; number: number; createdAt: number; before: TaskRecord } | undefined
+  /** The artifacts of which subscribers may have parts from a lost attempt. */
+  readonly #stale = new Set<string>()
 
   constructor(record: TaskRecord) {
     this.record = record
@@ -121,15 +124,36 @@ class Replay {
     return update.turn.state === 'working' ? [this.begin(update.turn)] : this.end(update.turn).slice(-1)
   }
 
-  begin({ type, record, createdAt }: StoredTurn): Step {
+  /** A turn that starts again undoes the changes of its lost attempt. */
+  begin({ type, record, number, createdAt }: StoredTurn): Step {
+    if (this.#current?.number === number) {
+      for (const { artifactId } of this.record.task.artifacts) this.#stale.add(artifactId)
+      Object.assign(this.record, this.#current.before)
+    }
+    const { task, remote } = this.record
+    const before = { ...this.record, remote, task: snapshot(task) }
     const message = Message.fromJSON(record)
     this.record.skill = type
-    this.#current = { turn: new Turn(this.record, { ...message, parts: withContent(message.parts) }), createdAt }
+    this.#current = {
+      turn: new Turn(this.record, { ...message, parts: withContent(message.parts) }),
+      number,
+      createdAt,
+      before
+    }
     return this.#current.turn.begin(createdAt)
   }
 
   add(data: unknown): Step[] {
-    return this.#current!.turn.add(data, this.#current!.createdAt)
+    return this.#current!.turn.add(data, this.#current!.createdAt).map((step) => this.#replacingStale(step))
+  }
+
+  /** The first update of a stale artifact carries all of it, and replaces the subscriber's copy. */
+  #replacingStale(step: Step): Step {
+    const payload = step.event?.payload
+    if (payload?.$case !== 'artifactUpdate' || !this.#stale.delete(payload.value.artifact!.artifactId)) return step
+    const whole = this.record.task.artifacts.find((each) => each.artifactId === payload.value.artifact!.artifactId)!
+    const value = { ...payload.value, artifact: { ...whole, parts: [...whole.parts] }, append: false }
+    return { event: { payload: { ...payload, value } } }
   }
 
   /** A task that was cancelled while it waited has both an error, which is its question, and that state. */

@@ -1,9 +1,9 @@
 /** Runs the tasks that this node keeps itself. */
 
-import { randomUUID } from 'node:crypto'
 import { Message, TaskState } from '@a2a-js/sdk'
 import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
+import { deliver } from '../tasks/deliver.ts'
 import { isInterrupted, isTerminal, needsAuthorization, snapshot, statusEvent, timestampOf } from './task-model.ts'
 import type { Feed, Session, Step, TaskRecord, TaskStore, TaskSummary, TurnCall } from './task-store.ts'
 import type { TableEntry, TaskTable } from './task-table.ts'
@@ -22,9 +22,11 @@ interface Run {
 export class LocalTasks implements TaskStore {
   readonly #table: TaskTable
   readonly #clock: Clock
+  readonly #onStart: () => void
   readonly #runs = new Map<TableEntry, Run>()
 
-  constructor(table: TaskTable, clock: Clock) {
+  constructor(table: TaskTable, clock: Clock, onStart: () => void) {
+    this.#onStart = onStart
     this.#table = table
     this.#clock = clock
   }
@@ -72,6 +74,7 @@ export class LocalTasks implements TaskStore {
       return undefined
     }
     this.#table.reserve(entry, Message.toJSON(call.message))
+    this.#onStart()
     record.skill = call.type
     const turn = new Turn(record, call.message, {
       reserve: (json) => this.#table.reserve(entry, json),
@@ -110,20 +113,14 @@ export class LocalTasks implements TaskStore {
   async *#call(
     { agent, proxy, trace }: Session,
     { task }: TaskRecord,
-    { kind, type, data, extensions, key }: TurnCall,
+    { kind, type, data, extensions, key, idempotent }: TurnCall,
     signal: AbortSignal
   ): AsyncGenerator<{ data: unknown }> {
     const timeout = this.#table.limits.taskTtl
     const options = { type, trace, extensions, key, subject: task.contextId, timeout, signal }
     // A request handler answers a stream call with one part.
-    if (kind !== 'message') return yield* proxy.stream(agent, data, options)
-    const id = randomUUID()
-    try {
-      await proxy.send(agent, data, { ...options, id, delivery: 'at-least-once' })
-    } catch (error) {
-      await proxy.cancel(id)
-      throw error
-    }
+    if (kind !== 'message') return yield* proxy.stream(agent, data, { ...options, idempotent })
+    await deliver(proxy, agent, data, options)
   }
 
   async #run(entry: TableEntry, turn: Turn, replies: AsyncIterable<{ data: unknown }>): Promise<void> {

@@ -11,6 +11,7 @@ import { parentOf } from '../../messaging/trace-context.ts'
 import { isExposed } from '../expose.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
+import { localTaskWarning } from '../tasks/deployment.ts'
 import { cardOf, type ListenerSecurity } from './card.ts'
 import type { A2aConfig } from './config.ts'
 import { JobTasks } from './job-tasks.ts'
@@ -54,7 +55,7 @@ export class A2aMount implements HttpMount {
       taskBytes: 2 * this.#messageBytes,
       decodedBytes: decoding.capacity
     })
-    const local = new LocalTasks(table, clock)
+    const local = new LocalTasks(table, clock, localTaskWarning(components, 'a2a', this.#config.tasks))
     const replicated = this.#config.tasks === 'replicated' ? new JobTasks(components, this.#config.taskTtl) : undefined
     const contexts = new RemoteContexts(local, replicated && components)
     const handler = new MeshRequestHandler(local, replicated, contexts, (event) => components.emit(event))

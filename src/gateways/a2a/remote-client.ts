@@ -34,7 +34,12 @@ export class RemoteClient {
   }
 
   /** Repeats the request for up to `wait` ms, but only while it is certain that the agent has not run it. */
-  async *send(request: SendMessageRequest, options: Options, wait: number): AsyncGenerator<StreamResponse> {
+  async *send(
+    request: SendMessageRequest,
+    options: Options,
+    wait: number,
+    waiting: AbortSignal
+  ): AsyncGenerator<StreamResponse> {
     const end = this.#clock.monotonic() + wait
     for (let retries = 0; ; retries++) {
       const exchange: Exchange = {}
@@ -43,7 +48,7 @@ export class RemoteClient {
       } catch (error) {
         const delay = backoff(RETRY_BASE, retries, RETRY_MAX)
         if (!hasNotRun(exchange, error) || this.#clock.monotonic() + this.#delayOf(delay, exchange) > end) throw error
-        await this.pause(delay, options.signal, exchange)
+        await this.pause(delay, waiting, exchange)
       }
     }
   }

@@ -27,6 +27,8 @@ const MAX_POLL_MS = 2_000
 const MAX_POLL_REFUSALS = 8
 /** A stream without events may have lost its connection, so the task is read at this interval. */
 const SILENCE_MS = 15_000
+/** A call that is aborted before the agent's first event waits this long for the id of the task to cancel. */
+const ID_WAIT_MS = 2_000
 
 /**
  * Follows one message to a remote A2A agent until its task ends or waits for the caller. A snapshot is yielded without
@@ -104,8 +106,11 @@ export class RemoteTask {
     const { clock, serviceParameters, sendWait } = this.#options
     const { taskId } = request.message!
     const closing = new AbortController()
-    const signal = AbortSignal.any([this.#signal, closing.signal])
-    const events = this.#client.send(request, { signal, serviceParameters }, sendWait)
+    const { signal } = closing
+    const close = (): void => closing.abort(this.#signal.reason)
+    this.#signal.throwIfAborted()
+    this.#signal.addEventListener('abort', () => (this.task.id ? close() : clock.after(ID_WAIT_MS, close)), { signal })
+    const events = this.#client.send(request, { signal, serviceParameters }, sendWait, this.#signal)
     // The first snapshot of a continued task may still show its previous state. That counts only if nothing follows.
     let previous: TaskStatus | undefined
     try {
@@ -132,7 +137,7 @@ export class RemoteTask {
           previous = payload.value.status
           yield* this.#applyTask({ ...payload.value, status: undefined })
         } else yield* this.#apply(result.value)
-        if (!this.#isOpen) return
+        if (!this.#isOpen || this.#signal.aborted) return
         ;[next, isFirst] = [events.next(), false]
       }
       if (previous !== undefined) yield* this.#apply(statusEvent(this.task, previous))

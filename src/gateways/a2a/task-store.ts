@@ -30,7 +30,7 @@ export interface TaskRecord {
   skill: string
   readonly task: Task
   /** The ids that a remote agent has given to the task. */
-  remote?: { readonly taskId: string; readonly contextId: string }
+  remote?: { readonly taskId: string; readonly contextId: string } | undefined
   /** Set if the agent answered with a message and no task. That message is the task's status message. */
   isReply?: boolean
   /** Set if a remote agent refused the latest message. */
@@ -44,6 +44,7 @@ export interface TurnCall {
   readonly kind: OperationDescription['kind']
   readonly type: string
   readonly data: unknown
+  readonly idempotent: boolean
   readonly extensions: NonNullable<MessageOptions['extensions']>
   /** Keeps the calls of one context on one instance, where that is possible. */
   readonly key: string | undefined

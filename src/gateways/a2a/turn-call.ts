@@ -8,6 +8,7 @@ import { describesObject } from '../../contracts/json-schema/tagged-forms.ts'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import { fromJsonValue, isJsonObject, mayHaveTags } from '../json-values.ts'
+import { isIdempotent } from '../tasks/deployment.ts'
 import { describeRequest, Extension, RELAY_TAG } from './conventions.ts'
 import { fromParts } from './parts.ts'
 import { needsAuthorization } from './task-model.ts'
@@ -40,7 +41,8 @@ export function callOf(request: SendMessageRequest, options: CallOptions): TurnC
   const skill = [given.metadata?.skill, request.metadata?.skill, record.skill].find(
     (each) => typeof each === 'string' && each
   )
-  const { type, kind, input } = selectSkill(agent.operations, skill as string | undefined)
+  const operation = selectSkill(agent.operations, skill as string | undefined)
+  const { type, kind, input } = operation
   const message = { ...given, role: Role.ROLE_USER, taskId: task.id, contextId: task.contextId }
   const forwarded = {
     ...request,
@@ -62,7 +64,14 @@ export function callOf(request: SendMessageRequest, options: CallOptions): TurnC
     if (fits(options.extensions)) extensions[Extension.extensions] = options.extensions
     else omitted.push('A2A-Extensions')
   }
-  const call = { message, type, kind, extensions, key: isRelay(agent) ? task.contextId : undefined }
+  const call = {
+    message,
+    type,
+    kind,
+    idempotent: isIdempotent(operation),
+    extensions,
+    key: isRelay(agent) ? task.contextId : undefined
+  }
   if (isRelay(agent)) {
     extensions[Extension.events] = true
     if (needsAuthorization(task.status)) extensions[Extension.resume] = true

@@ -157,9 +157,11 @@ class RelayedRequest {
     return { result: this.#server.projectCallToolResult(result, outputSchema) }
   }
 
-  async #callHosted({ agent, type, definition }: MeshTool, { task: _, ...params }: JsonObject): Promise<Outcome> {
-    const { annotations, outputSchema } = definition
-    const idempotent = annotations?.readOnlyHint === true || annotations?.idempotentHint === true
+  async #callHosted(
+    { agent, type, definition, idempotent }: MeshTool,
+    { task: _, ...params }: JsonObject
+  ): Promise<Outcome> {
+    const { outputSchema } = definition
     const channel = this.#channel()
     if (!channel.profile.modern) this.#session.followLogs(agent)
     const request = { agent, type, isTool: true, params: this.#withRound(params), idempotent }

@@ -5,6 +5,7 @@ import type { Agent } from '../../agent/agent.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
+import { localTaskWarning } from '../tasks/deployment.ts'
 import { CallerEndpoint } from './caller-endpoint.ts'
 import { CallerView } from './caller-view.ts'
 import type { McpOptions } from './config.ts'
@@ -38,8 +39,10 @@ export class McpMount implements HttpMount {
     this.#maxBytes = maxBytes
   }
 
-  start({ clock, jobs, decoding }: GatewayComponents): void {
-    this.#tasks = new GatewayTasks({ storage: this.#taskStorage, clock, jobs, maxBytes: this.#maxBytes })
+  start(components: GatewayComponents): void {
+    const { clock, jobs, decoding } = components
+    const onLocalTask = localTaskWarning(components, 'mcp', this.#taskStorage)
+    this.#tasks = new GatewayTasks({ storage: this.#taskStorage, clock, jobs, maxBytes: this.#maxBytes, onLocalTask })
     this.#settings = { clock, maxBytes: this.#maxBytes, limit: decoding }
   }
 

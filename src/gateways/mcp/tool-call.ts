@@ -7,6 +7,7 @@ import type { Agent } from '../../agent/agent.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 import { fromJsonValue, toJsonValue } from '../json-values.ts'
+import { deliver } from '../tasks/deliver.ts'
 import { agentResultOf, summaryOf } from './agent-result.ts'
 import { requestOptionsOf } from './mesh-requests.ts'
 import type { CallerTasks } from './tasks/caller-tasks.ts'
@@ -68,22 +69,19 @@ export class ToolCall {
   }
 
   async #callAgent(data: unknown): Promise<unknown> {
-    const { agent, kind } = this.#tool
-    if (kind === 'request') return toJsonValue((await this.#caller.request(agent, data, this.#options)).data)
-    if (kind === 'stream') return this.#collect(data)
-    const { id, status } = await this.#caller.send(agent, data, {
-      ...this.#options,
-      timeout: undefined,
-      delivery: 'at-least-once'
-    })
+    const { agent, kind, idempotent } = this.#tool
+    const options = { ...this.#options, idempotent }
+    if (kind === 'request') return toJsonValue((await this.#caller.request(agent, data, options)).data)
+    if (kind === 'stream') return this.#collect(data, options)
+    const { id, status } = await deliver(this.#caller, agent, data, { ...this.#options, timeout: undefined })
     return { id, status }
   }
 
-  async #collect(data: unknown): Promise<unknown[]> {
+  async #collect(data: unknown, options: RequestOptions): Promise<unknown[]> {
     const { maxBytes } = this.#settings
     const parts: unknown[] = []
     let bytes = 0
-    for await (const part of this.#caller.stream(this.#tool.agent, data, this.#options)) {
+    for await (const part of this.#caller.stream(this.#tool.agent, data, options)) {
       const json = toJsonValue(part.data)
       const text = textOf(json)
       bytes += Buffer.byteLength(text) + 1

@@ -5,6 +5,7 @@ import { isSpecType, type Tool } from '@modelcontextprotocol/server'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
 import { isJsonObject } from '../json-values.ts'
+import { isIdempotent } from '../tasks/deployment.ts'
 import { REVISION_METADATA, TOOL_METADATA } from './conventions.ts'
 import { compileProblemOf, withObjectProperties } from './output-schemas.ts'
 import { withValidHeaderParams } from './param-headers.ts'
@@ -19,6 +20,7 @@ export interface MeshTool extends ArgumentForm {
   readonly agent: string
   readonly type: string
   readonly kind: OperationDescription['kind'] | 'hosted'
+  readonly idempotent: boolean
   /** Present if the definition is only a summary. See `withDetails`. */
   readonly digest?: string | undefined
   /** The name that a hosted tool has on its server. */
@@ -97,6 +99,7 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
     type,
     ownName,
     kind: isJsonObject(hosted) ? 'hosted' : kind,
+    idempotent: isIdempotent(operation),
     ...form,
     digest: operation.digest
   }

@@ -54,10 +54,16 @@ export class ReplicatedTasks {
   async submit(task: TaskName, number: number, turn: NewTurn): Promise<'stored' | 'duplicate' | 'conflict'> {
     if (!isValid(task.id)) throw new MeshError('ERR_LIMIT', `A task id must be text of 1 to ${MAX_NAME_BYTES} bytes.`)
     if (number > MAX_TURNS) throw new MeshError('ERR_LIMIT', `A task may have ${MAX_TURNS} turns. Start a new task.`)
-    const { data, record, retries = 0, ...options } = turn
+    const { data, record, idempotent, ...options } = turn
     await this.#requireControlPlane()
     const { jobs, ttl } = this.#options
-    const status = await this.#store(task, number, data, { record }, { ...options, maxRetries: retries, ttl })
+    const status = await this.#store(
+      task,
+      number,
+      data,
+      { record },
+      { ...options, maxRetries: idempotent ? 1 : 0, ttl }
+    )
     if (status !== 'conflict' && number > 1) await jobs.cancel(task.agent, this.#jobId(task, number - 1))
     return status
   }

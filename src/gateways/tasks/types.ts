@@ -3,6 +3,9 @@
 import type { JobError } from '../../jobs/types.ts'
 import type { MessageOptions } from '../../messaging/types.ts'
 
+/** A gateway has created a local task by default, although the mesh has a control plane. Emitted once per protocol. */
+export type TaskEvent = { kind: 'tasks-kept-locally'; protocol: 'a2a' | 'mcp'; message: string }
+
 export interface TaskName {
   /** The agent that runs the task's turns. */
   readonly agent: string
@@ -17,8 +20,8 @@ export interface NewTurn extends Pick<MessageOptions, 'subject' | 'trace' | 'ext
   readonly data: unknown
   /** JSON that is stored with the turn. The handler does not get it. */
   readonly record: unknown
-  /** How often a failed turn is repeated. Above 0, it is also repeated if its worker dies. Default 0. */
-  readonly retries?: number | undefined
+  /** Repeats the turn, with its steps, if its worker dies or stops. A handler's error is never repeated. */
+  readonly idempotent?: boolean | undefined
 }
 
 export interface TurnSummary {

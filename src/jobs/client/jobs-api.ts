@@ -199,6 +199,10 @@ export class JobsApi implements TurnJobs {
     return { record: turn, parts: decoded, last }
   }
 
+  get hasControlPlane(): boolean {
+    return this.#components.client.hasTarget
+  }
+
   async requireControlPlane(): Promise<void> {
     const { clock, client } = this.#components
     const deadline = clock.monotonic() + DISCOVERY_MS

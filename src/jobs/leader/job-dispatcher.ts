@@ -527,7 +527,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { send, peer } = attempt
     if (this.#components.state.table.isPaused(send.row)) {
       if (this.#runner.end(attempt, undefined, 'neutral')) this.#park(send)
-    } else if (reports || !(attempt.exclusive || send.startsOnce)) this.#runner.sender.transmit(attempt)
+    } else if (reports || !(attempt.exclusive || send.template.attributes.guarantee!.job!.turn))
+      this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
       send.avoid(peer)
       this.#runner.judge(send, 'not-started', OLD_WORKER)

@@ -102,8 +102,8 @@ export class JobSend extends PendingSend {
 
   /** The job is a turn that must not start a second time. Its claim shows that it may have started. */
   get startsOnce(): boolean {
-    const { attributes, policy } = this.template
-    return attributes.guarantee!.job!.turn === true && policy.maxRetries === 0
+    const { job, maxRetries } = this.template.attributes.guarantee!
+    return job!.turn === true && maxRetries === 0
   }
 
   override get position(): number {
@@ -238,6 +238,8 @@ export class JobTemplates {
       routing: { pattern: 'point-to-point', target: routing!.target, priority: routing!.priority, hops: routing!.hops },
       qos: { consistency: qos?.consistency, latency: qos?.latency === 'realtime' ? undefined : qos?.latency }
     }
-    return { ...storedTemplate(attributes, true, this.#defaults), operation: jobOperationOf(type) }
+    const template = { ...storedTemplate(attributes, true, this.#defaults), operation: jobOperationOf(type) }
+    // A turn's `maxRetries` says only whether it is repeated after an interruption. Its handler's error is final.
+    return isTurn ? { ...template, policy: { ...template.policy, maxRetries: 0 } } : template
   }
 }

@@ -251,7 +251,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   // ---- JobOutput ---------------------------------------------------------------------------------------------------
 
   stepRunner(signal: AbortSignal): StepRunner | undefined {
-    if (this.isTurn) return undefined
+    if (this.isTurn && this.message.guarantee!.maxRetries === 0) return undefined
     this.steps ??= new JobSteps<JobRun>(this, signal, this.#host)
     if (this.phase === 'ended' || this.#deferred !== undefined) this.steps.abort(ATTEMPT_OVER)
     return this.steps

@@ -197,20 +197,66 @@ describe('replicated tasks', () => {
     assert.equal(starts, 1)
   })
 
-  it('repeat a turn with retries, and keep the parts of its last attempt', async () => {
-    await using kit = await jobsMesh()
-    await kit.mesh.nodes[4]!.agent('worker', {
-      handle: {
-        work: async function* (_, { attempt }) {
-          yield attempt
-          if (attempt === 1) throw new Error('once')
-        }
+  for (const fault of ['dies', 'stops', 'drains', 'dies with the leader'] as const) {
+    it(`repeat an idempotent turn with its steps and children if its worker ${fault} [slow]`, async () => {
+      await using kit = await jobsMesh({ workers: 2 })
+      const { mesh, until } = kit
+      const leader = await kit.leader()
+      const [starts, paid]: [number[], string[]] = [[], []]
+      const pay = (what: string): string => paid[paid.push(what) - 1]!
+      await mesh.nodes[3]!.agent('helper', { handle: { help: () => pay('child') } })
+      const go = Promise.withResolvers<void>()
+      for (const index of [4, 5]) {
+        await mesh.nodes[index]!.agent('worker', {
+          handle: {
+            async *work(_, ctx) {
+              yield await ctx.step('plan', () => pay('plan'))
+              yield await ctx.child('help', 'helper', 1, { type: 'help' })
+              if (starts.push(index) === 1) await go.promise
+              yield await ctx.step('write', () => pay(`write ${starts.length}`))
+            }
+          }
+        })
       }
+      const tasks = await tasksOn(mesh, 3)
+      await tasks.submit(TASK, 1, turn(1, { idempotent: true }))
+      const updates = collect(tasks.watch(TASK, await tasks.read(TASK), NEVER))
+      await until(() => starts.length === 1)
+      await mesh.advance(1_000)
+      if (fault === 'stops') await mesh.nodes[starts[0]!]!.stop({ drain: false })
+      else if (fault === 'drains')
+        await Promise.all([mesh.nodes[starts[0]!]!.stop(), mesh.sleep(1_000).then(go.resolve)])
+      else await Promise.all([mesh.crash(starts[0]!), fault === 'dies' || mesh.crash(leader)])
+      const [{ state, parts }] = (await ended(tasks)) as [Turn]
+      assert.deepEqual([state, parts, paid], ['completed', ['plan', 'child', 'write 2'], ['plan', 'child', 'write 2']])
+      const seen = (await updates).map((update) => (update.kind === 'part' ? update.data : update.turn.state))
+      assert.deepEqual(seen.slice(-6), ['child', 'working', 'plan', 'child', 'write 2', 'completed'])
     })
-    const tasks = await tasksOn(kit.mesh, 3)
-    await tasks.submit(TASK, 1, turn(1, { retries: 1 }))
-    const [{ state, parts }] = (await ended(tasks)) as [Turn]
-    assert.deepEqual([state, parts], ['completed', [2]])
+  }
+
+  for (const kind of ['handle', 'receive'] as const) {
+    it(`do not repeat the error of an idempotent turn's ${kind} handler`, async () => {
+      await using kit = await jobsMesh()
+      let runs = 0
+      await kit.mesh.nodes[4]!.agent('worker', { [kind]: { work: () => Promise.reject(new Error(`run ${++runs}`)) } })
+      const tasks = await tasksOn(kit.mesh, 3)
+      await tasks.submit(TASK, 1, turn(1, { idempotent: true }))
+      assert.partialDeepStrictEqual(await ended(tasks), [{ state: 'failed', error: { message: 'run 1' } }])
+    })
+  }
+
+  it('fail an idempotent turn that kills its workers [slow]', async () => {
+    await using kit = await jobsMesh({ workers: 4 })
+    const { mesh } = kit
+    let runs = 0
+    for (const index of [4, 5, 6, 7]) {
+      const work = () => new Promise(() => void mesh.sleep(100 * ++runs).then(() => mesh.crash(index)))
+      await mesh.nodes[index]!.agent('worker', { handle: { work } })
+    }
+    const tasks = await tasksOn(mesh, 3)
+    await tasks.submit(TASK, 1, turn(1, { idempotent: true }))
+    assert.partialDeepStrictEqual(await ended(tasks), [{ state: 'failed', error: { code: 'ERR_POISON' } }])
+    assert.equal(runs, 3)
   })
 
   it('end a turn at its time to live [slow]', async () => {

@@ -237,7 +237,7 @@ export class CallerTasks {
 
 function callOf(tool: MeshTool, params: Json, context: ServerContext): TaskCall {
   const { mcpReq } = context
-  const { agent, type, kind, definition } = tool
+  const { agent, type, kind, definition, idempotent } = tool
   const { envelope, inputResponses } = mcpReq
   const trace = traceOf(context)
   const wanted = envelope === undefined ? propertyOf(params.task, 'ttl') : undefined
@@ -246,11 +246,12 @@ function callOf(tool: MeshTool, params: Json, context: ServerContext): TaskCall 
   const wrapsOutput = outputSchema !== undefined && outputSchema.type !== 'object'
   const record = { kind: kind === 'message' ? 'request' : kind, ttl, wrapsOutput } as const
   const args = (params.arguments ?? {}) as Json
-  if (kind !== 'hosted') return { agent, type, trace, record, data: fromJsonValue(dataOf(tool, args)) }
+  const common = { agent, type, trace, record, idempotent }
+  if (kind !== 'hosted') return { ...common, data: fromJsonValue(dataOf(tool, args)) }
   const { progressToken: _, ...meta } = mcpReq._meta ?? {}
   const call = { arguments: args, _meta: meta, inputResponses, requestState: mcpReq.requestState() }
   const start: TaskStart = { params: call, capabilities: propertyOf(envelope, CLIENT_CAPABILITIES) as Json, ttl }
-  return { agent, type, trace, record, data: JSON.stringify(withDigits(start)), extensions: MARKED }
+  return { ...common, data: JSON.stringify(withDigits(start)), extensions: MARKED }
 }
 
 function declaresTasks({ mcpReq }: ServerContext): boolean {

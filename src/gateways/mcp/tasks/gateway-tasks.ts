@@ -14,6 +14,7 @@ export interface GatewayTasksOptions {
   readonly clock: Pick<Clock, 'now' | 'after'>
   readonly maxBytes: number
   jobs(caller: string): TurnJobs
+  readonly onLocalTask?: () => void
 }
 
 export class GatewayTasks {
@@ -22,7 +23,7 @@ export class GatewayTasks {
 
   constructor(options: GatewayTasksOptions) {
     this.#options = options
-    this.#memory = new MemoryTasks(options.clock, options.maxBytes)
+    this.#memory = new MemoryTasks(options.clock, options.maxBytes, options.onLocalTask)
   }
 
   of(owner: string, sender: () => Agent): CallerTasks {

@@ -3,8 +3,9 @@
 import type { Client, Tool } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
 import type { Message } from '../../../../protocols/envelope/message.ts'
-import { MeshError } from '../../../../protocols/errors.ts'
-import type { RequestHandler } from '../../../agent/types.ts'
+import { describeThrown, MeshError, propertyOf } from '../../../../protocols/errors.ts'
+import type { CallContext } from '../../../agent/context.ts'
+import type { Context, RequestHandler } from '../../../agent/types.ts'
 import type { HostedServer } from '../relay/hosted-server.ts'
 import type { HostedSession } from '../relay/hosted-session.ts'
 import { keepDigits, TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
@@ -47,24 +48,38 @@ export function withTasks(
 ): RequestHandler {
   const tasks = runningTasks.get(server) ?? new Map<string, HostedTask>()
   runningTasks.set(server, tasks)
-  async function* run(message: Message, start: TaskStart, signal: AbortSignal): AsyncGenerator<string> {
+  async function* run(message: Message, start: TaskStart, context: Context): AsyncGenerator<string> {
+    const { signal, attempt } = context
     using lease = await server.lease(message, signal, shared)
     using _ = lease.session.upstream.hold()
     const ended = new AbortController()
-    const task = new HostedTask(lease.session.upstream.client, tool, AbortSignal.any([signal, ended.signal]))
+    const task = new HostedTask(lease.session.upstream.client, tool, AbortSignal.any([signal, ended.signal]), attempt)
     tasks.set(task.id, task)
     try {
       // The access rules have judged the message's type, so only that tool may run.
       yield* task.frames({ ...start, params: { ...start.params, name: tool.name } })
+    } catch (error) {
+      await server.rethrow(lease.session, error).catch((cause: unknown) => failTurn(context, cause))
     } finally {
       tasks.delete(task.id)
       ended.abort()
     }
   }
   return (message, context) => {
-    if (message.extensions?.[TASK_MESSAGE] !== true) return handler(message, context)
+    if (message.extensions?.[TASK_MESSAGE] !== true) {
+      const reply = handler(message, context)
+      return reply instanceof Promise ? reply.catch((error: unknown) => failTurn(context, error)) : reply
+    }
     const output = parseTaskMessage(message)
-    if ('params' in output) return run(message, output, context.signal)
+    if ('params' in output) return run(message, output, context)
     return tasks.get(output.run)?.answer(output.answers)
   }
+}
+
+/** Rethrows the error. For the turn of a replicated task, a lost server counts as a lost worker. */
+function failTurn(context: Context, error: unknown): never {
+  const { call } = context as CallContext
+  if (call.job !== undefined && call.stream && propertyOf(error, 'code') === 'ERR_LINK_CLOSED')
+    call.fail(new MeshError('ERR_WORKER_LOST', describeThrown(error)))
+  throw error
 }

@@ -39,6 +39,8 @@ export class HostedTask {
   readonly #client: Client
   readonly #tool: Tool
   readonly #signal: AbortSignal
+  /** Ends the keys of a repeated task's questions, because a client answers each key only once. */
+  readonly #keySuffix: string
   readonly #questions = new Map<string, Question>()
   /** The server's keys that were shown to the client. A poll may repeat one that has been answered. */
   readonly #asked = new Set<string>()
@@ -50,7 +52,8 @@ export class HostedTask {
   /** The server's id of the task, while it is unfinished. */
   #taskId: string | undefined
 
-  constructor(client: Client, tool: Tool, signal: AbortSignal) {
+  constructor(client: Client, tool: Tool, signal: AbortSignal, attempt: number) {
+    this.#keySuffix = attempt > 1 ? `.${attempt}` : ''
     this.#tool = tool
     this.#client = client
     this.#signal = signal
@@ -171,7 +174,7 @@ export class HostedTask {
   }
 
   #ask(key: string, question: Question): void {
-    this.#questions.set(key, question)
+    this.#questions.set(key + this.#keySuffix, question)
     this.#update({ run: this.id })
   }
 

@@ -29,12 +29,14 @@ interface Entry {
 export class MemoryTasks {
   readonly #clock: Pick<Clock, 'now' | 'after'>
   readonly #maxBytes: number
+  readonly #onStart: (() => void) | undefined
   /** Oldest first. */
   readonly #entries = new Map<string, Entry>()
   readonly #running = new Set<Promise<void>>()
   #bytes = 0
 
-  constructor(clock: Pick<Clock, 'now' | 'after'>, maxBytes: number) {
+  constructor(clock: Pick<Clock, 'now' | 'after'>, maxBytes: number, onStart?: () => void) {
+    this.#onStart = onStart
     this.#clock = clock
     this.#maxBytes = maxBytes
   }
@@ -69,6 +71,7 @@ export class MemoryTasks {
     const { agent, type, record } = call
     const bytes = sizeOf(call.data)
     this.#makeRoom(owner, 1, bytes)
+    this.#onStart?.()
     const id = randomUUID()
     const now = this.#clock.now()
     const progress = { parts: [], version: 0, error: undefined, worker: undefined }

@@ -26,7 +26,8 @@ export class ReplicatedStore implements TaskStore {
     const name = nameOf(id)
     let turn = await this.#tasks().peek(name)
     const record = turn?.record as CallRecord
-    if (turn?.state === 'completed' && record.kind === 'stream') turn = (await this.#tasks().read(name))[0]
+    const isWhole = record?.kind === 'hosted' || (record?.kind === 'request' && turn?.position.sequence === 1)
+    if (turn?.state === 'completed' && !isWhole) turn = (await this.#tasks().read(name))[0]
     if (turn === undefined || turn.createdAt + record.ttl <= this.#options.clock.now()) return undefined
     const state = turn.state === 'input-required' ? 'failed' : turn.state
     return { ...turn, id, agent: name.agent, record, state, version: turn.position.sequence }

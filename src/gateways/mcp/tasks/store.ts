@@ -12,7 +12,7 @@ export interface CallRecord {
 }
 
 /** A stream request that outlives the MCP request that starts it. */
-export interface TaskCall extends Pick<NewTurn, 'type' | 'data' | 'trace' | 'extensions'> {
+export interface TaskCall extends Pick<NewTurn, 'type' | 'data' | 'trace' | 'extensions' | 'idempotent'> {
   readonly agent: string
   /** The host of the caller's session, if the agent is a pool with a session per caller. */
   readonly peer?: string | undefined

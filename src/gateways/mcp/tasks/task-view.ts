@@ -36,7 +36,9 @@ function agentView(stored: StoredTask): TaskView {
     return { stored, status: state, statusMessage }
   }
   try {
-    const json = record.kind === 'stream' ? parts.map((part) => toJsonValue(part)) : toJsonValue(parts[0])
+    // An HTTP worker or a catch-all handler is listed as a request, and may still answer with several parts.
+    const json =
+      record.kind === 'stream' || parts.length > 1 ? parts.map((part) => toJsonValue(part)) : toJsonValue(parts[0])
     return { stored, status: 'completed', outcome: { result: agentResultOf(json) } }
   } catch (error) {
     return { stored, status: 'completed', outcome: { result: failureOf(error) } }
