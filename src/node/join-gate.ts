@@ -55,7 +55,7 @@ export class NodeJoinGate implements JoinGate {
     const deadline = clock.monotonic() + HOLD_MS
     void this.#readiness.checkSeed()
     do {
-      if (clock.monotonic() >= deadline || this.#readiness.isDraining) throw this.#refusal()
+      if (clock.monotonic() >= deadline || this.#readiness.state === 'draining') throw this.#refusal()
       await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))
     } while (!this.#admits(need))
   }
@@ -94,8 +94,11 @@ export class NodeJoinGate implements JoinGate {
     return this.#services.clock.monotonic() - this.#openedAt
   }
 
+  /** The listener opens before other gateways have registered their agents. */
   get #isLoading(): boolean {
-    return this.#services.platform.isLoading?.() === true && this.#age < ALONE_MS
+    return (
+      (this.#readiness.state === 'starting' || this.#services.platform.isLoading?.() === true) && this.#age < ALONE_MS
+    )
   }
 
   /** The code tells a caller that nothing ran and it may try elsewhere. */

@@ -38,8 +38,8 @@ export class ReadinessTracker {
     this.#services.consensus.survey.isStopping = true
   }
 
-  get isDraining(): boolean {
-    return this.#state === 'draining'
+  get state(): Readiness {
+    return this.#state
   }
 
   /** Whether the node is known to have no peer to wait for. */

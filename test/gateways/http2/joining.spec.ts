@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { Agent, get, type IncomingMessage } from 'node:http'
+import { Agent, createServer as createHttpServer, get, type IncomingMessage, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { localSession } from '../../../src/cli/session.ts'
 import { createNode, type Node, type NodeOptions } from '../../../src/index.ts'
@@ -106,6 +106,27 @@ describe('a gateway that has not joined the mesh', () => {
     await client.get('/healthz')
     await gateway.node.stop()
     assert.equal((await held).status, 503)
+  })
+
+  it('holds lists until it has registered its remote A2A agents', async () => {
+    await using remote = createHttpServer().listen(0, '127.0.0.1')
+    await once(remote, 'listening')
+    const agents = { far: `http://127.0.0.1:${(remote.address() as AddressInfo).port}` }
+    await using gateway = await createNode({
+      logger: false,
+      start: false,
+      a2a: { agents },
+      transports: { http2: { listen: '127.0.0.1:0' } }
+    })
+    const started = gateway.start()
+    const [, card] = (await once(remote, 'request')) as [IncomingMessage, ServerResponse]
+    using client = new Client(gateway.endpoints[0]!, '')
+    const listed = client.get('/agents')
+    assert.equal((await client.get('/healthz')).status, 503)
+    remote.on('request', (_, response) => response.writeHead(404).end())
+    card.writeHead(404).end()
+    assert.deepEqual(JSON.parse((await listed).body).agents, ['far'])
+    await started
   })
 
   it('serves at once if it is its own bootstrap peer', async () => {
