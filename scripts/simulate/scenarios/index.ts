@@ -19,6 +19,7 @@ import { fullDisks } from './full-disks.ts'
 import { gossip } from './gossip.ts'
 import { gossipMaps } from './gossip-maps.ts'
 import { groupKeys } from './group-keys/group-keys.ts'
+import { httpWorkers } from './http-workers/http-workers.ts'
 import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
@@ -91,6 +92,7 @@ const claims: readonly Scenario[] = [
   replicatedJobs,
   crowdedJobs,
   jobSteps,
+  httpWorkers,
   replicatedTopics
 ]
 

@@ -36,7 +36,7 @@ export function gone(reason = 'The job has ended, was cancelled or has lost its 
 /** Invariant: the status is 410 only once this gateway has nothing more to report, so another may then take the job. */
 export async function applyRequest(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer> {
   if (job.takeInterruption() === undefined) {
-    const answer = await act(job, request).catch(refusal)
+    const answer = await act(job, request).catch((error: unknown) => (isFenced(error) ? gone() : refusal(error)))
     if (answer !== undefined && (FINAL.has(request.action) || job.takeInterruption() === undefined)) return answer
   }
   return (await job.ended()) === PENDING ? refusal(unstored()) : gone(job.takeInterruption())
@@ -93,9 +93,15 @@ async function child(job: LeasedJob, { path, wait }: JobRequest, data: unknown):
     return result === PENDING ? ACCEPTED : valueAnswer(result)
   } catch (error) {
     // The usual status of a failed child's code could be a 5xx, which a worker would take for a fault of the gateway.
-    if (error instanceof RemoteError || propertyOf(error, 'code') === 'ERR_ABORTED') return refusal(error, 409)
+    const isCancelled = propertyOf(error, 'code') === 'ERR_ABORTED' && !isFenced(error)
+    if (error instanceof RemoteError || isCancelled) return refusal(error, 409)
     throw error
   }
+}
+
+/** The leader has refused a step or child, because the job was cancelled or has moved. A child's error names its id. */
+function isFenced(error: unknown): boolean {
+  return error instanceof MeshError && error.code === 'ERR_ABORTED' && error.details?.['id'] === undefined
 }
 
 async function inTime<T>(job: LeasedJob, work: Promise<T>): Promise<T> {

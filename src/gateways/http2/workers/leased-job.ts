@@ -7,7 +7,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
-import type { Job } from '../../../agent/job.ts'
+import { type Job, RETURNED } from '../../../agent/job.ts'
 import { type StepHost, Steps } from '../../../agent/steps.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -70,7 +70,7 @@ export class LeasedJob {
     this.run = job.job?.makePortable(portable)
     this.#nextPart = this.run?.nextPart ?? 0
     context.signal.addEventListener('abort', () => {
-      if (this.leaseMs === 0) this.abandon(context.signal.reason)
+      if (this.leaseMs === 0) this.withdraw(context.signal.reason)
       else this.#interrupted.abort()
     })
   }
@@ -156,6 +156,12 @@ export class LeasedJob {
     this.reply(undefined)
   }
 
+  /** No worker has seen the job, so a replicated one may run elsewhere even if it must not start twice. */
+  withdraw(reason: unknown): void {
+    if (this.run !== undefined) this.#refuse(RETURNED)
+    this.abandon(reason)
+  }
+
   /** Ends the run as if its handler had thrown. */
   abandon(error: unknown): void {
     if (this.#end()) this.#outcome.reject(error)
@@ -163,14 +169,18 @@ export class LeasedJob {
 
   #expire(): void {
     if (this.takeInterruption() !== undefined) return
-    const { context } = this
     const message = `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
     // Reported as a lost worker instead of a handler error, so that the sender counts a crash.
-    const isCall = context instanceof CallContext
-    const error = new MeshError(isCall && this.run === undefined ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
-    if (isCall) context.call.fail(error)
-    else context.refuse(error)
+    const isRequest = this.#kind !== 'message' && this.run === undefined
+    const error = new MeshError(isRequest ? 'ERR_LINK_CLOSED' : 'ERR_WORKER_LOST', message)
+    this.#refuse(error)
     this.abandon(error)
+  }
+
+  #refuse(error: MeshError): void {
+    const { context } = this
+    if (context instanceof CallContext) context.call.fail(error)
+    else context.refuse(error)
   }
 
   #end(): boolean {

@@ -154,9 +154,8 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       this.#remove(pull)
       refuse(pull.exchange, problemOf(reason))
     }
-    for (const job of [...this.#unassigned.keys(), ...this.#leased]) {
-      if (job.takeInterruption() === undefined) job.abandon(reason)
-    }
+    for (const job of this.#unassigned.keys()) job.withdraw(reason)
+    for (const job of this.#leased) if (job.takeInterruption() === undefined) job.abandon(reason)
     this.#agent.then((agent) => agent.close({ drain: false })).catch(() => {})
   }
 
