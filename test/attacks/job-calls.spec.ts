@@ -107,9 +107,10 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     )
   })
 
-  it('refuses the steps of a job, and a child in its name, to a node that may not host its agent', async () => {
+  it('refuses the steps of a job, its takeover and a child in its name to a node that may not host its agent', async () => {
     const parent = { agent: 'worker', id: 'a', sequence: 1, attempt: 1 }
     await assert.rejects(call({ op: 'steps', ...parent, from: 0 }), FORBIDDEN)
+    await assert.rejects(call({ op: 'takeover', ...parent, key: 'guess' }), FORBIDDEN)
     const [answer] = (await call({ op: 'submit' }, submission([attributes('public.a')], 1, parent))) as {
       code: string
     }[]

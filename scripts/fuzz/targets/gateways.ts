@@ -15,7 +15,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
 import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
-import { parseFailure } from '../../../protocols/http2/jobs.ts'
+import { encodeTicket, parseFailure, parsePostponement, parseTicket } from '../../../protocols/http2/jobs.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
 import { fromPlain } from '../../../protocols/http2/plain.ts'
@@ -248,6 +248,12 @@ export const gateways: readonly Target[] = [
     name: 'HTTP job failure',
     read: parseFailure,
     inputs: [Buffer.from('{"message":"a","retry":false,"delay":5}')]
+  }),
+  target({ name: 'HTTP job postponement', read: parsePostponement, inputs: [Buffer.from('{"delay":5}')] }),
+  target({
+    name: 'HTTP job id',
+    read: (input) => parseTicket(Buffer.from(input).toString('base64url')),
+    inputs: [Buffer.from(encodeTicket({ peer: 'p', nonce: 'n', agent: 'a', types: ['t'], job: 'j' }), 'base64url')]
   }),
   target({
     name: 'HTTP job time',

@@ -9,6 +9,7 @@ import { duplicates } from './duplicates.ts'
 import { fullDisks } from './full-disks.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
+import { httpWorkers } from './http-workers.ts'
 import { jobEngine } from './job-engine.ts'
 import { jobSteps } from './job-steps.ts'
 import { keyOrder } from './key-order.ts'
@@ -49,6 +50,7 @@ export const mutants: readonly Mutant[] = [
   ...rollingUpdate,
   ...replicatedJobs,
   ...jobSteps,
+  ...httpWorkers,
   ...replicatedTopics,
   ...fullDisks,
   ...gossip,

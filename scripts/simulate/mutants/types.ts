@@ -23,6 +23,7 @@ export type Invariant =
   | 'a rolling update loses nothing'
   | 'replicated jobs survive faults'
   | 'a step is paid for once'
+  | 'the job of an HTTP worker outlives its gateway'
   | 'replicated topics survive faults'
   | 'a lost payload affects nothing else'
   | 'full disks do not stop the backlog'

@@ -30,6 +30,7 @@ export interface Row extends Record<Way, Attempt | typeof NONE> {
 export const BETWEEN_NODES: Partial<Record<Operation, string>> = {
   'jobs report': 'test/attacks/job-calls.spec.ts',
   'jobs steps': 'test/attacks/job-calls.spec.ts',
+  'jobs takeover': 'test/attacks/job-calls.spec.ts',
   'jobs pages': 'test/attacks/job-calls.spec.ts',
   'jobs resync': 'test/attacks/job-calls.spec.ts',
   'topics pages': 'test/attacks/topic-calls.spec.ts',

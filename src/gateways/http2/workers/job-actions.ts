@@ -58,28 +58,31 @@ async function act(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer | 
     case 'working':
       job.context.working()
       return ACCEPTED
-    case 'parts':
-      await job.part(data(), parseQuery(path, PARAMETERS.parts, 'ignore').index)
-      return ACCEPTED
+    case 'parts': {
+      const { index } = parseQuery(path, PARAMETERS.parts, 'ignore')
+      // Without an index the request cannot be repeated, so the part waits here if the voters are away.
+      if ((await job.part(data(), index)) || index === undefined) return ACCEPTED
+      throw unstored()
+    }
     case 'progress':
       await job.progress(data())
       return ACCEPTED
     case 'step': {
-      const step = await inTime(job, job.steps.begin(stepName()))
+      const step = known(await job.hold(job.steps.begin(stepName()), STORE_MS))
       return typeof step === 'string' ? { ...ACCEPTED, idempotencyKey: step } : valueAnswer(step.value)
     }
     case 'store':
-      await inTime(job, job.steps.store(stepName(), data()))
+      known(await job.hold(job.steps.store(stepName(), data()), STORE_MS))
       return ACCEPTED
     case 'child':
       return child(job, request, data())
     case 'reply':
       job.reply(data())
-      return (await job.ended()) === false ? undefined : ACCEPTED
+      return known(await job.ended()) ? ACCEPTED : undefined
     default:
       if (action === 'fail') job.fail(parseFailure(body, limit))
       else job.postpone(parsePostponement(body, limit))
-      await job.ended()
+      known(await job.ended())
       return ACCEPTED
   }
 }
@@ -104,14 +107,13 @@ function isFenced(error: unknown): boolean {
   return error instanceof MeshError && error.code === 'ERR_ABORTED' && error.details?.['id'] === undefined
 }
 
-async function inTime<T>(job: LeasedJob, work: Promise<T>): Promise<T> {
-  const value = await job.hold(work, STORE_MS)
+function known<T>(value: T | typeof PENDING): T {
   if (value === PENDING) throw unstored()
   return value
 }
 
 function unstored(): MeshError {
-  return new MeshError('ERR_NO_QUORUM', `The voters have not answered within ${STORE_MS} ms. Repeat the request.`)
+  return new MeshError('ERR_NO_QUORUM', 'The voters have not answered in time. Repeat the request.')
 }
 
 function valueAnswer(value: unknown): WorkerAnswer {

@@ -64,14 +64,16 @@ export class JobRouter {
     let holder: string | undefined = this.#host.jobs.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
       const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
-      if (answer !== undefined && (answer.status !== GONE || ticket.job === undefined)) return answer
+      const mayMove =
+        ticket.job !== undefined && (answer?.status === GONE || (answer?.status === 503 && holder !== self))
+      if (answer !== undefined && !mayMove) return answer
       if (ticket.job === undefined) {
         if (departures.isAbsent(holder)) return gone('The gateway that leased the job has stopped.')
         break
       }
       const former: string = holder
       holder = await this.#takeOver(key, caller, ticket, former)
-      if (holder === undefined) return answer ?? gone()
+      if (holder === undefined) return answer?.status === GONE ? answer : gone()
       this.#moved.touch(key, holder)
       if (holder === former && this.#host.isLeaving) break
     }

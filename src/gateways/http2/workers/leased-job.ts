@@ -37,7 +37,7 @@ export function jobOf(context: ReceiveContext | CallContext): Job {
  * One handler run that an HTTP worker performs under a lease.
  *
  * Invariants: the run ends exactly once. It keeps its routing key until the worker has answered, has been told of a
- * cancellation, or has let the lease expire. Output of a replicated job is accepted only once the voters have it.
+ * cancellation, or has let the lease expire.
  */
 export class LeasedJob {
   readonly key: string
@@ -109,8 +109,8 @@ export class LeasedJob {
     return this.run === undefined || within(this.run.ended, this.#host.clock, STORE_MS)
   }
 
-  /** Resolves when the caller's window has room for the part, or the job has ended. */
-  async part(data: unknown, index: number = this.#nextPart): Promise<void> {
+  /** Resolves like `progress`, and only when the caller's window has room for the part. */
+  async part(data: unknown, index: number = this.#nextPart): Promise<boolean> {
     if (this.run !== undefined && this.#kind !== 'stream') return this.progress(data)
     if (this.#outcome.part === undefined) {
       throw new MeshError('ERR_USAGE', `Only a stream has parts, and this job is a ${this.#kind}. Use reply.`)
@@ -121,20 +121,20 @@ export class LeasedJob {
       this.#nextPart++
       await written
     }
-    await this.#stored()
+    return this.#stored()
   }
 
-  /** Only a replicated job stores the value. */
-  async progress(data: unknown): Promise<void> {
+  /** Only a replicated job stores the value. Resolves with false if this gateway still keeps it for the voters. */
+  progress(data: unknown): Promise<boolean> {
     this.context.progress(data)
-    await this.#stored()
+    return this.#stored()
   }
 
-  /** If the voters are away, this gateway keeps the output for them, up to a limit. */
-  async #stored(): Promise<void> {
-    if (this.run === undefined) return
-    await this.hold(this.run.stored(), Math.min(STORE_MS, this.leaseMs / 3))
+  async #stored(): Promise<boolean> {
+    if (this.run === undefined) return true
+    const stored = await this.hold(this.run.stored(), Math.min(STORE_MS, this.leaseMs / 3))
     await jobOf(this.context).job!.whenWritable()
+    return stored !== PENDING
   }
 
   reply(data: unknown): void {
@@ -158,8 +158,11 @@ export class LeasedJob {
 
   /** No worker has seen the job, so a replicated one may run elsewhere even if it must not start twice. */
   withdraw(reason: unknown): void {
-    if (this.run !== undefined) this.#refuse(RETURNED)
-    this.abandon(reason)
+    if (this.run === undefined) this.abandon(reason)
+    else {
+      this.#refuse(RETURNED)
+      this.reply(undefined)
+    }
   }
 
   /** Ends the run as if its handler had thrown. */

@@ -10,6 +10,7 @@ import { problemOf } from '../../../../protocols/http2/problem.ts'
 import type { Agent } from '../../../agent/agent.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
 import type { ExternalSlots } from '../../../agent/handler-queue.ts'
+import { RETURNED } from '../../../agent/job.ts'
 import type { StepHost } from '../../../agent/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -17,7 +18,7 @@ import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { refuse } from '../refuse.ts'
-import { jobOf, keyOf, LeasedJob, type LeasedJobHost } from './leased-job.ts'
+import { jobOf, keyOf, LeasedJob, type LeasedJobHost, PENDING } from './leased-job.ts'
 import { type KnownContracts, PoolContract } from './pool-contract.ts'
 
 /** The most jobs of each kind that one pool runs at once. */
@@ -26,7 +27,7 @@ const MAX_RUNNING = 4_096
 const MIN_IDLE_MS = 5_000
 /** While other nodes host the agent too, the oldest pull ends this often, so that idle workers visit every gateway. */
 const ROTATION_MS = 500
-/** How long a replicated job waits for the voters to record its key. It then runs, but may not outlive this gateway. */
+/** How long a replicated job holds a slot while the voters record its key. It then goes back. */
 const RECORD_MS = 2_000
 
 export interface WorkerPoolOptions {
@@ -199,15 +200,18 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       job: jobOf(own).job && message.id
     })
     const job = new LeasedJob(own, [keyOf(id, caller), this.#leaseMs], this)
-    const offer = { id, message, isReady: false }
-    const ready = (): void => {
-      offer.isReady = true
-      this.#assign()
-    }
+    const offer = { id, message, isReady: job.run === undefined }
     this.#unassigned.set(job, offer)
-    if (job.run === undefined) ready()
-    else void job.hold(job.run.stored(), RECORD_MS).then(ready)
+    if (job.run === undefined) this.#assign()
+    else void this.#record(job, job.run.stored(), offer)
     return job.result
+  }
+
+  /** Until the voters have the job's key, no other gateway could take the job over. */
+  async #record(job: LeasedJob, stored: Promise<void>, offer: Offer): Promise<void> {
+    offer.isReady = (await job.hold(stored, RECORD_MS)) !== PENDING
+    if (offer.isReady) this.#assign()
+    else job.withdraw(RETURNED)
   }
 
   #advance(): void {
