@@ -151,7 +151,8 @@ def host(agent, handlers, concurrency=1):
         finally:
             slots.release()
 
-    path = mesh.agent_path(agent, "jobs", type=list(handlers))
+    streams = [name for name, handler in handlers.items() if inspect.isgeneratorfunction(handler)]
+    path = mesh.agent_path(agent, "jobs", type=list(handlers), stream=streams)
     while not stopping.is_set():
         if not slots.acquire(timeout=0.2):
             continue

@@ -10,6 +10,8 @@ import { type MemberTypes, parseMembers } from './members.ts'
 export interface PoolSpec {
   readonly agent: string
   readonly types?: readonly string[] | undefined
+  /** Those of `types` that are answered with parts. */
+  readonly streams?: readonly string[] | undefined
   readonly maxDuration?: number | undefined
 }
 
@@ -29,11 +31,11 @@ export function encodeTicket(ticket: JobTicket): string {
 /** Returns undefined for any other text, such as an id that 0.2.0 has issued. */
 export function parseTicket(id: string): JobTicket | undefined {
   try {
-    const { peer, nonce, agent, types, maxDuration, job } = JSON.parse(Buffer.from(id, 'base64url').toString())
-    const isValid =
-      [peer, nonce, agent, ...(types ?? [])].every(isText) && (types === undefined || Array.isArray(types))
-    if (isValid && optional(isCount)(maxDuration) && optional(isText)(job))
-      return { peer, nonce, agent, types, maxDuration, job }
+    const { peer, nonce, agent, types, streams, maxDuration, job } = JSON.parse(Buffer.from(id, 'base64url').toString())
+    const areTexts = (list: unknown): boolean => Array.isArray(list) && list.every(isText)
+    const isValid = areTexts([peer, nonce, agent, job ?? '']) && [types, streams].every(optional(areTexts))
+    if (isValid && optional(isCount)(maxDuration))
+      return { peer, nonce, agent, types, streams, maxDuration, job: job ?? undefined }
   } catch {}
   return undefined
 }

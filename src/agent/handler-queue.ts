@@ -50,6 +50,8 @@ const TRIM_FACTOR = 4
 export interface ExternalSlots {
   /** A handler call must reduce this before it returns. */
   readonly free: number
+  /** The types that the workers answer with a stream. */
+  readonly streams?: readonly string[] | undefined
   /** Registers a listener for when `free` has grown. */
   onFree(listener: () => void): void
 }

@@ -122,9 +122,15 @@ export class Inbox {
   /** The contract, extended by the handlers that it does not declare. */
   describe(): AgentDescription {
     const declared = this.contract?.description ?? { name: this.#host.name, tags: [], operations: [], instances: 1 }
-    const messages = [...this.#receivers.keys(), ...(this.#receiver === undefined ? [] : ['*'])]
+    // Outside workers take every kind of call of their types, which must not appear twice.
+    const { slots } = this.#host
+    const typed = slots === undefined ? this.#receivers.keys() : []
+    const messages = [...typed, ...(this.#receiver === undefined ? [] : ['*'])]
     const handled: OperationDescription[] = [
-      ...Array.from(this.#responders, ([type, { kind }]) => ({ type, kind })),
+      ...Array.from(this.#responders, ([type, { kind }]) => ({
+        type,
+        kind: slots?.streams?.includes(type) ? ('stream' as const) : kind
+      })),
       ...messages.map((type) => ({ type, kind: 'message' as const }))
     ]
     const types = new Set(declared.operations.map(({ type }) => type))

@@ -62,7 +62,7 @@ const repeats: readonly Mutant[] = [
     ...JOBS,
     name: 'a new leader gives running jobs no lease',
     file: 'src/jobs/leader/job-dispatcher.ts',
-    find: 'now - send.adoptedAt! < lease',
+    find: 'now - send.adoptedAt! < Math.max(lease, send.portable?.[1] ?? 0)',
     replace: 'false'
   }
 ]

@@ -57,6 +57,7 @@ interface Offer {
  */
 export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly clock: Clock
+  readonly streams: readonly string[] | undefined
   readonly #components: GatewayComponents
   readonly #options: WorkerPoolOptions
   readonly #agent: Promise<Agent>
@@ -80,6 +81,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     this.clock = components.clock
     this.#components = components
     this.#options = options
+    this.streams = options.spec.streams
     const { agent, types, maxDuration } = options.spec
     this.#contract = new PoolContract(components, agent, options.contracts, () => this.#advance())
     const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration }] as const

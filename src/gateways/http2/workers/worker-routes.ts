@@ -52,13 +52,15 @@ export class WorkerRoutes implements JobRouterHost {
 
   pull(exchange: HttpExchange, caller: string, agent: string): void {
     this.checkHost(caller, agent)
-    const { lease = DEFAULT_LEASE_MS, maxDuration, type } = parseQuery(exchange.path, PARAMETERS.jobs)
-    const types = type === undefined || type.includes('*') ? undefined : [...new Set(type)].sort()
-    if (Buffer.byteLength(String(types)) > MAX_TYPES_BYTES)
+    const { lease = DEFAULT_LEASE_MS, maxDuration, type = [], stream = [] } = parseQuery(exchange.path, PARAMETERS.jobs)
+    const [types, streams] = [[...type, ...stream], stream].map((list) =>
+      list.length === 0 || type.includes('*') ? undefined : [...new Set(list)].sort()
+    )
+    if (Buffer.byteLength(String([types, streams])) > MAX_TYPES_BYTES)
       throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
     // A draining gateway gets no new jobs, so it must not keep a worker from the others.
     const wait = Math.max(this.isLeaving ? 0 : pollTimeOf(exchange.headers), MIN_WAIT_MS)
-    this.#poolOf(caller, { agent, types, maxDuration }).pull(exchange, lease, wait)
+    this.#poolOf(caller, { agent, types, streams, maxDuration }).pull(exchange, lease, wait)
   }
 
   async update(exchange: HttpExchange, caller: string, id: string, action: JobAction, body: Uint8Array): Promise<void> {
@@ -98,16 +100,16 @@ export class WorkerRoutes implements JobRouterHost {
     for (const pool of this.#pools.values()) pool.close(stoppedError())
   }
 
-  #poolOf(caller: string, { agent, types, maxDuration }: PoolSpec): WorkerPool {
+  #poolOf(caller: string, { agent, types, streams, maxDuration }: PoolSpec): WorkerPool {
     if (this.#stopped) throw stoppedError()
-    const key = JSON.stringify([caller, agent, types, maxDuration])
+    const key = JSON.stringify([caller, agent, types, streams, maxDuration])
     const known = this.#pools.get(key)
     if (known !== undefined) return known
     // A draining node keeps its pools for the jobs that cannot move, but announces no new agent.
     this.#calls.assertAccepting()
     const pool = new WorkerPool(this.#components, {
       caller,
-      spec: { agent, types, maxDuration },
+      spec: { agent, types, streams, maxDuration },
       contracts: this.#contracts,
       jobs: this.jobs,
       closed: () => this.#pools.delete(key)
