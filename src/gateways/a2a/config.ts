@@ -42,7 +42,7 @@ export const a2a = v.strictObject(
   {
     expose: v.optional(exposeSchema, []),
     agents: v.optional(v.record(name, remote, 'must be an object of URLs by agent name'), {}),
-    tasks: v.optional(v.picklist(['local', 'replicated'], 'must be "local" or "replicated"')),
+    tasks: v.optional(v.picklist(['local', 'replicated'], 'must be "local" or "replicated"'), 'local'),
     maxTasks: count('tasks', 1_000, 100_000),
     taskTtl: count('milliseconds', 86_400_000, 2 ** 40)
   },

@@ -129,7 +129,7 @@ const agentName = v.pipe(v.string(), v.regex(/^\P{Cc}{1,64}$/u, 'must have a nam
 export const mcp = v.strictObject(
   {
     expose: v.optional(exposeSchema),
-    tasks: v.optional(v.picklist(['local', 'replicated'], "must be 'local' or 'replicated'")),
+    tasks: v.optional(v.picklist(['local', 'replicated'], "must be 'local' or 'replicated'"), 'local'),
     servers: v.optional(
       v.record(agentName, v.pipe(server, v.check(hasValidSessions, PER_CALLER)), 'must map agent names to servers')
     )

@@ -11,19 +11,19 @@ export function isIdempotent({ idempotent, metadata }: OperationDescription): bo
   return [idempotent, propertyOf(hints, 'readOnlyHint'), propertyOf(hints, 'idempotentHint')].includes(true)
 }
 
-/** Returns a function to call for each local task. It warns once, unless the user has set the option `tasks`. */
+/** Returns a function to call for each local task. It warns once, unless the option `tasks` is already `'replicated'`. */
 export function localTaskWarning(
   components: Pick<GatewayComponents, 'jobs' | 'emit'>,
   protocol: 'a2a' | 'mcp',
   option: string | undefined
 ): () => void {
-  let isSettled = option !== undefined
+  let isSettled = option === 'replicated'
   return () => {
     if (isSettled || !components.jobs(undefined).hasControlPlane) return
     isSettled = true
     const problem =
       'This gateway keeps its tasks to itself, so other gateways cannot serve them and a deployment loses them.'
-    const remedy = `The mesh has a control plane: set ${protocol}.tasks to 'replicated', or to 'local' to accept this.`
+    const remedy = `The mesh has a control plane: set ${protocol}.tasks to 'replicated'.`
     components.emit({ kind: 'tasks-kept-locally', protocol, message: `${problem} ${remedy}` })
   }
 }

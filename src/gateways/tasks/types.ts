@@ -3,7 +3,7 @@
 import type { JobError } from '../../jobs/types.ts'
 import type { MessageOptions } from '../../messaging/types.ts'
 
-/** A gateway has created a local task by default, although the mesh has a control plane. Emitted once per protocol. */
+/** A gateway has created a local task although the mesh has a control plane. Emitted once per protocol. */
 export type TaskEvent = { kind: 'tasks-kept-locally'; protocol: 'a2a' | 'mcp'; message: string }
 
 export interface TaskName {

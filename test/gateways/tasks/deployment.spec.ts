@@ -101,14 +101,11 @@ describe('tasks during a deployment [slow]', function () {
     assert.equal(merge([instance(true), instance(false)])[0]!.operations[0]!.idempotent, false)
   })
 
-  it('warns once for each protocol of tasks that are local by default', async () => {
+  it('warns once for each protocol of local tasks in a mesh with a control plane', async () => {
     const settings = { expose: ['echo'] }
-    const chosen = { ...settings, tasks: 'local' } as const
-    const explicit = await gateways.join({ transports: HTTP, a2a: chosen, mcp: chosen })
-    await explicit.jobs.counts()
     const alone = await scope.node({ logger: false, transports: HTTP, a2a: settings, mcp: settings })
     const warnings: string[][] = []
-    for (const node of [gateways.local, explicit, alone]) {
+    for (const node of [gateways.local, gateways.replicated, alone]) {
       const events = Array.fromAsync<NodeEvent>(node.events())
       await node.agent('echo', { handle: { echo: () => 1 } })
       const { start, result } = await legacyClient(scope, urlOf(node))
