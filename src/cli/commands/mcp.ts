@@ -6,6 +6,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import * as v from 'valibot'
 import { MeshError } from '../../../protocols/errors.ts'
 import { exposeSchema } from '../../gateways/expose.ts'
+import { SESSION_MODES } from '../../gateways/mcp/config.ts'
 import { MAX_LINE } from '../../system/control/types.ts'
 import type { Cli, Register } from '../cli.ts'
 import { collect, withSession } from '../options.ts'
@@ -14,7 +15,6 @@ import { type StartFlags, startNode, withStartFlags } from './start.ts'
 
 /** Leaves room for escaping the line within a control message. */
 const MAX_INPUT_LENGTH = MAX_LINE / 4
-const SESSIONS = ['shared', 'per-caller']
 
 interface HostFlags {
   env?: string[]
@@ -33,7 +33,9 @@ export const mcp: Register = (program, cli) => {
     .argument('<name>', 'the agent name; hosts with the same name form a pool')
     .argument('<command...>', 'the server program and its arguments, after --')
     .option('--env <name[=value]>', 'pass a variable to the server; repeatable', collect)
-    .addOption(new Option('--sessions <mode>', 'one process for all callers, or one for each').choices(SESSIONS))
+    .addOption(
+      new Option('--sessions <mode>', 'one process for all, or one for each caller or client').choices(SESSION_MODES)
+    )
     .addHelpText('after', '\nExamples:\n  $ phoenix mcp host files -- npx -y @modelcontextprotocol/server-filesystem .')
     .action(async (name: string, [command, ...args]: string[], flags: StartFlags & HostFlags) => {
       const env = Object.fromEntries((flags.env ?? []).map((text) => variableOf(cli, text)))

@@ -127,7 +127,7 @@ export class CallerEndpoint {
     this.#facts.set(request, { session, body: parsedBody, instructions })
     if (method === 'subscriptions/listen') {
       caller.exemptFromDrain()
-      return this.#listen(request, parsedBody)
+      return this.#listen(request, parsedBody, session?.id)
     }
     const response = await withKeepAlive(this.#handler.fetch(request, { parsedBody }), this.#view.settings.clock)
     if (method === 'initialize' && response.ok) {
@@ -137,13 +137,15 @@ export class CallerEndpoint {
   }
 
   /** The acknowledgement is held back until the servers have accepted the subscriptions. */
-  async #listen(request: Request, parsedBody: unknown): Promise<Response> {
+  async #listen(request: Request, parsedBody: unknown, id?: string): Promise<Response> {
     const response = await this.#handler.fetch(request, { parsedBody })
     if (response.headers.get('content-type') !== 'text/event-stream' || request.signal.aborted) return response
     if (this.#listens++ === 0)
       this.#stopListReports = this.#view.catalog.onChange((list) => this.#handler.notify[`${list}Changed`]())
     request.signal.addEventListener('abort', () => --this.#listens === 0 && this.#stopListReports!(), { once: true })
-    await this.#view.listen(parsedBody, this.#listening, request.signal)
+    const session = id === undefined ? this.#listening : new ClientSession(this.#view.hosted, id)
+    session.sink = this.#listening.sink
+    await this.#view.listen(parsedBody, session, request.signal)
     return response
   }
 
@@ -180,6 +182,7 @@ export class CallerEndpoint {
     const requests = [...this.#inFlight].filter(([key]) => key.startsWith(`${session.id} `)).map(([, server]) => server)
     const streams = [...this.#notifiers].filter(([, owner]) => owner === session).map(([server]) => server)
     await Promise.all([...requests, ...streams].map((server) => server.close()))
+    await this.#view.hosted.pins.end(session.id)
     return new Response(null, { status: 200 })
   }
 }

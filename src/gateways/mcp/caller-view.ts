@@ -45,7 +45,7 @@ export class CallerView {
   async listen(request: unknown, session: ClientSession, signal: AbortSignal): Promise<void> {
     const uris = propertyOf(propertyOf(propertyOf(request, 'params'), 'notifications'), 'resourceSubscriptions')
     const subscribe = async (uri: string): Promise<void> => {
-      if ('error' in (await this.content.subscribe({ uri }, session, LISTENER))) return
+      if ('error' in (await this.content.subscribe({ uri }, session, { ...LISTENER, id: session.id }))) return
       if (signal.aborted) session.unsubscribe(uri)
       else signal.addEventListener('abort', () => session.unsubscribe(uri))
     }

@@ -17,8 +17,8 @@ export interface McpOptions {
 
 /** How the callers of a hosted MCP server use it. */
 export interface McpSessionOptions {
-  /** `'per-caller'` gives each authenticated caller its own session or process, on one host. Default `'shared'`. */
-  sessions?: 'shared' | 'per-caller' | undefined
+  /** Gives each authenticated caller, or each of its MCP clients, its own session or process on one host. Default `'shared'`. */
+  sessions?: 'shared' | 'per-caller' | 'per-client' | undefined
   /** The most sessions of callers on this node. Default 32 for a command, and 1,024 for a URL. */
   maxSessions?: number | undefined
   /** Ends a caller's session after this long without a call or subscription, in ms. Default 30 minutes. */
@@ -54,9 +54,11 @@ export interface McpUrlServer extends McpSessionOptions {
   disabled?: boolean | undefined
 }
 
+export const SESSION_MODES = ['shared', 'per-caller', 'per-client'] as const
+
 const SERVER = 'must be given: a server is an object with "command" or "url"'
 const CAPABILITIES = 'must be a list of elicitation, sampling, roots and apps'
-const PER_CALLER = "needs sessions: 'per-caller' to use maxSessions or sessionIdleTimeout"
+const PER_CALLER = "needs sessions: 'per-caller' or 'per-client' to use maxSessions or sessionIdleTimeout"
 const HTTP_URL = 'must be an http or https URL without a user name or password'
 
 const text = v.pipe(v.string('must be a string'), v.excludes('\0', 'must not contain a NUL character'))
@@ -68,7 +70,7 @@ const CLIENT_KEYS = ['alwaysAllow', 'autoApprove', 'description', 'timeout', 'tr
 const ignored = Object.fromEntries(CLIENT_KEYS.map((key) => [key, v.optional(v.unknown())])) as Record<never, never>
 
 const sessionEntries = {
-  sessions: v.optional(v.picklist(['shared', 'per-caller'], "must be 'shared' or 'per-caller'")),
+  sessions: v.optional(v.picklist(SESSION_MODES, "must be 'shared', 'per-caller' or 'per-client'")),
   maxSessions: count('sessions', 1, 100_000),
   sessionIdleTimeout: count('milliseconds', 1, 2 ** 31 - 1),
   trustRoots: v.optional(v.boolean('must be true or false')),
@@ -143,7 +145,7 @@ function count(unit: string, min: number, max: number): v.OptionalSchema<v.Gener
 }
 
 function hasValidSessions(given: v.InferOutput<typeof server>): boolean {
-  return given.sessions === 'per-caller' || !(given.maxSessions || given.sessionIdleTimeout)
+  return (given.sessions ?? 'shared') !== 'shared' || !(given.maxSessions || given.sessionIdleTimeout)
 }
 
 function isHttpUrl(given: string): boolean {

@@ -54,6 +54,11 @@ export type ListName = (typeof LISTS)[number]
 
 /** The tag of a hosted server whose callers must stay with one host. */
 export const PER_CALLER_TAG = 'mcp-per-caller'
+/** The further tag of a server that has a session for each client of a caller. */
+export const PER_CLIENT_TAG = 'mcp-per-client'
+/** The message extension that tells apart the clients of one caller. A relayed call names its client in its frame. */
+export const CLIENT_EXTENSION = 'mcpclient'
+export const MAX_CLIENT_ID = 512
 /** Operation metadata that marks a hosted tool. It holds the rest of the MCP definition, such as `annotations`. */
 export const TOOL_METADATA = 'mcpTool'
 /** Operation metadata that marks a forwarded method. It counts the changes of the server's list. */
@@ -64,6 +69,10 @@ export const APP_METADATA = 'mcpApp'
 export const PROGRESS_EXTENSION = 'mcpprogress'
 
 export type ToolPart = { progress: Progress } | { result: unknown }
+
+export function clientExtension(client: string | undefined): Record<string, string> {
+  return client ? { [CLIENT_EXTENSION]: client } : {}
+}
 
 export function metadataOf(
   { operations }: AgentDescription,

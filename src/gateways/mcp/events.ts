@@ -5,5 +5,5 @@ export type McpEvent =
   | { kind: 'mcp-list-problem'; agent: string; message: string }
   | { kind: 'mcp-relay-problem'; agent: string; message: string }
   | { kind: 'mcp-session-shared'; agent: string; callers: string[]; message: string }
-  | { kind: 'mcp-session-ended'; agent: string; caller: string; reason: 'idle' | 'evicted' | 'lost' }
+  | { kind: 'mcp-session-ended'; agent: string; caller: string; reason: 'idle' | 'evicted' | 'lost' | 'closed' }
   | { kind: 'mcp-server-output'; agent: string; message: string }

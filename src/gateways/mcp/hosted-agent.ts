@@ -14,7 +14,6 @@ import {
   LIST_FIELDS,
   LISTENING_METHODS,
   type ListMethod,
-  PER_CALLER_TAG,
   REVISION_METADATA,
   TOOL_METADATA
 } from './conventions.ts'
@@ -58,12 +57,15 @@ export function hostedAgent(options: HostedAgentOptions): {
     const metadata = { [REVISION_METADATA]: revisions.get(capability) ?? 0, ...(method === 'resources/read' && app) }
     operations.push({ type: method, kind: 'request', description: `The MCP method ${method}`, metadata })
     const relay: RequestHandler = (message, context) => server.handle(message, context, { shared })
-    if (Object.hasOwn(LIST_FIELDS, method)) handle[method] = listHandler(method as ListMethod, options)
+    const list = Object.hasOwn(LIST_FIELDS, method) && listHandler(method as ListMethod, options)
+    // A gateway also locates and ends sessions under the type of a list.
+    if (list)
+      handle[method] = (message, context) => (message.data instanceof Uint8Array ? relay : list)(message, context)
     else handle[method] = LISTENING_METHODS.includes(method) ? [relay, LISTENER_OPTIONS] : relay
   }
   const info = upstream.client.getServerVersion()
   const description = info?.description ?? `The MCP server ${info?.name ?? name}`
-  const tags = server.isPerCaller ? ['mcp', PER_CALLER_TAG] : ['mcp']
+  const tags = ['mcp', ...server.sessionTags]
   const instructions = upstream.client.getInstructions()?.slice(0, MAX_INSTRUCTIONS)
   const agent = { name, description, ...(instructions && { instructions }), tags, operations, instances: 1 }
   return { contract: contractFor(agent), handle }

@@ -65,21 +65,16 @@ export interface LinkOrigin {
 
 /** Relays the requests of one caller. */
 export class HostedCalls {
+  readonly pins: SessionPins
   readonly #catalog: Catalog
   readonly #limit: DecodeLimit
-  readonly #pins: SessionPins
   /** By URI. */
   readonly #links = new BoundedMap<string, LinkOrigin>(MAX_LINKS)
 
   constructor(catalog: Catalog, clock: Pick<Clock, 'monotonic'>, limit: DecodeLimit) {
     this.#catalog = catalog
     this.#limit = limit
-    this.#pins = new SessionPins(catalog, clock, limit)
-  }
-
-  /** The host of the caller's session. Undefined if sessions are shared. */
-  peerOf(agent: string, type: string): Promise<string | undefined> {
-    return this.#pins.peerOf(agent, type)
+    this.pins = new SessionPins(catalog, clock, limit)
   }
 
   /** Where a link to this resource was last seen. */
@@ -222,7 +217,8 @@ export class HostedCalls {
   ): AsyncGenerator<{ part: RelayPart; peer: string }> {
     const frame = encodeFrame(request)
     const caller = this.#catalog.agent()
-    const pinned = isContinuation ? undefined : await this.#pins.peerOf(agent, options.type)
+    const client = request.op === 'call' ? request.client.id : undefined
+    const pinned = isContinuation ? undefined : await this.pins.peerOf(agent, options.type, client)
     const first = pinned ?? preferred
     let target =
       isContinuation && first !== undefined ? targetForContinuing(caller, agent, first) : { name: agent, peer: first }
@@ -236,9 +232,9 @@ export class HostedCalls {
         const { code } = toRemoteShape(error)
         if (wasThrown(error)) throw error
         if (ABSENT.includes(code) || code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE')
-          this.#pins.forget(agent)
+          this.pins.forget(agent, client)
         if (!mayMove || !ABSENT.includes(code)) throw error
-        target = { name: agent, peer: await this.#pins.peerOf(agent, options.type) }
+        target = { name: agent, peer: await this.pins.peerOf(agent, options.type, client) }
       }
     }
   }

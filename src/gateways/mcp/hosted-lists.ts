@@ -5,6 +5,7 @@ import * as v from 'valibot'
 import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
 import {
+  clientExtension,
   type ForwardedMethod,
   LIST_FIELDS,
   type ListMethod,
@@ -47,8 +48,15 @@ export class HostedLists {
   readonly #catalog: Catalog
   readonly #hosted: HostedCalls
   readonly #request: Pick<RequestOptions, 'signal' | 'trace'>
+  readonly #client: string | undefined
 
-  constructor(catalog: Catalog, hosted: HostedCalls, { signal, trace }: Pick<RequestOptions, 'signal' | 'trace'>) {
+  constructor(
+    catalog: Catalog,
+    hosted: HostedCalls,
+    { signal, trace }: Pick<RequestOptions, 'signal' | 'trace'>,
+    client?: string
+  ) {
+    this.#client = client
     this.#catalog = catalog
     this.#hosted = hosted
     this.#request = { signal, trace }
@@ -136,14 +144,18 @@ export class HostedLists {
     part: { from: ListPosition | undefined; bytes: number },
     timeout: number
   ): Promise<{ items: T[]; next?: ListPosition }> {
-    const extensions = { [PAGE_EXTENSION]: part.bytes }
+    const extensions = { [PAGE_EXTENSION]: part.bytes, ...clientExtension(this.#client) }
     const options = { ...this.#request, type: method, idempotent: true, timeout, extensions }
     const params = part.from === undefined ? {} : { from: part.from }
     try {
       const { data } = await withFailover(async () =>
         this.#catalog
           .agent()
-          .request({ name: server, peer: await this.#hosted.peerOf(server, method) }, params, options)
+          .request(
+            { name: server, peer: await this.#hosted.pins.peerOf(server, method, this.#client) },
+            params,
+            options
+          )
       )
       return { items: withDigits([...data[LIST_FIELDS[method].field]]), next: data.next }
     } catch (cause) {

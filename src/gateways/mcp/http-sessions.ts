@@ -6,12 +6,12 @@ import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { isJsonObject } from '../json-values.ts'
 import { APPS_EXTENSION } from './apps.ts'
 import { ClientSession } from './client-session.ts'
+import { MAX_CLIENT_ID } from './conventions.ts'
 import type { HostedCalls } from './hosted-calls.ts'
 import { relayedPart } from './relay/client-profile.ts'
 import type { JsonObject } from './relay/frames.ts'
 
 const MAX_SESSIONS = 4_096
-const MAX_ID_LENGTH = 512
 
 /** The id holds the client's capabilities, so every gateway knows them without having seen `initialize`. */
 export function sessionIdFor(capabilities: unknown): string {
@@ -54,7 +54,7 @@ export class HttpSessions {
 
   /** Undefined if the session was deleted, or if no gateway can have issued the id. */
   get(id: string): ClientSession | undefined {
-    if (this.#deleted.has(id) || id.length > MAX_ID_LENGTH) return undefined
+    if (this.#deleted.has(id) || id.length > MAX_CLIENT_ID) return undefined
     const session = this.#sessions.get(id) ?? new ClientSession(this.#hosted, id, capabilitiesIn(id))
     if (!this.#sessions.delete(id) && this.#sessions.size >= MAX_SESSIONS) {
       const idle = this.#sessions.values().find(({ sink }) => sink === undefined)

@@ -49,7 +49,7 @@ export function createMeshServer(view: CallerView, session: ClientSession, instr
   const { catalog, hosted, content, settings } = view
   const server = new RelayServer(IMPLEMENTATION, { capabilities, ...(instructions !== undefined && { instructions }) })
   const lists = (context: ServerContext): HostedLists =>
-    new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context) })
+    new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context) }, session.id)
   server.setRequestHandler('tools/list', async ({ params }, context) => {
     const { modern, id, capabilities } = channelOf(server, context, session, 0).profile
     const page = await catalog.listTools(
@@ -146,7 +146,7 @@ class RelayedRequest {
     if (!isJsonObject(args)) throw new ProtocolError(ProtocolErrorCode.InvalidParams, '"arguments" must be an object.')
     const peer = async (): Promise<string | undefined> => {
       const isPool = tool.kind === 'hosted' && (await catalog.describe(tool.agent))?.instances !== 1
-      return isPool ? hosted.peerOf(tool.agent, tool.type) : undefined
+      return isPool ? hosted.pins.peerOf(tool.agent, tool.type, this.#session.id) : undefined
     }
     const own = tool.kind === 'hosted' ? withOwnUris(tool.agent, params) : params
     const task = settings.tasks?.call(tool, own, this.#context, { session: this.#session.id, peer })

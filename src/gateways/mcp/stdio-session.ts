@@ -62,11 +62,12 @@ export class StdioSession implements AsyncDisposable {
     }
   }
 
-  /** Cancels the calls in flight. */
+  /** Cancels the calls in flight, and ends the client's sessions. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#view.catalog.close()
     this.#session.close()
     await this.#server.close()
+    await this.#view.hosted.pins.end(this.#session.id)
   }
 
   /** Answers a request with an error if the node does not know the mesh's agents in time. */

@@ -38,7 +38,9 @@ const MAX_PROCESSES = 32
 const MAX_URL_SESSIONS = 1_024
 const SESSION_IDLE_MS = 1_800_000
 const SHARED =
-  "Several callers use one session, so each can read the state that the others leave. Set sessions: 'per-caller' to separate them, or 'shared' to accept this."
+  "Several callers use one session, so each can read the state that the others leave. Set sessions: 'per-caller' or 'per-client' to separate them, or 'shared' to accept this."
+const NO_ID =
+  "Clients that send no Mcp-Session-Id, as in revision 2026-07-28, share their caller's session. Give each a value of its own for that header."
 const NO_ROOTS = 'The server got an empty list of roots. Set "trustRoots" if every caller may choose its folders.'
 
 export interface SupervisorOptions {
@@ -84,7 +86,7 @@ export class Supervisor {
     this.#server = new HostedServer({
       name: options.name,
       components,
-      callerSessions: options.server.sessions === 'per-caller' ? this.#createCallerSessions() : undefined,
+      callerSessions: (options.server.sessions ?? 'shared') === 'shared' ? undefined : this.#createCallerSessions(),
       onUnanswerable: (capability) => this.#reportOnce('mcp-relay-problem', unanswerable(capability)),
       onUnknownTool: () => {
         this.#relistMs = EARLY_RELIST_MS
@@ -180,15 +182,20 @@ export class Supervisor {
   #createCallerSessions(): CallerSessions {
     const { name, server } = this.#options
     const { clock, emit } = this.#components
+    const isPerClient = server.sessions === 'per-client'
     return new CallerSessions({
+      isPerClient,
       name,
       clock,
       maxSessions: server.maxSessions ?? ('url' in server ? MAX_URL_SESSIONS : MAX_PROCESSES),
       idleTimeout: (server.sessionIdleTimeout as number | undefined) ?? SESSION_IDLE_MS,
       trustRoots: server.trustRoots === true,
       hasProcesses: !('url' in server),
-      // The tools are those of the supervisor's own session.
-      create: () => this.#createSession((list) => list !== 'tools' && this.#listChanged(list)),
+      create: ({ caller, profile }) => {
+        if (isPerClient && !profile.id && caller.startsWith('client:')) this.#reportOnce('mcp-relay-problem', NO_ID)
+        // The tools are those of the supervisor's own session.
+        return this.#createSession((list) => list !== 'tools' && this.#listChanged(list))
+      },
       onEnded: (caller, reason) => emit({ kind: 'mcp-session-ended', agent: name, caller, reason })
     })
   }
@@ -331,7 +338,7 @@ export class Supervisor {
 }
 
 function ambiguous(method: string): string {
-  return `A ${method} request was refused, because the calls of several clients could have caused it. sessions: 'per-caller' separates callers.`
+  return `A ${method} request was refused, because the calls of several clients could have caused it. sessions: 'per-client' separates them.`
 }
 
 function unanswerable(capability: string): string {

@@ -1,6 +1,8 @@
-/** The sessions of a server with `sessions: 'per-caller'`. */
+/** The sessions of a server with `sessions: 'per-caller'` or `'per-client'`. */
 
 import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
+import { BoundedSet } from '../../../base/core/bounded-map.ts'
+import { fitsShare, RESERVE, Shares } from '../../../base/core/fair-share.ts'
 import { abortable } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Location } from './frames.ts'
@@ -9,8 +11,10 @@ import type { RelayedCall } from './relayed-call.ts'
 
 /** A session that was used more recently is not ended to make room. */
 const MIN_IDLE_MS = 60_000
+const MAX_CLOSED = 4_096
 
-type SessionEnd = 'idle' | 'evicted' | 'lost'
+type SessionEnd = 'idle' | 'evicted' | 'lost' | 'closed'
+type User = Pick<RelayedCall, 'caller' | 'client' | 'profile'>
 
 export interface CallerSessionsOptions {
   readonly name: string
@@ -19,7 +23,8 @@ export interface CallerSessionsOptions {
   readonly idleTimeout: number
   readonly trustRoots: boolean
   readonly hasProcesses: boolean
-  create(): HostedSession
+  readonly isPerClient: boolean
+  create(opener: User): HostedSession
   onEnded(caller: string, reason: SessionEnd): void
 }
 
@@ -28,6 +33,8 @@ export interface Lease extends Disposable {
 }
 
 interface Entry {
+  readonly key: string
+  readonly caller: string
   readonly session: HostedSession
   readonly ready: Promise<void>
   leases: number
@@ -36,27 +43,42 @@ interface Entry {
   timer?: Timer
 }
 
-/** Bounded pool with one session per caller. A session in use is never ended. */
+/** Bounded pool with one session per caller or client. Callers pay for their clients. A session in use is never evicted. */
 export class CallerSessions {
   readonly #options: CallerSessionsOptions
   readonly #entries = new Map<string, Entry>()
   readonly #closing = new Set<Promise<void>>()
+  readonly #shares = new Shares()
+  /** Another gateway may still hold a subscription of a client that has left, and would open a new session for it. */
+  readonly #closed = new BoundedSet<string>(MAX_CLOSED)
   #stopped = false
 
   constructor(options: CallerSessionsOptions) {
     this.#options = options
   }
 
-  locate(caller: string): Location {
-    const hasRoom = this.#entries.size < this.#options.maxSessions || this.#longestIdle() !== undefined
-    return { present: this.#entries.has(caller), hasRoom }
+  get isPerClient(): boolean {
+    return this.#options.isPerClient
+  }
+
+  locate(user: User): Location {
+    const hasRoom = this.#fits(user.caller) || this.#evictable(user.caller) !== undefined
+    return { present: this.#entries.has(this.#keyOf(user)), hasRoom }
+  }
+
+  /** Ends a client's own session, with its calls. */
+  close({ client, profile }: User): void {
+    if (!this.isPerClient || !profile.id) return
+    this.#closed.add(client)
+    const entry = this.#entries.get(client)
+    if (entry !== undefined) this.#end(entry, 'closed')
   }
 
   async lease(call: RelayedCall): Promise<Lease> {
-    const entry = this.#entries.get(call.caller) ?? this.#open(call)
+    const entry = this.#entries.get(this.#keyOf(call)) ?? this.#open(call)
     entry.leases++
     entry.timer?.cancel()
-    const release = (): void => this.#release(call.caller, entry)
+    const release = (): void => this.#release(entry)
     try {
       await abortable(entry.ready, call.signal)
     } catch (error) {
@@ -68,52 +90,70 @@ export class CallerSessions {
 
   async stop(): Promise<void> {
     this.#stopped = true
-    for (const [caller, entry] of this.#entries) this.#end(caller, entry)
+    for (const entry of this.#entries.values()) this.#end(entry)
     await Promise.all(this.#closing)
   }
 
   #open(call: RelayedCall): Entry {
     const { name, maxSessions, trustRoots, hasProcesses, clock } = this.#options
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
-    if (this.#entries.size >= maxSessions) {
-      const idle = this.#longestIdle()
+    const [key, caller] = [this.#keyOf(call), call.caller]
+    if (this.#closed.has(key)) throw new MeshError('ERR_SESSION_EXPIRED', 'The client has ended its session.')
+    if (!this.#fits(caller)) {
+      const idle = this.#evictable(caller)
       const message = `All ${maxSessions} sessions of "${name}" are in use. Try again later, add a host, or raise "maxSessions".`
       if (idle === undefined) throw new MeshError('ERR_OVERLOADED', message)
-      this.#end(...idle, 'evicted')
+      this.#end(idle, 'evicted')
     }
-    const session = this.#options.create()
+    const session = this.#options.create(call)
     const ready = session.connect(trustRoots ? call : undefined).catch((cause: unknown) => {
-      this.#end(call.caller, entry)
+      this.#end(entry)
       const message = `A session of "${name}" could not be opened, so the call did not run. ${toRemoteShape(cause).message}`
       throw new MeshError('ERR_LINK_CLOSED', message, { cause })
     })
-    const entry: Entry = { session, ready, leases: 0, usedAt: clock.monotonic() }
+    const entry: Entry = { key, caller, session, ready, leases: 0, usedAt: clock.monotonic() }
     // The supervisor's own session probes a URL.
     ready.then(() => hasProcesses && session.upstream.monitor()).catch(() => {})
-    session.upstream.lost.catch(() => this.#end(call.caller, entry, 'lost'))
-    this.#entries.set(call.caller, entry)
+    session.upstream.lost.catch(() => this.#end(entry, 'lost'))
+    this.#entries.set(key, entry)
+    this.#shares.add(caller, 1)
     return entry
   }
 
-  #release(caller: string, entry: Entry): void {
+  #release(entry: Entry): void {
     const { clock, idleTimeout } = this.#options
     entry.usedAt = clock.monotonic()
-    if (--entry.leases > 0 || this.#entries.get(caller) !== entry) return
-    entry.timer = clock.after(idleTimeout, () => this.#end(caller, entry, 'idle'))
+    if (--entry.leases > 0 || this.#entries.get(entry.key) !== entry) return
+    entry.timer = clock.after(idleTimeout, () => this.#end(entry, 'idle'))
   }
 
-  #longestIdle(): [string, Entry] | undefined {
+  #keyOf({ caller, client }: User): string {
+    return this.isPerClient ? client : caller
+  }
+
+  /** The last place of a reserve is never given out, so even the smallest limit leaves one for another caller. */
+  #fits(caller: string): boolean {
+    const { maxSessions } = this.#options
+    const reserve = this.isPerClient ? Math.ceil(RESERVE * maxSessions) + 1 : 0
+    return fitsShare(maxSessions, this.#shares.total, this.#shares.of(caller), 1, reserve)
+  }
+
+  /** The longest idle session of the caller that has the most. A caller never evicts one that has no more than it. */
+  #evictable(caller: string): Entry | undefined {
     const before = this.#options.clock.monotonic() - MIN_IDLE_MS
-    const idle = [...this.#entries].filter(([, { leases, usedAt }]) => leases === 0 && usedAt <= before)
-    return idle.sort(([, a], [, b]) => a.usedAt - b.usedAt)[0]
+    const lead = (entry: Entry): number => this.#shares.of(entry.caller) - this.#shares.of(caller)
+    return [...this.#entries.values()]
+      .filter((entry) => entry.leases === 0 && entry.usedAt <= before && (entry.caller === caller || lead(entry) > 0))
+      .sort((a, b) => lead(b) - lead(a) || a.usedAt - b.usedAt)[0]
   }
 
-  #end(caller: string, entry: Entry, reason?: SessionEnd): void {
-    if (this.#entries.get(caller) !== entry) return
-    this.#entries.delete(caller)
+  #end(entry: Entry, reason?: SessionEnd): void {
+    if (this.#entries.get(entry.key) !== entry) return
+    this.#entries.delete(entry.key)
+    this.#shares.add(entry.caller, -1)
     entry.timer?.cancel()
     const closing: Promise<void> = entry.session.upstream.close().finally(() => this.#closing.delete(closing))
     this.#closing.add(closing)
-    if (reason !== undefined) this.#options.onEnded(caller, reason)
+    if (reason !== undefined) this.#options.onEnded(entry.caller, reason)
   }
 }

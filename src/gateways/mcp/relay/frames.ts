@@ -53,6 +53,8 @@ export type RelayRequest =
   | { readonly op: 'answer'; readonly handle: string; readonly outcome: Outcome }
   /** Asks whether the host has the caller's session. The result is a `Location`. */
   | { readonly op: 'locate' }
+  /** Ends the session of the client that `CLIENT_EXTENSION` names. */
+  | { readonly op: 'end' }
 
 export interface Location {
   readonly present: boolean
@@ -97,7 +99,7 @@ const REQUEST = v.variant('op', [
   v.object({ op: v.literal('call'), params: object, client }),
   v.object({ op: v.literal('resume'), handle: v.string() }),
   v.object({ op: v.literal('answer'), handle: v.string(), outcome: OUTCOME }),
-  v.object({ op: v.literal('locate') })
+  v.object({ op: v.picklist(['locate', 'end']) })
 ])
 const PART = v.union([
   ...outcomes,

@@ -9,7 +9,15 @@ import { Shares } from '../../../base/core/fair-share.ts'
 import { agentOf } from '../../../messaging/source.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { isJsonObject } from '../../json-values.ts'
-import { LISTENING_METHODS, PROGRESS_EXTENSION } from '../conventions.ts'
+import {
+  CLIENT_EXTENSION,
+  LIST_FIELDS,
+  LISTENING_METHODS,
+  MAX_CLIENT_ID,
+  PER_CALLER_TAG,
+  PER_CLIENT_TAG,
+  PROGRESS_EXTENSION
+} from '../conventions.ts'
 import { withDigits } from '../large-integers.ts'
 import { paramHeaders } from '../param-headers.ts'
 import type { CallerSessions, Lease } from './caller-sessions.ts'
@@ -80,6 +88,11 @@ export class HostedServer {
     return this.#options.callerSessions !== undefined
   }
 
+  get sessionTags(): string[] {
+    if (this.#options.callerSessions?.isPerClient) return [PER_CALLER_TAG, PER_CLIENT_TAG]
+    return this.isPerCaller ? [PER_CALLER_TAG] : []
+  }
+
   handle(message: Message, { signal }: Context, target: Target): unknown {
     if (message.data instanceof Uint8Array) return this.#handleFrame(message, signal, target)
     const given = plainParams(message)
@@ -93,6 +106,10 @@ export class HostedServer {
   async lease(message: Message, signal: AbortSignal, shared: HostedSession): Promise<Lease> {
     const call = this.#createCall(message, PLAIN_CLIENT)
     signal.addEventListener('abort', () => call.cancel(), { once: true })
+    // A gateway reads lists for all clients of a caller, in order to route. That is not worth a session.
+    const sessions = this.#options.callerSessions
+    const isForAll = sessions?.isPerClient && !call.profile.id && Object.hasOwn(LIST_FIELDS, message.type)
+    if (isForAll && !sessions.locate(call).present) return { session: shared, [Symbol.dispose]() {} }
     const lease = await this.#lease(call, shared)
     lease.session.noteCaller(call.caller)
     return lease
@@ -118,8 +135,10 @@ export class HostedServer {
     const { components, callerSessions } = this.#options
     const request = decodeRequest(message.data as Uint8Array, components.decoding)
     if (request.op === 'call') return framed(this.#call(message, request.params, request.client, signal, target))
-    if (request.op === 'locate') {
-      const location = callerSessions?.locate(components.callerOf(message)) ?? { present: false, hasRoom: true }
+    if (request.op === 'locate' || request.op === 'end') {
+      const user = this.#createCall(message, PLAIN_CLIENT)
+      if (request.op === 'end') callerSessions?.close(user)
+      const location = callerSessions?.locate(user) ?? { present: false, hasRoom: true }
       return encodeFrame({ result: { ...location } })
     }
     const handle = parseHandle(request.handle)
@@ -203,7 +222,7 @@ export class HostedServer {
   /** A subscription opens its caller's session and keeps it open. A listener for logs does neither. */
   async #listen(call: RelayedCall, params: JsonObject, { shared }: Target): Promise<void> {
     const wantsLogs = call.address.type === 'logging/setLevel'
-    if (wantsLogs && this.#options.callerSessions?.locate(call.caller).present === false) {
+    if (wantsLogs && this.#options.callerSessions?.locate(call).present === false) {
       call.finish({ result: {} })
       return
     }
@@ -232,7 +251,10 @@ export class HostedServer {
       address: { agent, type: message.type, peer: components.peer },
       caller: components.callerOf(message),
       callerName: agentOf(message.source),
-      profile,
+      profile: {
+        ...profile,
+        id: (profile.id ?? message.extensions?.[CLIENT_EXTENSION])?.toString().slice(0, MAX_CLIENT_ID)
+      },
       clock: components.clock,
       onOverflow: () => components.emit({ kind: 'mcp-relay-problem', agent, message: text })
     })

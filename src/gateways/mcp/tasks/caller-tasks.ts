@@ -12,6 +12,7 @@ import * as v from 'valibot'
 import { describeThrown, propertyOf } from '../../../../protocols/errors.ts'
 import { type Agent, targetForContinuing } from '../../../agent/agent.ts'
 import { fromJsonValue } from '../../json-values.ts'
+import { clientExtension } from '../conventions.ts'
 import { withDigits } from '../large-integers.ts'
 import { traceOf } from '../mesh-requests.ts'
 import type { MeshTool } from '../tool-definitions.ts'
@@ -114,7 +115,7 @@ export class CallerTasks {
 
   async #start(tool: MeshTool, params: Json, context: ServerContext, origin: CallOrigin): Promise<Json> {
     const { envelope, signal } = context.mcpReq
-    const id = await this.#store.start({ ...callOf(tool, params, context), peer: await origin.peer() })
+    const id = await this.#store.start({ ...callOf(tool, params, context, origin.session), peer: await origin.peer() })
     let view = await this.#get(id)
     if (envelope === undefined) {
       this.#report(view, origin.session).catch(() => {})
@@ -235,7 +236,7 @@ export class CallerTasks {
   }
 }
 
-function callOf(tool: MeshTool, params: Json, context: ServerContext): TaskCall {
+function callOf(tool: MeshTool, params: Json, context: ServerContext, client?: string): TaskCall {
   const { mcpReq } = context
   const { agent, type, kind, definition, idempotent } = tool
   const { envelope, inputResponses } = mcpReq
@@ -250,8 +251,9 @@ function callOf(tool: MeshTool, params: Json, context: ServerContext): TaskCall 
   if (kind !== 'hosted') return { ...common, data: fromJsonValue(dataOf(tool, args)) }
   const { progressToken: _, ...meta } = mcpReq._meta ?? {}
   const call = { arguments: args, _meta: meta, inputResponses, requestState: mcpReq.requestState() }
+  const extensions = { ...MARKED, ...clientExtension(client) }
   const start: TaskStart = { params: call, capabilities: propertyOf(envelope, CLIENT_CAPABILITIES) as Json, ttl }
-  return { ...common, data: JSON.stringify(withDigits(start)), extensions: MARKED }
+  return { ...common, data: JSON.stringify(withDigits(start)), extensions }
 }
 
 function declaresTasks({ mcpReq }: ServerContext): boolean {

@@ -17,8 +17,14 @@ export interface User {
 }
 
 /** With several gateways, each HTTP request goes to the next one. */
-export async function connect(scope: Scope, gateways: Node | Node[], name: string, modern = false): Promise<User> {
-  const urls = [gateways].flat().map(urlOf)
+export async function connect(
+  scope: Scope,
+  gateways: Node | Node[],
+  name: string,
+  modern = false,
+  id?: string
+): Promise<User> {
+  const urls = (): URL[] => [gateways].flat().map(urlOf)
   const options = { capabilities: { elicitation: {}, roots: {} }, ...(modern && MODERN) }
   const client = scope.adopt(new Client(INFO, options), (each) => each.close())
   const user: User = {
@@ -38,9 +44,9 @@ export async function connect(scope: Scope, gateways: Node | Node[], name: strin
   })
   let requests = 0
   await client.connect(
-    new StreamableHTTPClientTransport(urls[0]!, {
-      requestInit: { headers: { authorization: `Bearer ${tokenOf(name)}` } },
-      fetch: (_, init) => fetch(urls[requests++ % urls.length]!, init)
+    new StreamableHTTPClientTransport(urls()[0]!, {
+      requestInit: { headers: { authorization: `Bearer ${tokenOf(name)}`, ...(id && { 'mcp-session-id': id }) } },
+      fetch: (_, init) => fetch(urls()[requests++ % urls().length]!, init)
     })
   )
   return user
