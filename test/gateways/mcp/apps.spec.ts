@@ -47,7 +47,8 @@ class AppServer extends ScriptedServer {
     }
     for (const [method, result] of Object.entries(results)) {
       this.on[method] = ({ params, reply }) => {
-        this.requests.push([method, params])
+        // The lists with which the host looks for changes have no `_meta`.
+        if (!method.endsWith('/list') || '_meta' in params) this.requests.push([method, params])
         reply(result(params))
       }
     }
