@@ -29,11 +29,14 @@ type Router = (request: object, response: ResponseWriter, next: (error?: unknown
 
 const ROOT_CARD_PATH = `/${AGENT_CARD_PATH}`
 const JSON_TYPE = /^application\/(a2a\+)?json\s*(;|$)/i
+/** The JSON-RPC methods that a draining gateway still serves, in versions 1.0 and 0.3. */
+const TASK_METHODS = new Set<unknown>(['GetTask', 'ListTasks', 'CancelTask', 'tasks/get', 'tasks/cancel'])
 const legacyCompat = { enabled: true }
 
 /** Serves each exposed agent under `/a2a/<name>`: JSON-RPC at that path, and the card and REST below it. */
 export class A2aMount implements HttpMount {
   readonly paths = ['/a2a/', ROOT_CARD_PATH]
+  readonly continuesCalls = true
   readonly isSubscription = (path: string, method: unknown): boolean =>
     method === 'SubscribeToTask' || method === 'tasks/resubscribe' || /:subscribe\/?(?:\?|$)/i.test(path)
   readonly #config: A2aConfig
@@ -123,6 +126,8 @@ export class A2aMount implements HttpMount {
       return route(agentCardHandler({ agentCardProvider: async () => card, legacyCompat, cache: { maxAge: 0 } }), '/')
     }
     const body = await readBody(request, caller.limit)
+    const isAboutTask = path === '' ? TASK_METHODS.has(propertyOf(body, 'method')) : path.endsWith(':cancel')
+    if (method === 'POST' && !isAboutTask) caller.assertAccepting()
     if (path === '' && method === 'POST') {
       serveJsonRpc(handler, { body, version, session }, writer).catch((error: unknown) => writer.fail(error))
       return writer.response
