@@ -131,8 +131,11 @@ def run(job, handler):
     return True
 
 
-def host(agent, handlers, concurrency=1):
-    """Runs handlers[type](data, job) for each job, until SIGTERM or SIGINT. Running jobs then finish."""
+def host(agent, handlers, concurrency=1, **options):
+    """Runs handlers[type](data, job) for each job, until SIGTERM or SIGINT. Running jobs then finish.
+
+    The options are query parameters of the pull, such as lease and idempotent.
+    """
     stopping = threading.Event()
     slots = Slots(concurrency)
     failures = 0
@@ -152,7 +155,7 @@ def host(agent, handlers, concurrency=1):
             slots.release()
 
     streams = [name for name, handler in handlers.items() if inspect.isgeneratorfunction(handler)]
-    path = mesh.agent_path(agent, "jobs", type=list(handlers), stream=streams)
+    path = mesh.agent_path(agent, "jobs", type=list(handlers), stream=streams, **options)
     while not stopping.is_set():
         if not slots.acquire(timeout=0.2):
             continue

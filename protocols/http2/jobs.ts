@@ -2,7 +2,7 @@
 
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
 import { MeshError } from '../errors.ts'
-import { isCount, isText, optional } from '../paged-groups/fields.ts'
+import { isCount, isFlag, isText, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { type MemberTypes, parseMembers } from './members.ts'
 
@@ -12,6 +12,7 @@ export interface PoolSpec {
   readonly types?: readonly string[] | undefined
   /** Those of `types` that are answered with parts. */
   readonly streams?: readonly string[] | undefined
+  readonly idempotent?: boolean | undefined
   readonly maxDuration?: number | undefined
 }
 
@@ -24,6 +25,18 @@ export interface JobTicket extends PoolSpec {
   readonly job?: string | undefined
 }
 
+const TEXTS = optional((list) => Array.isArray(list) && list.every(isText))
+const TICKET_FIELDS = {
+  peer: isText,
+  nonce: isText,
+  agent: isText,
+  job: optional(isText),
+  types: TEXTS,
+  streams: TEXTS,
+  idempotent: optional(isFlag),
+  maxDuration: optional(isCount)
+}
+
 export function encodeTicket(ticket: JobTicket): string {
   return Buffer.from(JSON.stringify(ticket)).toString('base64url')
 }
@@ -31,11 +44,8 @@ export function encodeTicket(ticket: JobTicket): string {
 /** Returns undefined for any other text, such as an id that 0.2.0 has issued. */
 export function parseTicket(id: string): JobTicket | undefined {
   try {
-    const { peer, nonce, agent, types, streams, maxDuration, job } = JSON.parse(Buffer.from(id, 'base64url').toString())
-    const areTexts = (list: unknown): boolean => Array.isArray(list) && list.every(isText)
-    const isValid = areTexts([peer, nonce, agent, job ?? '']) && [types, streams].every(optional(areTexts))
-    if (isValid && optional(isCount)(maxDuration))
-      return { peer, nonce, agent, types, streams, maxDuration, job: job ?? undefined }
+    const ticket = JSON.parse(Buffer.from(id, 'base64url').toString())
+    if (Object.entries(TICKET_FIELDS).every(([name, check]) => check(ticket[name]))) return ticket
   } catch {}
   return undefined
 }

@@ -86,6 +86,7 @@ export const PARAMETERS = {
   jobs: {
     type: ['array', 'Take only jobs of this type. Repeat it for several types'],
     stream: ['array', 'Like type, and tells MCP and A2A clients that the type is answered with parts'],
+    idempotent: ['boolean', 'Let MCP and A2A gateways repeat a task whose worker is lost'],
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
   },

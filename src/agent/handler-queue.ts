@@ -6,6 +6,7 @@ import { isQuestion, MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { scopeOf } from '../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../base/ports.ts'
+import type { OperationDescription } from '../contracts/types.ts'
 import { Prefetch } from '../delivery/core/prefetch.ts'
 import type { JobOutput } from '../messaging/inbound.ts'
 import type { ProtectionGate } from '../security/protection-gate.ts'
@@ -50,8 +51,8 @@ const TRIM_FACTOR = 4
 export interface ExternalSlots {
   /** A handler call must reduce this before it returns. */
   readonly free: number
-  /** The types that the workers answer with a stream. */
-  readonly streams?: readonly string[] | undefined
+  /** What the workers have declared about the requests of a type. */
+  describe(type: string): Partial<OperationDescription>
   /** Registers a listener for when `free` has grown. */
   onFree(listener: () => void): void
 }

@@ -127,10 +127,7 @@ export class Inbox {
     const typed = slots === undefined ? this.#receivers.keys() : []
     const messages = [...typed, ...(this.#receiver === undefined ? [] : ['*'])]
     const handled: OperationDescription[] = [
-      ...Array.from(this.#responders, ([type, { kind }]) => ({
-        type,
-        kind: slots?.streams?.includes(type) ? ('stream' as const) : kind
-      })),
+      ...Array.from(this.#responders, ([type, { kind }]) => ({ type, kind, ...slots?.describe(type) })),
       ...messages.map((type) => ({ type, kind: 'message' as const }))
     ]
     const types = new Set(declared.operations.map(({ type }) => type))

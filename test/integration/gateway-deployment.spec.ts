@@ -62,8 +62,8 @@ needs('python3').describe('two gateways behind a round-robin proxy [slow]', func
       const options = { bootstrap: voter.multiaddrs.map(String), transports, mcp: TASKS, a2a: TASKS }
       const host = scope.use(await hostProcess<Script>(SCRIPT, options))
       const url = await host.call('url')
-      proxy.backends.push(url)
-      return { host, url, leave: () => proxy.backends.splice(proxy.backends.indexOf(url), 1) }
+      proxy.add(url)
+      return { host, url }
     }
     const python = (...args: string[]) => {
       const env = { ...process.env, MESH_URL: proxy.url }
@@ -121,7 +121,7 @@ needs('python3').describe('two gateways behind a round-robin proxy [slow]', func
         await until('the steps', () => worker.lines.length === expected.length, PATIENCE_MS)
         for (const old of replaced) {
           await start()
-          old.leave()
+          await proxy.remove(old.url)
           await old.host.call('stop', 1_000)
           await old.host.kill()
         }

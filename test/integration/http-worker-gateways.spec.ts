@@ -103,6 +103,15 @@ describe('HTTP workers at several gateways', function () {
     await a.post(`/agents/${agent}/jobs?type=resize`, undefined, { wait: 0 })
     await until('all instances', () => voter.agents(agent).length === 3)
     await front.send(agent, 1, { ...JOB, type: 'resize' })
+    await a.post(`/agents/${agent}-tools/jobs?type=ask&stream=tell&idempotent=true`, undefined, { wait: 0 })
+    const [{ operations }] = await a.node.discover({ name: `${agent}-tools` })
+    assert.deepEqual(
+      operations.map(({ type, kind, idempotent }) => [type, kind, idempotent]),
+      [
+        ['ask', 'request', true],
+        ['tell', 'stream', true]
+      ]
+    )
     const sent = [...'abcdef'].map((key) => front.send(agent, key, { type: 'crop', key }))
     for (let done = 0, turn = 0; done < sent.length; turn++) {
       const { body } = await [a, b][turn % 2]!.post(`/agents/${agent}/jobs?type=blur&type=crop`, undefined, {
@@ -194,5 +203,28 @@ describe('HTTP workers at several gateways', function () {
     )
     const { result, history } = (await voter.jobs.get(agent, 'job'))!
     assert.deepEqual([result, history!.length], ['new', 2])
+  })
+
+  // The rules stay in force, so this test comes last.
+  it('have their own rights for a child, and reach a job only through a gateway that may host it', async () => {
+    const allow = (action: 'host' | 'send' | 'request' | 'vote', from: unknown, to: string) =>
+      ({ effect: 'allow', action, from: String(from), to }) as const
+    const rules = [
+      allow('vote', voter.peerId, 'control-plane'),
+      ...['front', 'open', 'closed'].map((name) => allow('host', voter.peerId, name)),
+      ...[a.node.peerId, 'worker'].map((from) => allow('host', from, agent)),
+      allow('host', a.node.peerId, 'worker'),
+      allow('send', 'front', agent),
+      allow('send', 'worker', 'open'),
+      allow('send', agent, 'closed')
+    ]
+    for (const name of ['open', 'closed']) await voter.agent(name, { receive: () => name })
+    for (const node of [voter, a.node]) node.authority.use(rules)
+    await front.send(agent, 1, JOB)
+    const job = await a.pull()
+    assert.equal((await a.call(job, 'child?name=1&agent=open')).body, 'open')
+    assert.equal(await a.status(job, 'child?name=2&agent=closed'), 403)
+    assert.equal(await b.status(job, 'reply', 'stolen'), 403)
+    assert.equal(await a.status(job, 'reply', 'done'), 204)
   })
 })

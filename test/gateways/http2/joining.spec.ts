@@ -8,6 +8,7 @@ import { freePort } from '../../kit/free-port.ts'
 import { Client, over } from '../../kit/http2-node.ts'
 import { plainNode } from '../../kit/plain-http.ts'
 import { until } from '../../kit/until.ts'
+import { messageOf, RpcClient } from '../a2a/kit.ts'
 
 const EXPOSED = { mcp: { expose: ['greeter'] }, a2a: { expose: ['greeter'] } } satisfies NodeOptions
 const CARD = '/a2a/greeter/.well-known/agent-card.json'
@@ -156,6 +157,10 @@ describe('a draining gateway', () => {
       const { status, headers } = await fetch(gateway.url + path)
       assert.deepEqual([path, status, headers.get('retry-after'), headers.get('connection')], [path, 503, '1', 'close'])
     }
+    const a2a = new RpcClient(`${gateway.url}/a2a/greeter`, '')
+    assert.equal((await a2a.post('SendMessage', messageOf('new'))).status, 503)
+    for (const method of ['GetTask', 'CancelTask'])
+      assert.match((await a2a.call(method, { id: 'unknown' })).error.message, /not found/i)
     using client = new Client(gateway.url, '')
     const closed = over(client.session)
     assert.equal((await client.post('/agents/greeter/requests/greet', {})).status, 503)

@@ -14,6 +14,7 @@ import { RETURNED } from '../../../agent/job.ts'
 import type { StepHost } from '../../../agent/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
+import type { OperationDescription } from '../../../contracts/types.ts'
 import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
@@ -57,7 +58,6 @@ interface Offer {
  */
 export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly clock: Clock
-  readonly streams: readonly string[] | undefined
   readonly #components: GatewayComponents
   readonly #options: WorkerPoolOptions
   readonly #agent: Promise<Agent>
@@ -81,7 +81,6 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     this.clock = components.clock
     this.#components = components
     this.#options = options
-    this.streams = options.spec.streams
     const { agent, types, maxDuration } = options.spec
     this.#contract = new PoolContract(components, agent, options.contracts, () => this.#advance())
     const handler = [this.#handle, { concurrency: MAX_RUNNING, maxDuration }] as const
@@ -93,6 +92,11 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   get free(): number {
     if (!this.#contract.isReady()) return 0
     return Math.max(0, this.#pulls.size - this.#unassigned.size - this.#validating.size)
+  }
+
+  describe(type: string): Partial<OperationDescription> {
+    const { streams, idempotent } = this.#options.spec
+    return { ...(streams?.includes(type) && { kind: 'stream' }), ...(idempotent && { idempotent }) }
   }
 
   onFree(listener: () => void): void {

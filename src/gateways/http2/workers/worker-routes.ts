@@ -52,7 +52,13 @@ export class WorkerRoutes implements JobRouterHost {
 
   pull(exchange: HttpExchange, caller: string, agent: string): void {
     this.checkHost(caller, agent)
-    const { lease = DEFAULT_LEASE_MS, maxDuration, type = [], stream = [] } = parseQuery(exchange.path, PARAMETERS.jobs)
+    const {
+      lease = DEFAULT_LEASE_MS,
+      maxDuration,
+      idempotent,
+      type = [],
+      stream = []
+    } = parseQuery(exchange.path, PARAMETERS.jobs)
     const [types, streams] = [[...type, ...stream], stream].map((list) =>
       list.length === 0 || type.includes('*') ? undefined : [...new Set(list)].sort()
     )
@@ -60,7 +66,7 @@ export class WorkerRoutes implements JobRouterHost {
       throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
     // A draining gateway gets no new jobs, so it must not keep a worker from the others.
     const wait = Math.max(this.isLeaving ? 0 : pollTimeOf(exchange.headers), MIN_WAIT_MS)
-    this.#poolOf(caller, { agent, types, streams, maxDuration }).pull(exchange, lease, wait)
+    this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration }).pull(exchange, lease, wait)
   }
 
   async update(exchange: HttpExchange, caller: string, id: string, action: JobAction, body: Uint8Array): Promise<void> {
@@ -100,16 +106,17 @@ export class WorkerRoutes implements JobRouterHost {
     for (const pool of this.#pools.values()) pool.close(stoppedError())
   }
 
-  #poolOf(caller: string, { agent, types, streams, maxDuration }: PoolSpec): WorkerPool {
+  #poolOf(caller: string, { agent, types, streams, idempotent, maxDuration }: PoolSpec): WorkerPool {
+    const spec = { agent, types, streams, idempotent, maxDuration }
     if (this.#stopped) throw stoppedError()
-    const key = JSON.stringify([caller, agent, types, streams, maxDuration])
+    const key = JSON.stringify([caller, spec])
     const known = this.#pools.get(key)
     if (known !== undefined) return known
     // A draining node keeps its pools for the jobs that cannot move, but announces no new agent.
     this.#calls.assertAccepting()
     const pool = new WorkerPool(this.#components, {
       caller,
-      spec: { agent, types, streams, maxDuration },
+      spec,
       contracts: this.#contracts,
       jobs: this.jobs,
       closed: () => this.#pools.delete(key)
