@@ -169,6 +169,7 @@ export class JobWorker implements RunHost {
     const run = new JobRun(resumedMessage(agent, id, reply.run), runKey(agent, id, time), time, this)
     Object.assign(run, { portable: [call.key, lease], firstPart: nextPart, reported: true })
     this.#runs.set(run.key, run)
+    this.#reporter.keepsPortables = true
     this.#reporter.keepLeases()
     inbox.serve(new JobCall(run, clock))
     return reply.holder

@@ -39,7 +39,7 @@ export interface ReporterComponents<R extends ReportedRun> {
 export class Reporter<R extends ReportedRun> {
   /** The latest leadership known. Jobs of earlier ones are returned, because their leader may have a successor. */
   epoch = 0
-  /** The leader has recorded the portable runs of the last report that had any. */
+  /** The leader's last answer about a portable run has shown that it records them. */
   keepsPortables = false
   readonly #components: ReporterComponents<R>
   #due = new Set<R>()
