@@ -2,6 +2,7 @@
 
 import collections
 import inspect
+import itertools
 import signal
 import sys
 import threading
@@ -12,7 +13,10 @@ import urllib.parse
 import mesh
 
 GONE = 410
-CHILD_FAILED = 409
+# A retry would meet these again: a child has failed, or a value is too large.
+FINAL = (409, 413)
+# A job's requests are repeated for as long as it may run.
+PATIENCE_SECONDS = 1800
 
 
 class Postpone(Exception):
@@ -31,6 +35,9 @@ class Job:
         self.event = pulled["event"]
         self.cancelled = threading.Event()
         self._id = pulled["id"]
+        self._lease_seconds = pulled["lease"] / 1000
+        self._kind = pulled["kind"]
+        self._indexes = itertools.count()
         self._slots = slots
         self._names = collections.Counter()
 
@@ -56,13 +63,24 @@ class Job:
             self._slots.reclaim()
 
     def progress(self, value):
-        self.call("progress", value)
+        if self._kind == "message":
+            self.call("progress", value, index=next(self._indexes))
+
+    def part(self, value):
+        self.call("parts", value, index=next(self._indexes))
+
+    def extend(self, hold=True):
+        """Gives up on a silent gateway early enough to reach another one within the lease."""
+        self._request("extend", None, self._lease_seconds / 6 if hold else 0, self._lease_seconds / 3)
 
     def call(self, action, data=None, **query):
+        return self._request(f"{action}?{urllib.parse.urlencode(query)}", data, 10, mesh.TIMEOUT_SECONDS)
+
+    def _request(self, action, data, wait, timeout):
         """Any gateway takes the request, so it is repeated until one answers."""
         try:
-            path = f"/jobs/{self._id}/{action}?{urllib.parse.urlencode(query)}"
-            return mesh.insist(path, data, {"prefer": "wait=10"})
+            headers = {"prefer": f"wait={wait:.3f}"}
+            return mesh.insist(f"/jobs/{self._id}/{action}", data, headers, seconds=PATIENCE_SECONDS, timeout=timeout)
         except mesh.MeshError as error:
             if error.status == GONE:
                 self.cancelled.set()
@@ -100,20 +118,21 @@ def keep_lease(job):
     """The gateway holds each request, and answers at once on cancellation."""
     while not job.cancelled.is_set():
         try:
-            job.call("extend")
+            job.extend()
         except (mesh.MeshError, *mesh.NETWORK_ERRORS):
             job.cancelled.wait(1)
 
 
 def run(job, handler):
     """Returns False if the handler has failed."""
-    threading.Thread(target=keep_lease, args=(job,), daemon=True).start()
     try:
+        job.extend(hold=False)
+        threading.Thread(target=keep_lease, args=(job,), daemon=True).start()
         try:
             result = handler(job.event.get("data"), job)
             if inspect.isgenerator(result):
-                for index, part in enumerate(result):
-                    job.call("parts", part, index=index)
+                for part in result:
+                    job.part(part)
                 result = None
             job.call("reply", result)
         except Postpone as postponement:
@@ -122,8 +141,7 @@ def run(job, handler):
         if job.cancelled.is_set():
             return True
         traceback.print_exc()
-        # A retry would get the same error from a child that has failed.
-        is_final = isinstance(error, mesh.MeshError) and error.status == CHILD_FAILED
+        is_final = isinstance(error, mesh.MeshError) and error.status in FINAL
         job.call("fail", {"name": type(error).__name__, "message": str(error), "retry": not is_final})
         return False
     finally:
@@ -155,14 +173,14 @@ def host(agent, handlers, concurrency=1, **options):
             slots.release()
 
     streams = [name for name, handler in handlers.items() if inspect.isgeneratorfunction(handler)]
-    path = mesh.agent_path(agent, "jobs", type=list(handlers), stream=streams, **options)
+    path = mesh.agent_path(agent, "jobs", type=list(handlers), stream=streams, confirm=True, **options)
     while not stopping.is_set():
         if not slots.acquire(timeout=0.2):
             continue
         pulled = None
         try:
             # The short wait bounds the time to stop. Breaking off a pull could drop a job that is on its way.
-            _, _, pulled = mesh.insist(path, headers={"prefer": "wait=2"}, seconds=1)
+            _, _, pulled = mesh.insist(path, headers={"prefer": "wait=2"}, seconds=1, timeout=10)
         except (mesh.MeshError, *mesh.NETWORK_ERRORS) as error:
             if getattr(error, "status", None) in (400, 401, 403):
                 sys.exit(str(error))

@@ -33,15 +33,19 @@ def post(path, data=None, headers=None):
         return json.loads(response.read() or "null")
 
 
-def insist(path, data=None, headers=None, method="POST", seconds=60):
+def is_outage(error):
+    return getattr(error, "status", 503) in (502, 503, 504)
+
+
+def insist(path, data=None, headers=None, method="POST", seconds=60, timeout=TIMEOUT_SECONDS):
     """Posts a request that is safe to repeat, and outlasts the loss of a gateway. Returns status, headers and JSON."""
     deadline = time.monotonic() + seconds
     while True:
         try:
-            with _open(path, data, headers or {}, method, TIMEOUT_SECONDS) as response:
+            with _open(path, data, headers or {}, method, timeout) as response:
                 return response.status, response.headers, json.loads(response.read() or "null")
         except (MeshError, *NETWORK_ERRORS) as error:
-            if getattr(error, "status", 503) not in (502, 503, 504) or time.monotonic() > deadline:
+            if not is_outage(error) or time.monotonic() > deadline:
                 raise
         time.sleep(0.2)
 

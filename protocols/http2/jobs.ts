@@ -61,6 +61,8 @@ export interface WorkerCall {
   readonly dataForm: string | undefined
   /** How long the answer may be held back, in ms. */
   readonly wait: number | undefined
+  /** The calling gateway could take over the job. */
+  readonly canTake?: boolean
 }
 
 /** The response to a `WorkerCall`. */
@@ -77,7 +79,13 @@ export const WORKER_CALLS: CallProtocol<WorkerCall> = {
   id: '/phoenix/http-workers/1.0.0',
   subject: 'jobs of HTTP workers',
   fields: {
-    update: { path: isString, contentType: optional(isString), dataForm: optional(isString), wait: optional(isCount) }
+    update: {
+      path: isString,
+      contentType: optional(isString),
+      dataForm: optional(isString),
+      wait: optional(isCount),
+      canTake: optional(isFlag)
+    }
   },
   outside: []
 }

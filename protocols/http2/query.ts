@@ -87,11 +87,14 @@ export const PARAMETERS = {
     type: ['array', 'Take only jobs of this type. Repeat it for several types'],
     stream: ['array', 'Like type, and tells MCP and A2A clients that the type is answered with parts'],
     idempotent: ['boolean', 'Let MCP and A2A gateways repeat a task whose worker is lost'],
+    confirm: ['boolean', 'The worker calls extend before it starts a job, so a job that it never got can run at once'],
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
   },
   step: STEP,
-  parts: { index: ['integer', "The part's position in its stream, from 0. A repeat is ignored", [0, 2 ** 40]] },
+  parts: {
+    index: ['integer', 'The number of parts and progress values before this one. A repeat is ignored', [0, 2 ** 40]]
+  },
   child: { ...STEP, agent: ['string', 'The agent that runs the child'], ...CHILD },
   submit: SUBMIT,
   list: {

@@ -437,6 +437,6 @@ function settledAlready(): MeshError {
 function notForRequests(): MeshError {
   return new MeshError(
     'ERR_UNSUPPORTED',
-    '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for messages and replicated jobs. Answer a request by returning or throwing.'
+    '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for messages and replicated jobs. Answer a request or a task by returning or throwing.'
   )
 }

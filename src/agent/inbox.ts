@@ -74,6 +74,10 @@ export class Inbox {
     return pending
   }
 
+  get hasOutsideWorkers(): boolean {
+    return this.#host.slots !== undefined
+  }
+
   /** Handlers that have not returned. */
   get running(): number {
     let running = 0

@@ -26,3 +26,6 @@ function isPattern(text: string): boolean {
     .split('.')
     .every((part, index, all) => part === '*' || (part === '>' && index === all.length - 1) || /^[^*>]+$/.test(part))
 }
+
+/** The tag of a mesh agent that stands for a remote A2A agent and understands the extensions of `a2a/conventions.ts`. */
+export const RELAY_TAG = 'a2a-relay'

@@ -1,7 +1,8 @@
 /** Keeps gateways from answering out of a view that lacks the mesh's agents. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { isExposed } from '../gateways/expose.ts'
+import type { LocalAgent } from '../agent/host/registry.ts'
+import { isExposed, RELAY_TAG } from '../gateways/expose.ts'
 import type { JoinGate, MeshNeed } from '../gateways/gateway.ts'
 import type { ReadinessTracker } from './readiness.ts'
 import type { Services } from './services.ts'
@@ -46,8 +47,15 @@ export class NodeJoinGate implements JoinGate {
   }
 
   async check(): Promise<void> {
-    if (!this.#admits(['*'])) await this.#readiness.checkSeed()
-    if (!this.#admits(['*']) && (this.#metAt === undefined || this.#isLoading)) throw this.#refusal()
+    if (!this.#isHealthy) await this.#readiness.checkSeed()
+    if (!this.#isHealthy && (this.#metAt === undefined || this.#isLoading)) throw this.#refusal()
+  }
+
+  /** Every replica of a gateway has the same HTTP workers and remote agents, so they do not make a lone one useful. */
+  get #isHealthy(): boolean {
+    const isOwn = ({ inbox }: LocalAgent): boolean =>
+      !inbox.hasOutsideWorkers && !inbox.describe().tags.includes(RELAY_TAG)
+    return this.#admits(['*']) && (this.#isJoined() || [...this.#services.registry].some(isOwn))
   }
 
   async #wait(need: MeshNeed): Promise<void> {

@@ -142,22 +142,25 @@ needs('python3').describe('two gateways behind a round-robin proxy [slow]', func
     assert.equal(proxy.served.size, 4)
   })
 
-  it('are killed while the Python example runs a step, and the step is paid for once', async () => {
-    await using scope = new Scope()
-    const { voter, front, gateways, start, python } = await deployment(scope)
-    const worker = python('worker.py')
-    await front.send('writer', { name: 'Ada', seconds: 2 }, { type: 'letter', id: 'letter', durable: 'replicated' })
-    await until('the step', () => worker.lines.length > 0, PATIENCE_MS)
-    // The proxy has no health check, so half of its backends stay dead.
-    await Promise.all(gateways.map(({ host }) => host.kill()))
-    await Promise.all([start(), start()])
-    assert.equal(await voter.jobs.result('writer', 'letter'), 'Hello, Ada. Thank you for your order.')
-    const { history } = (await voter.jobs.get('writer', 'letter'))!
-    assert.deepEqual(
-      [worker.lines, history!.map(({ outcome }) => outcome)],
-      [['drafting for Ada'], ['postponed', 'succeeded']]
-    )
-    worker.child.kill('SIGTERM')
-    assert.deepEqual(await once(worker.child, 'exit'), [0, null])
-  })
+  for (const fault of ['kill', 'freeze'] as const) {
+    it(`get a ${fault} while the Python example runs a step, and the step is paid for once`, async () => {
+      await using scope = new Scope()
+      const { voter, front, proxy, gateways, start, python } = await deployment(scope)
+      const worker = python('worker.py')
+      await front.send('writer', { name: 'Ada', seconds: 2 }, { type: 'letter', id: 'letter', durable: 'replicated' })
+      await until('the step', () => worker.lines.length > 0, PATIENCE_MS)
+      await Promise.all(gateways.map(({ host }) => host[fault]()))
+      await Promise.all([start(), start()])
+      // Killed gateways stay among the proxy's backends.
+      if (fault === 'freeze') for (const { url } of gateways) void proxy.remove(url)
+      assert.equal(await voter.jobs.result('writer', 'letter'), 'Hello, Ada. Thank you for your order.')
+      const { history } = (await voter.jobs.get('writer', 'letter'))!
+      assert.deepEqual(
+        [worker.lines, history!.map(({ outcome }) => outcome)],
+        [['drafting for Ada'], ['postponed', 'succeeded']]
+      )
+      worker.child.kill('SIGTERM')
+      assert.deepEqual(await once(worker.child, 'exit'), [0, null])
+    })
+  }
 })

@@ -112,6 +112,9 @@ describe('HTTP workers at several gateways', function () {
         ['tell', 'stream', true]
       ]
     )
+    const told = assert.rejects(front.request(`${agent}-tools`, 1, { type: 'tell', ...WAIT }), /answers with a stream/)
+    await a.post(`/agents/${agent}-tools/jobs?type=ask&stream=tell&idempotent=true`, undefined, { wait: 1 })
+    await told
     const sent = [...'abcdef'].map((key) => front.send(agent, key, { type: 'crop', key }))
     for (let done = 0, turn = 0; done < sent.length; turn++) {
       const { body } = await [a, b][turn % 2]!.post(`/agents/${agent}/jobs?type=blur&type=crop`, undefined, {
@@ -162,8 +165,9 @@ describe('HTTP workers at several gateways', function () {
       await old.call(job, 'progress', 1)
       const { key } = await old.call(job, 'step?name=model')
       await old.node.stop({ timeout: 10 })
-      const firstCalls = [a.status(job, 'progress', 2), a.status(job, 'extend', undefined, { wait: 0 })]
+      const firstCalls = [a.status(job, 'progress?index=1', 2), a.status(job, 'extend', undefined, { wait: 0 })]
       assert.deepEqual(await Promise.all(firstCalls), [204, 204])
+      for (const index of [0, 1]) assert.equal(await b.status(job, `parts?index=${index}`, 'repeat'), 204)
       assert.equal((await b.call(job, 'step?name=model')).key, key)
       assert.deepEqual(
         [await b.status(job, 'store?name=model', 'text'), await b.status(job, 'reply', 'done')],
@@ -189,6 +193,28 @@ describe('HTTP workers at several gateways', function () {
     assert.equal(await held, 410)
     assert.equal(await b.status(failed, 'fail', { message: 'hopeless', retry: false }), 204)
     assert.equal((await voter.jobs.get(agent, 'failed'))!.error?.code, 'ERR_TERMINATED')
+  })
+
+  it('move a job off a draining gateway with their first call at another one', async () => {
+    const old = await gateway()
+    await front.send(agent, 1, JOB)
+    const job = await old.pull()
+    const stopped = old.node.stop(WAIT)
+    assert.equal(await old.status(job, 'progress', 1), 204)
+    assert.equal(await a.status(job, 'progress', 2), 204)
+    await stopped
+    assert.equal(await b.status(job, 'reply', 'done'), 204)
+    const { result, attempts } = (await voter.jobs.get(agent, 'job'))!
+    assert.deepEqual([result, attempts], ['done', 1])
+  })
+
+  it('get an exactly-once job again if they have not confirmed it [slow]', async () => {
+    await front.send(agent, 1, { ...JOB, delivery: 'exactly-once' })
+    const lost = await a.pull('?confirm=true')
+    const job = await b.pull('?confirm=true')
+    assert.deepEqual([await b.status(lost, 'extend'), await a.status(job, 'reply', 'done')], [410, 204])
+    const { result, history = [] } = (await voter.jobs.get(agent, 'job'))!
+    assert.deepEqual([result, history.filter(({ outcome }) => outcome !== 'succeeded')], ['done', []])
   })
 
   it('lose a job after its lease if they stop together with their gateway [slow]', async () => {

@@ -10,7 +10,7 @@ export const httpWorkers: readonly Mutant[] = [
     name: 'a gateway does not ask the leader for the holder of a job',
     soon: true,
     file: 'src/gateways/http2/workers/job-router.ts',
-    find: 'await this.#takeOver(key, caller, ticket, former)',
+    find: 'await this.#takeOver(key, caller, ticket, holder)',
     replace: 'undefined'
   },
   {
@@ -23,8 +23,8 @@ export const httpWorkers: readonly Mutant[] = [
   {
     ...TAKEOVER,
     name: 'a stopping gateway interrupts the jobs of its workers',
-    file: 'src/jobs/worker/job-worker.ts',
-    find: 'this.#components.handling.stopped && this.#reporter.keepsPortables',
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'this.#host.isStopping && this.#host.keepsPortables',
     replace: 'false'
   },
   {

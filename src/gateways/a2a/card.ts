@@ -4,7 +4,7 @@ import { AgentCard } from '@a2a-js/sdk'
 import { fingerprint } from '../../base/core/fingerprint.ts'
 import { describesObject } from '../../contracts/json-schema/tagged-forms.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
-import { RELAY_TAG } from './conventions.ts'
+import { RELAY_TAG } from '../expose.ts'
 
 /** How the listener authenticates its clients. */
 export interface ListenerSecurity {

@@ -5,8 +5,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { isJsonObject, toJsonValue } from '../json-values.ts'
 import { toDataPart, toPart, toParts, withContent } from './parts.ts'
 
-/** The tag of a mesh agent that stands for a remote A2A agent and understands the extensions below. */
-export const RELAY_TAG = 'a2a-relay'
+/** Set in the metadata of a relay's operations if it continues a repeated turn without sending its message again. */
+export const RESUMES = 'a2aResumes'
 
 /** The names of the CloudEvents extensions. */
 export const Extension = {

@@ -49,11 +49,19 @@ export class JobTasks implements TaskStore {
   async start(
     session: Session,
     record: TaskRecord,
-    { message, type, data, extensions, idempotent }: TurnCall
+    { message, type, data, extensions, idempotent, resumes }: TurnCall
   ): Promise<Feed | undefined> {
     const { id, contextId: subject } = record.task
     const number = (this.#lengths.get(record) ?? 0) + 1
-    const turn = { type, data, subject, extensions, idempotent, trace: session.trace, record: Message.toJSON(message) }
+    const turn = {
+      type,
+      data,
+      subject,
+      extensions,
+      idempotent: idempotent || resumes,
+      trace: session.trace,
+      record: Message.toJSON(message)
+    }
     const status = await this.#tasksOf(session).submit({ agent: record.agent, id }, number, turn)
     if (status !== 'stored') return undefined
     const now = this.#components.clock.now()

@@ -5,9 +5,10 @@ import type { Agent } from '../../agent/agent.ts'
 import type { Context } from '../../agent/types.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { AgentContract } from '../../contracts/types.ts'
+import { RELAY_TAG } from '../expose.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
 import { createFetch, fetchCard, type RemoteEndpoint } from './connect.ts'
-import { Extension, RELAY_TAG } from './conventions.ts'
+import { Extension, RESUMES } from './conventions.ts'
 import { refusalOf } from './refusal.ts'
 import { RemoteCalls } from './remote-calls.ts'
 
@@ -115,12 +116,13 @@ export class RemoteA2aAgent implements Gateway {
 
 function contractOf(name: string, card: AgentCard | undefined): AgentContract {
   const skills = (card?.skills ?? []).filter(({ id }) => id !== '*')
-  const requests = Object.fromEntries(skills.map(({ id, description }) => [id, { description }]))
+  const metadata = { [RESUMES]: true }
+  const requests = Object.fromEntries(skills.map(({ id, description }) => [id, { description, metadata }]))
   return {
     name,
     description: card?.description,
     tags: [...new Set(['a2a', RELAY_TAG, ...skills.flatMap(({ tags }) => tags ?? [])])],
     requests,
-    streams: 'stream' in requests ? {} : { stream: { description: 'Sends a message and streams the result' } }
+    streams: 'stream' in requests ? {} : { stream: { description: 'Sends a message and streams the result', metadata } }
   }
 }

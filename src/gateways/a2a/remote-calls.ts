@@ -11,6 +11,7 @@ import type { GatewayComponents } from '../gateway.ts'
 import { Extension, MAX_OPENING_MS, restoreRequest, STREAM_CLOSED, wrapEvent } from './conventions.ts'
 import { fromPart } from './parts.ts'
 import { endsTask, refusalOf } from './refusal.ts'
+import { type Checkpoint, openCheckpoint } from './remote-checkpoint.ts'
 import { RemoteClient } from './remote-client.ts'
 import { RemoteTask } from './remote-task.ts'
 import { digestOf, finalParts, resultOf, ValueStream } from './remote-values.ts'
@@ -89,8 +90,11 @@ export class RemoteCalls {
     const { messageId, taskId, referenceTaskIds } = request.message!
     request.message!.referenceTaskIds = referenceTaskIds.map((id) => this.#taskIds.get(sender + id) ?? id)
     const patience = (max: number): number => Math.min(max, WAIT_SHARE * ((context.deadline ?? Infinity) - clock.now()))
+    const isRepeatable = message.guarantee?.job?.turn === true && message.guarantee.maxRetries !== 0
+    const checkpoint: Checkpoint = isRepeatable ? await openCheckpoint(context) : {}
     const remote = new RemoteTask(client, {
       clock,
+      outlivesNode: checkpoint.save !== undefined || checkpoint.taskId !== undefined,
       signal: context.signal,
       serviceParameters: headersOf(message),
       sendWait: patience(gatewayTask === undefined ? MAX_WAIT_MS : MAX_GATEWAY_SEND_MS),
@@ -108,9 +112,10 @@ export class RemoteCalls {
     try {
       const isRepeat = waiting?.messageId === messageId
       const mayHaveMoved = isRepeat || waiting?.needsAuthorization || extensions[Extension.resume] === true
-      const current = taskId && mayHaveMoved ? await remote.peek(taskId) : undefined
+      const current = taskId && mayHaveMoved && !checkpoint.taskId ? await remote.peek(taskId) : undefined
       const start = current !== undefined && (isRepeat || !needsAuthorization(current.status)) ? current : request
-      for await (const event of remote.follow(start)) {
+      for await (const event of remote.follow(checkpoint.taskId ?? start)) {
+        if (task.id) checkpoint.save?.(task.id)
         conversation.contextId = task.contextId || (conversation.contextId ?? '')
         if (gatewayTask !== undefined && task.id) this.#taskIds.set(sender + String(gatewayTask), task.id)
         release()
@@ -123,6 +128,7 @@ export class RemoteCalls {
       if (waiting !== undefined && refusal !== undefined && endsTask(refusal)) conversation.waiting = undefined
       throw error
     } finally {
+      checkpoint.save?.('')
       release()
       if (subject && task.contextId) conversation.waiting = waitingOf(task, messageId)
     }

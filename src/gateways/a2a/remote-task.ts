@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type Part, type SendMessageRequest, type StreamResponse, Task, TaskState, type TaskStatus } from '@a2a-js/sdk'
-import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { MeshError, propertyOf, RemoteError } from '../../../protocols/errors.ts'
 import { backoff, RETRY_MAX } from '../../base/core/retry.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -15,6 +15,8 @@ export interface FollowOptions {
   readonly signal: AbortSignal
   /** How long to repeat a message that the agent has not taken, in ms. */
   readonly sendWait: number
+  /** Another node follows the task if this one stops, so a stop does not cancel it. */
+  readonly outlivesNode: boolean
   /** HTTP headers. */
   readonly serviceParameters: Record<string, string>
   /** How long to wait for an authorization that is given outside the protocol, in ms. */
@@ -85,12 +87,13 @@ export class RemoteTask {
   }
 
   /**
-   * Sends the request, or continues from a task that `peek` has read. An event without payload says that the agent has
+   * Sends the request, or continues from a task or its id. An event without payload says that the agent has
    * closed its stream while it waits for an authorization. Ending early cancels a working task.
    */
-  async *follow(start: SendMessageRequest | Task): AsyncGenerator<StreamResponse> {
+  async *follow(start: SendMessageRequest | Task | string): AsyncGenerator<StreamResponse> {
     try {
-      yield* 'id' in start ? this.#applyTask(start) : this.#send(start)
+      if (typeof start === 'string') this.task.id = start
+      else yield* 'id' in start ? this.#applyTask(start) : this.#send(start)
       if (this.#isOpen && !this.task.id) throw new Error('It answered with neither a message nor a task.')
       if (needsAuthorization(this.task.status)) yield { payload: undefined }
       yield* this.#poll()
@@ -98,7 +101,9 @@ export class RemoteTask {
       if (!needsAuthorization(this.task.status) || this.#options.signal.aborted) throw error
     } finally {
       this.#timer?.cancel()
-      if (this.#isWorking && this.task.id) await this.#client.cancel(this.task.id).catch(() => {})
+      const { outlivesNode, signal } = this.#options
+      const isHandedOver = outlivesNode && propertyOf(signal.reason, 'code') === 'ERR_STOPPED'
+      if (this.#isWorking && this.task.id && !isHandedOver) await this.#client.cancel(this.task.id).catch(() => {})
     }
   }
 

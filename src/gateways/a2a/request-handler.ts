@@ -43,6 +43,7 @@ const MAX_ATTEMPTS = 32
 const MAX_CONFLICTS = 8
 /** Later references are passed to a remote agent untranslated, because each one takes a read. */
 const MAX_REFERENCES = 100
+const NOT_FOUND = "Task not found. It may have expired, or be local to another gateway; see a2a.tasks: 'replicated'."
 const CANCEL_TIMEOUT_MS = 5_000
 
 /** The turn that a message has started, now or when it was first sent. */
@@ -180,7 +181,7 @@ export class MeshRequestHandler implements A2ARequestHandler {
 
   async #open(session: Session, id: string): Promise<Feed> {
     const feed = await this.#find(session, id)
-    if (feed === undefined) throw new TaskNotFoundError('Task not found. It may have expired.')
+    if (feed === undefined) throw new TaskNotFoundError(NOT_FOUND)
     return feed
   }
 

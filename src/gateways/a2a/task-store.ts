@@ -45,6 +45,8 @@ export interface TurnCall {
   readonly type: string
   readonly data: unknown
   readonly idempotent: boolean
+  /** Another node continues the turn of a replicated task if its relay is lost. */
+  readonly resumes: boolean
   readonly extensions: NonNullable<MessageOptions['extensions']>
   /** Keeps the calls of one context on one instance, where that is possible. */
   readonly key: string | undefined

@@ -7,9 +7,10 @@ import { describeThrown } from '../../../protocols/errors.ts'
 import { describesObject } from '../../contracts/json-schema/tagged-forms.ts'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
+import { RELAY_TAG } from '../expose.ts'
 import { fromJsonValue, isJsonObject, mayHaveTags } from '../json-values.ts'
 import { isIdempotent } from '../tasks/deployment.ts'
-import { describeRequest, Extension, RELAY_TAG } from './conventions.ts'
+import { describeRequest, Extension, RESUMES } from './conventions.ts'
 import { fromParts } from './parts.ts'
 import { needsAuthorization } from './task-model.ts'
 import type { TaskRecord, TurnCall } from './task-store.ts'
@@ -69,6 +70,7 @@ export function callOf(request: SendMessageRequest, options: CallOptions): TurnC
     type,
     kind,
     idempotent: isIdempotent(operation),
+    resumes: isRelay(agent) && agent.operations.some(({ metadata }) => metadata?.[RESUMES] === true),
     extensions,
     key: isRelay(agent) ? task.contextId : undefined
   }

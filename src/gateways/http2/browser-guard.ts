@@ -35,7 +35,8 @@ export class BrowserGuard {
     const site = headers['sec-fetch-site']
     if (isAllowedOrigin || site === 'same-origin') return undefined
     if ((site === undefined || site === 'none') && !this.#isOtherPage(request)) return undefined
-    return new MeshError('ERR_FORBIDDEN', 'Requests from web pages of another origin are not allowed')
+    const advice = this.#proxy === undefined ? '' : ' List the origin in transports.http2.origins.'
+    return new MeshError('ERR_FORBIDDEN', `Requests from web pages of another origin are not allowed.${advice}`)
   }
 
   /** A browser sends a URL or `null`. A CloudEvents webhook sender may put its bare host name in the same header. */

@@ -48,6 +48,11 @@ export class CallReader {
     this.#replicatesIds = replicatesIds
   }
 
+  /** Judges by the head of the request. */
+  mayReplicate({ path, headers }: HttpExchange): boolean {
+    return path.includes('durable=replicated') || (this.#replicatesIds && headers['idempotency-key'] !== undefined)
+  }
+
   /** `body` is undefined if it is streamed. */
   all(route: CallRoute, exchange: HttpExchange, body: Uint8Array | undefined): HttpCall[] {
     const { headers } = exchange

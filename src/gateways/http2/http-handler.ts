@@ -98,17 +98,18 @@ function locationOf({ location }: Submission): ResponseHeaders {
   return { ...JSON_BODY, location }
 }
 
-function needOf(route: Route): MeshNeed {
+function needOf(route: Route, isReplicated: boolean): MeshNeed {
   const { kind } = route
+  if (isReplicated && (kind === 'messages' || kind === 'requests')) return 'voters'
   if (kind === 'messages' || kind === 'requests' || kind === 'streams') return [route.agent]
-  if (kind === 'agents' || kind === 'openapi' || kind === 'job') return ['*']
-  return kind === 'topic' || kind === 'jobs' ? 'peers' : 'voters'
+  if (kind === 'agents' || kind === 'openapi') return ['*']
+  return kind === 'topic' || kind === 'jobs' || kind === 'job' ? 'peers' : 'voters'
 }
 
 /** Rethrows an error. The advice of `ERR_NO_DATA_DIR` names an option of the API, so it is replaced with a route. */
-function adviseReplication(cause: unknown, { kind }: CallRoute): never {
+function adviseReplication(cause: unknown): never {
   if (propertyOf(cause, 'code') !== 'ERR_NO_DATA_DIR') throw cause
-  const advice = kind === 'topic' ? 'add ?durable=replicated' : 'post it to /replicated/jobs/{agent}'
+  const advice = 'add ?durable=replicated'
   const problem = '"prefer: respond-async" needs a node with a dataDir'
   throw new MeshError('ERR_NO_DATA_DIR', `${problem}. To store the message on the control plane, ${advice}.`, { cause })
 }
@@ -203,7 +204,9 @@ export class HttpHandler {
       return this.#components.joinGate.check().then(() => exchange.answer(200, JSON_BODY, '{"status":"ok"}'))
     }
     return this.#admit(exchange, (caller) =>
-      this.#whenJoined(exchange, needOf(route), () => this.#dispatch(exchange, caller, route))
+      this.#whenJoined(exchange, needOf(route, this.#reader.mayReplicate(exchange)), () =>
+        this.#dispatch(exchange, caller, route)
+      )
     )
   }
 
@@ -411,9 +414,7 @@ export class HttpHandler {
     const calls = this.#reader.all(route, exchange, content)
     const taken = calls.map((call) => {
       const receipt = inTrace(call, () => take(call))
-      return call.options.durable === true
-        ? receipt.catch((error: unknown) => adviseReplication(error, route))
-        : receipt
+      return call.options.durable === true ? receipt.catch((error: unknown) => adviseReplication(error)) : receipt
     })
     if (modeOf(headers) !== 'batch') {
       const receipt = await taken[0]!

@@ -189,7 +189,13 @@ function workerPaths(): Record<string, object> {
       )
     },
     '/jobs/{id}/progress': {
-      post: operation('reportProgress', 'Store the progress of a replicated job', [job], updated, DATA)
+      post: operation(
+        'reportProgress',
+        'Store the progress of a replicated job',
+        [job, ...inQuery(PARAMETERS.parts)],
+        updated,
+        DATA
+      )
     },
     '/jobs/{id}/reply': { post: operation('replyToJob', 'Finish the job', [job], updated, DATA) },
     '/jobs/{id}/fail': { post: operation('failJob', 'Fail the job', [job], updated, json(ref('Failure'))) }

@@ -275,6 +275,7 @@ export class Supervisor {
   /** If the registration fails, the next list repeats it and reports the error. */
   #review(): void {
     const [wanted, agent] = [this.#wanted, this.#options.name]
+    if (wanted !== undefined && this.#upstream?.isSilent) this.#reportOnce('mcp-relay-problem', SILENT)
     if (wanted === this.#published || this.#leaving) return
     if (wanted !== undefined) this.#components.emit({ kind: 'mcp-server-up', agent, tools: wanted.tools })
     else this.#components.emit({ kind: 'mcp-server-down', agent, message: SILENT, retryIn: PROBE_INTERVAL_MS })

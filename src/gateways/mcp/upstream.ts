@@ -388,6 +388,8 @@ export class Upstream {
       return await call
     } catch (error) {
       const isAnswer = error instanceof ProtocolError || statusOf(error) !== undefined
+      // The call may have hung the server. Calls that follow this probe do not delay a restart.
+      if (signal.aborted) queueMicrotask(() => void this.probe())
       // A URL has no process whose end would show that the server is gone.
       if (!signal.aborted && !isAnswer && 'url' in this.#options.server) await this.probe()
       throw refusalIn(error) ?? callErrorOf(error)

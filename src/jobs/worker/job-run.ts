@@ -44,8 +44,9 @@ export interface RunHost extends StepsHost<JobRun> {
   /** See `LoadShedder.lapseSince`. */
   lapseSince(startedAt: number, timeout: number): number | undefined
   mayLeave(run: JobRun): boolean
-  /** The node is stopping, and the leader lets other nodes take over its portable runs. */
-  readonly releasesPortables: boolean
+  readonly isStopping: boolean
+  /** The leader lets other nodes take over portable runs. */
+  readonly keepsPortables: boolean
   /** The run has something to report: now, or if it does not end within a moment. */
   changed(run: JobRun, urgent: boolean): void
   /** Resolves once the leader has committed that this worker has the job, or the run is `cancelled`. */
@@ -269,7 +270,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     const setLease = (ms: number): void => {
       this.portable = [portable[0], ms]
     }
-    return { nextPart: this.firstPart, setLease, stored, ended }
+    return { nextPart: this.firstPart, mayMove: () => this.#host.keepsPortables, setLease, stored, ended }
   }
 
   /** A portable run moves with its steps in flight, so it need not end before the next one. */
@@ -412,7 +413,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   refuse(reason: unknown, delay?: number, thrown = false): void {
     // Without a report of its end, the run waits for another gateway.
     if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
-      this.dropped ||= this.#host.releasesPortables
+      this.dropped ||= this.#host.isStopping && this.#host.keepsPortables
     if (this.phase === 'ended' || this.steps?.defers(() => this.refuse(reason, delay, thrown))) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)

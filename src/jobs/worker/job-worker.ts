@@ -353,8 +353,12 @@ export class JobWorker implements RunHost {
     return this.#components.handling.history.lapseSince?.(startedAt, timeout)
   }
 
-  get releasesPortables(): boolean {
-    return this.#components.handling.stopped && this.#reporter.keepsPortables
+  get isStopping(): boolean {
+    return this.#components.handling.stopped
+  }
+
+  get keepsPortables(): boolean {
+    return this.#reporter.keepsPortables
   }
 
   mayLeave({ agent }: JobRun): boolean {

@@ -23,6 +23,8 @@ class Partner implements Disposable {
   url = ''
   isSticky = false
   readonly cancelled: string[] = []
+  /** The tasks for the text "slow". They work until the test changes their status. */
+  readonly slow: Payload[] = []
   /** The replica of each task and context. */
   readonly #replicas = new Map<string, string>()
   readonly #tasks = new Map<string, Payload>()
@@ -56,6 +58,8 @@ class Partner implements Disposable {
     this.#replicas.set(id, replica).set(contextId, replica)
     const status = { state: parts[0].text === 'ask' ? 'TASK_STATE_INPUT_REQUIRED' : 'TASK_STATE_COMPLETED' }
     this.#tasks.set(id, { id, contextId, status, artifacts: [{ artifactId: 'a', parts: [{ text: contextId }] }] })
+    if (parts[0].text === 'slow')
+      this.slow.push(Object.assign(this.#tasks.get(id), { status: { state: 'TASK_STATE_WORKING' } }))
     return reply({ result: { task: { id, contextId, status: { state: 'TASK_STATE_WORKING' } } } })
   }
 }
@@ -82,7 +86,7 @@ for (const tasks of ['local', 'replicated'] as const) {
     const at = (index: number, token?: string) => new RpcClient(`${gateways[index]!.endpoints[0]}/a2a/partner`, token)
 
     async function replaceRelays(count: number): Promise<void> {
-      await Promise.all(relays.map((relay) => relay.stop()))
+      await Promise.all(relays.map((relay) => relay.stop({ timeout: 500 })))
       await until('the withdrawal', () => gateways.every((node) => node.agents('partner').length === 0))
       relays = await Promise.all(
         Array.from({ length: count }, () => start({ a2a: { agents: { partner: partner.url } } }))
@@ -103,6 +107,18 @@ for (const tasks of ['local', 'replicated'] as const) {
       await replaceRelays(2)
     })
     after(() => scope.disposeAsync())
+
+    if (tasks === 'replicated') {
+      it('has its running task followed by the next relay, without a second message or a cancellation', async () => {
+        const { id } = await at(0).send('slow', {}, { returnImmediately: true })
+        await until('the remote task', () => partner.slow.length > 0)
+        for (const _ of [1, 2]) await replaceRelays(2)
+        partner.slow[0].status = { state: 'TASK_STATE_COMPLETED' }
+        await until('the end', async () => stateOf(await at(1).call('GetTask', { id })) !== 'WORKING')
+        assert.equal(remoteOf(await at(1).call('GetTask', { id })), partner.slow[0].contextId)
+        assert.deepEqual([partner.slow.length, partner.cancelled], [1, []])
+      })
+    }
 
     it('is the same at every gateway and relay, and outlives the relays', async () => {
       const conversations = []

@@ -75,7 +75,7 @@ export class Cluster extends SimulatedHosts<object> {
   }
 
   /** The response is lost if its gateway has become unreachable meanwhile. */
-  post(path: string, data?: unknown): Promise<Response> {
+  post(path: string, data: unknown, wait: number): Promise<Response> {
     const host = GATEWAYS[this.#turn++ % GATEWAYS.length]!
     const gateway = this.reachable.get(host)
     if (gateway === undefined) return Promise.resolve(BAD_GATEWAY)
@@ -83,7 +83,7 @@ export class Cluster extends SimulatedHosts<object> {
     const timer = this.#clock.after(TIMEOUT_MS, () => exchange.answer(504, {}, ''))
     const exchange = {
       path,
-      headers: { 'content-type': 'application/json', prefer: 'wait=1' },
+      headers: { 'content-type': 'application/json', prefer: `wait=${wait}` },
       over: false,
       answer: (status: number, _headers: object, body: string): void => {
         timer.cancel()

@@ -73,13 +73,12 @@ class Nemesis extends VoterNemesis {
     const updates = await cluster.run(Array.fromAsync(jobs.watch(AGENT, id)))
     const { state, result, error, history } = (await cluster.run(jobs.get(AGENT, id)))!
     const work = this.#workers.flatMap(({ work }) => work.filter((done) => done.split('/')[0] === id))
-    // Progress whose answer was lost is sent again.
-    const progress = [...new Set(updates.flatMap((update) => (update.kind === 'progress' ? [update.progress] : [])))]
+    const progress = updates.flatMap((update) => (update.kind === 'progress' ? [update.progress] : []))
     const details = { id, state, error: error?.code, history, work, progress }
     if (mayBeLost && work.length === 0 && error?.code === 'ERR_WORKER_LOST') return
     this.#sim.must(result === id, 'a job of a healthy worker succeeds', details)
     this.#sim.must(work.length === 1 + STEPS.length, 'a job and its steps run once', details)
-    this.#sim.must(progress.join() === STEPS.join(), 'accepted progress is kept', details)
+    this.#sim.must(progress.join() === STEPS.join(), 'accepted progress is kept once', details)
   }
 
   protected disturb(ms: number): Promise<void> {

@@ -18,9 +18,10 @@ export class Worker {
 
   async run(): Promise<void> {
     while (!this.isStopped) {
-      const { status, body } = await this.#insist(`/agents/${AGENT}/jobs`)
+      const { status, body } = await this.#insist(`/agents/${AGENT}/jobs?confirm=true`)
       if (status !== 200) continue
       const { id, event } = JSON.parse(body)
+      if ((await this.#insist(`/jobs/${id}/extend`, undefined, 0)).status === 410) continue
       const job = { path: `/jobs/${id}`, isOver: false }
       void this.#keepLease(job)
       await this.#handle(job.path, event.id)
@@ -37,7 +38,7 @@ export class Worker {
         await cluster.sleep(cluster.chance.pick([5, 300, 2_000]))
         await this.#insist(`${path}/store?name=${step}`, step)
       }
-      await this.#insist(`${path}/progress`, step)
+      await this.#insist(`${path}/progress?index=${step}`, step)
     }
     await this.#insist(`${path}/reply`, id)
   }
@@ -46,9 +47,9 @@ export class Worker {
     while (!job.isOver && !this.isStopped && (await this.#insist(`${job.path}/extend`)).status !== 410);
   }
 
-  async #insist(path: string, data?: unknown): Promise<Response> {
+  async #insist(path: string, data?: unknown, wait = 1): Promise<Response> {
     for (;;) {
-      const response = await this.#cluster.post(path, data)
+      const response = await this.#cluster.post(path, data, wait)
       if (response.status > 204) this.#cluster.note(`${path.split('/').at(-1)}: ${response.status} ${response.body}`)
       if (response.status < 500 || this.isStopped) return response
       await this.#cluster.sleep(RETRY_MS)

@@ -58,15 +58,13 @@ async function act(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer | 
     case 'working':
       job.context.working()
       return ACCEPTED
-    case 'parts': {
+    case 'parts':
+    case 'progress': {
       const { index } = parseQuery(path, PARAMETERS.parts, 'ignore')
       // Without an index the request cannot be repeated, so the part waits here if the voters are away.
-      if ((await job.part(data(), index)) || index === undefined) return ACCEPTED
+      if ((await job[action === 'parts' ? 'part' : 'progress'](data(), index)) || index === undefined) return ACCEPTED
       throw unstored()
     }
-    case 'progress':
-      await job.progress(data())
-      return ACCEPTED
     case 'step': {
       const step = known(await job.hold(job.steps.begin(stepName()), STORE_MS))
       return typeof step === 'string' ? { ...ACCEPTED, idempotencyKey: step } : valueAnswer(step.value)

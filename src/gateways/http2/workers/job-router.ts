@@ -16,6 +16,8 @@ import type { GatewayComponents } from '../../gateway.ts'
 import { applyRequest, GONE, gone, type JobRequest, refusal } from './job-actions.ts'
 import { keyOf, type LeasedJob, STORE_MS } from './leased-job.ts'
 
+/** In place of a holder: the leader runs 0.2.0, so an attempt ends with its gateway. */
+const OLD_LEADER = ''
 const MAX_MOVED = 4_096
 /** The holders that one request tries. A further one means that the job is moving right now. */
 const MAX_HOLDERS = 4
@@ -32,6 +34,8 @@ export interface JobRouterHost {
   readonly isLeaving: boolean
   /** Throws unless the caller may host the agent here. */
   checkHost(caller: string, agent: string): void
+  /** Keeps the agent announced here while its workers are busy with the jobs of other gateways. */
+  keepPool(caller: string, ticket: JobTicket): void
   /** Resolves with the instance id of the job's pool on this gateway. */
   instanceOf(caller: string, ticket: JobTicket): Promise<string>
 }
@@ -59,9 +63,13 @@ export class JobRouter {
     const { caller } = request
     const key = keyOf(id, caller)
     const ticket = parseTicket(id)
-    if (ticket === undefined) return gone()
-    if (!this.#host.jobs.has(key)) this.#host.checkHost(caller, ticket.agent)
-    let holder: string | undefined = this.#host.jobs.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
+    if (ticket === undefined)
+      return gone('This is no job id. Use the member "id" of the pull\'s answer, not that of its event.')
+    if (!this.#host.jobs.has(key)) {
+      this.#host.checkHost(caller, ticket.agent)
+      this.#host.keepPool(caller, ticket)
+    }
+    let holder = this.#host.jobs.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
       const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
       const mayMove =
@@ -71,13 +79,13 @@ export class JobRouter {
         if (departures.isAbsent(holder)) return gone('The gateway that leased the job has stopped.')
         break
       }
-      const former: string = holder
-      holder = await this.#takeOver(key, caller, ticket, former)
-      if (holder === undefined) return answer?.status === GONE ? answer : gone()
-      this.#moved.touch(key, holder)
-      if (holder === former && this.#host.isLeaving) break
+      const next: string | undefined = await this.#takeOver(key, caller, ticket, holder)
+      if (next === OLD_LEADER) return answer ?? gone()
+      if (next === undefined) return answer?.status === GONE ? answer : gone()
+      if (next === holder && this.#host.isLeaving) break
+      this.#moved.touch(key, (holder = next))
     }
-    return refusal(new MeshError('ERR_OVERLOADED', 'This gateway cannot reach the job now. Repeat the request.'))
+    return unreachable()
   }
 
   async #apply(key: string, request: JobRequest): Promise<WorkerAnswer> {
@@ -93,7 +101,7 @@ export class JobRouter {
     if (job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
     const held = action === 'extend' ? (wait ?? 0) : action === 'child' ? (wait ?? STORE_MS) : 0
     const timeout = job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
-    const call = { op, caller, path, contentType, dataForm, wait }
+    const call = { op, caller, path, contentType, dataForm, wait, canTake: !this.#host.isLeaving }
     return (this.#channel.call(holder, call, body, timeout) as Promise<WorkerAnswer>).catch(() => undefined)
   }
 
@@ -104,9 +112,12 @@ export class JobRouter {
     if (route?.kind !== 'job' || ticket === undefined || call.caller === undefined) return gone()
     const forbidden = hostRefusal(call.caller, ticket.agent, peer)
     if (forbidden !== undefined) return refusal(forbidden)
+    const key = keyOf(route.id, call.caller)
+    // The other gateway then takes over the job, so the drain need not wait for it.
+    if (call.canTake && this.#host.isLeaving && this.#host.jobs.get(key)?.mayMove) return unreachable()
     const limit = new DecodeReservation(decoding)
     const request = { ...call, action: route.action, body, limit }
-    return this.#apply(keyOf(route.id, call.caller), request).finally(() => limit.release())
+    return this.#apply(key, request).finally(() => limit.release())
   }
 
   /** Resolves with the job's holder, or with undefined if the attempt is over. */
@@ -124,12 +135,15 @@ export class JobRouter {
       isWanted: () => clock.monotonic() < deadline
     })
       .catch((error: unknown) => {
-        // A leader of 0.2.0 has ended the attempt with its gateway.
-        if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return undefined
+        if (propertyOf(error, 'code') === 'ERR_UNSUPPORTED') return OLD_LEADER
         throw new MeshError('ERR_NO_QUORUM', `${(error as Error).message} Repeat the request.`, { cause: error })
       })
       .finally(() => this.#takeovers.delete(key))
     this.#takeovers.set(key, holder)
     return holder
   }
+}
+
+function unreachable(): WorkerAnswer {
+  return refusal(new MeshError('ERR_OVERLOADED', 'This gateway cannot reach the job now. Repeat the request.'))
 }

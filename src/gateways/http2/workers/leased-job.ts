@@ -7,7 +7,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
-import { type Job, RETURNED } from '../../../agent/job.ts'
+import { INTERRUPTED, type Job, RETURNED } from '../../../agent/job.ts'
 import { type StepHost, Steps } from '../../../agent/steps.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -17,6 +17,7 @@ import { LeasedSteps } from './leased-steps.ts'
 
 /** How long a request waits for the voters. */
 export const STORE_MS = 10_000
+const CONFIRM_MS = 5_000
 export const PENDING: unique symbol = Symbol('pending')
 
 export interface LeasedJobHost extends StepHost {
@@ -71,8 +72,15 @@ export class LeasedJob {
     this.#nextPart = this.run?.nextPart ?? 0
     context.signal.addEventListener('abort', () => {
       if (this.leaseMs === 0) this.withdraw(context.signal.reason)
+      // The leader has moved on, so a replicated job need not keep its key.
+      else if (this.run !== undefined) this.abandon(context.signal.reason)
       else this.#interrupted.abort()
     })
+  }
+
+  /** Whether another gateway could continue the job without losing an outcome. */
+  get mayMove(): boolean {
+    return !this.#over && this.run?.mayMove() === true
   }
 
   /** The job as JSON. Throws `ERR_UNREPRESENTABLE`. */
@@ -99,6 +107,13 @@ export class LeasedJob {
     this.#timer = this.#host.clock.after(ms, () => this.#expire())
   }
 
+  /** The worker calls before it starts the job, so its silence means that the answer to its pull was lost. */
+  awaitConfirmation(): void {
+    if (this.run === undefined) return
+    this.#timer?.cancel()
+    this.#timer = this.#host.clock.after(Math.min(this.leaseMs, CONFIRM_MS), () => this.withdraw(RETURNED))
+  }
+
   /** Waits for `work` until the job is cancelled or has ended, and for at most `ms`. */
   hold<T>(work: Promise<T>, ms: number): Promise<T | typeof PENDING> {
     return within(work, this.#host.clock, ms, this.#interrupted.signal)
@@ -111,7 +126,7 @@ export class LeasedJob {
 
   /** Resolves like `progress`, and only when the caller's window has room for the part. */
   async part(data: unknown, index: number = this.#nextPart): Promise<boolean> {
-    if (this.run !== undefined && this.#kind !== 'stream') return this.progress(data)
+    if (this.run !== undefined && this.#kind !== 'stream') return this.progress(data, index)
     if (this.#outcome.part === undefined) {
       throw new MeshError('ERR_USAGE', `Only a stream has parts, and this job is a ${this.#kind}. Use reply.`)
     }
@@ -125,8 +140,11 @@ export class LeasedJob {
   }
 
   /** Only a replicated job stores the value. Resolves with false if this gateway still keeps it for the voters. */
-  progress(data: unknown): Promise<boolean> {
-    this.context.progress(data)
+  progress(data: unknown, index: number = this.#nextPart): Promise<boolean> {
+    if (this.#kind === 'message' && index >= this.#nextPart) {
+      this.context.progress(data)
+      this.#nextPart++
+    }
     return this.#stored()
   }
 
@@ -163,6 +181,12 @@ export class LeasedJob {
       this.#refuse(RETURNED)
       this.reply(undefined)
     }
+  }
+
+  /** The gateway is stopping. */
+  interrupt(reason: MeshError): void {
+    if (this.run !== undefined && this.context instanceof CallContext) this.context.call.interrupt!(INTERRUPTED, reason)
+    if (this.takeInterruption() === undefined) this.abandon(reason)
   }
 
   /** Ends the run as if its handler had thrown. */

@@ -43,6 +43,7 @@ export interface WorkerPoolOptions {
 interface Pull {
   readonly exchange: HttpExchange
   readonly leaseMs: number
+  readonly confirms: boolean
   readonly timer: Timer
 }
 
@@ -116,21 +117,21 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
 
   /** Resolves with the id of the pool's instance, once that starts its jobs at once. */
   async instance(): Promise<string> {
-    this.#watchIdle()
+    this.watchIdle()
     const { instance } = await this.#agent
     await new Promise<void>((resolve) => this.clock.endOfTurn(resolve))
     return instance
   }
 
   /** Answers with a job, or with 204 after `waitMs`. */
-  pull(exchange: HttpExchange, leaseMs: number, waitMs: number): void {
+  pull(exchange: HttpExchange, leaseMs: number, waitMs: number, confirms: boolean): void {
     const end = (): void => this.#end(pull)
-    const pull: Pull = { exchange, leaseMs, timer: this.clock.after(waitMs, end) }
+    const pull: Pull = { exchange, leaseMs, confirms, timer: this.clock.after(waitMs, end) }
     exchange.onGone = end
     this.#pulls.add(pull)
     this.#leaseMs = leaseMs
     this.#rotation ??= this.clock.after(ROTATION_MS, this.#rotate)
-    this.#watchIdle()
+    this.watchIdle()
     this.#assign()
     this.#advance()
   }
@@ -147,7 +148,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     const forget = (): boolean => jobs.get(job.key) === job && jobs.delete(job.key)
     if (job.run === undefined) forget()
     else void job.run.ended.then(forget)
-    this.#watchIdle()
+    this.watchIdle()
   }
 
   close(reason: unknown): void {
@@ -162,13 +163,22 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       refuse(pull.exchange, problemOf(reason))
     }
     for (const job of this.#unassigned.keys()) job.withdraw(reason)
-    for (const job of this.#leased) if (job.takeInterruption() === undefined) job.abandon(reason)
+    for (const job of this.#leased) job.interrupt(reason as MeshError)
     this.#agent.then((agent) => agent.close({ drain: false })).catch(() => {})
   }
 
   readonly #handle = (message: Message, context: Context): unknown => {
     if (context instanceof CallContext && context.call.streamed) {
       throw new MeshError('ERR_UNSUPPORTED', 'An HTTP worker cannot take a request whose data is a stream.')
+    }
+    if (
+      context instanceof CallContext &&
+      !context.call.stream &&
+      !context.call.job &&
+      this.describe(message.type).kind
+    ) {
+      const advice = 'Use stream(), --stream or the route /streams.'
+      throw new MeshError('ERR_UNSUPPORTED', `The handler for "${message.type}" answers with a stream. ${advice}`)
     }
     const resumed = jobOf(context as CallContext).job?.portable
     if (resumed !== undefined)
@@ -238,6 +248,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       }
       this.#unassigned.delete(job)
       this.#lease(job, pull.leaseMs)
+      if (pull.confirms) job.awaitConfirmation()
       this.#remove(pull)
     }
   }
@@ -247,7 +258,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     job.run?.setLease(ms)
     this.#leased.add(job)
     this.#options.jobs.set(job.key, job)
-    this.#watchIdle()
+    this.watchIdle()
     return job
   }
 
@@ -267,10 +278,11 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
 
   #remove(pull: Pull): void {
     pull.timer.cancel()
-    if (this.#pulls.delete(pull)) this.#watchIdle()
+    if (this.#pulls.delete(pull)) this.watchIdle()
   }
 
-  #watchIdle(): void {
+  /** Restarts the time after which a pool without workers closes. */
+  watchIdle(): void {
     this.#idleTimer?.cancel()
     if (this.#closed || this.#pulls.size + this.#leased.size > 0) return
     this.#idleTimer = this.clock.after(Math.max(MIN_IDLE_MS, this.#leaseMs), () =>

@@ -56,6 +56,7 @@ export class WorkerRoutes implements JobRouterHost {
       lease = DEFAULT_LEASE_MS,
       maxDuration,
       idempotent,
+      confirm = false,
       type = [],
       stream = []
     } = parseQuery(exchange.path, PARAMETERS.jobs)
@@ -66,7 +67,7 @@ export class WorkerRoutes implements JobRouterHost {
       throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
     // A draining gateway gets no new jobs, so it must not keep a worker from the others.
     const wait = Math.max(this.isLeaving ? 0 : pollTimeOf(exchange.headers), MIN_WAIT_MS)
-    this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration }).pull(exchange, lease, wait)
+    this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration }).pull(exchange, lease, wait, confirm)
   }
 
   async update(exchange: HttpExchange, caller: string, id: string, action: JobAction, body: Uint8Array): Promise<void> {
@@ -93,6 +94,10 @@ export class WorkerRoutes implements JobRouterHost {
     if (refusal !== undefined) throw refusal
   }
 
+  keepPool(caller: string, spec: PoolSpec): void {
+    this.#pools.get(JSON.stringify([caller, specOf(spec)]))?.watchIdle()
+  }
+
   instanceOf(caller: string, spec: PoolSpec): Promise<string> {
     return this.#poolOf(caller, spec).instance()
   }
@@ -106,9 +111,9 @@ export class WorkerRoutes implements JobRouterHost {
     for (const pool of this.#pools.values()) pool.close(stoppedError())
   }
 
-  #poolOf(caller: string, { agent, types, streams, idempotent, maxDuration }: PoolSpec): WorkerPool {
-    const spec = { agent, types, streams, idempotent, maxDuration }
+  #poolOf(caller: string, given: PoolSpec): WorkerPool {
     if (this.#stopped) throw stoppedError()
+    const spec = specOf(given)
     const key = JSON.stringify([caller, spec])
     const known = this.#pools.get(key)
     if (known !== undefined) return known
@@ -124,6 +129,11 @@ export class WorkerRoutes implements JobRouterHost {
     this.#pools.set(key, pool)
     return pool
   }
+}
+
+/** Has its members in a fixed order, and no others. */
+function specOf({ agent, types, streams, idempotent, maxDuration }: PoolSpec): PoolSpec {
+  return { agent, types, streams, idempotent, maxDuration }
 }
 
 type Content = Record<'contentType' | 'dataForm', string | undefined>
