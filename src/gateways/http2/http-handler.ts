@@ -107,9 +107,9 @@ function needOf(route: Route, isReplicated: boolean): MeshNeed {
 }
 
 /** Rethrows an error. The advice of `ERR_NO_DATA_DIR` names an option of the API, so it is replaced with a route. */
-function adviseReplication(cause: unknown): never {
+function adviseReplication(cause: unknown, { kind }: CallRoute): never {
   if (propertyOf(cause, 'code') !== 'ERR_NO_DATA_DIR') throw cause
-  const advice = 'add ?durable=replicated'
+  const advice = `add ?durable=replicated${kind === 'topic' ? '' : ', or post it to /replicated/jobs/{agent}'}`
   const problem = '"prefer: respond-async" needs a node with a dataDir'
   throw new MeshError('ERR_NO_DATA_DIR', `${problem}. To store the message on the control plane, ${advice}.`, { cause })
 }
@@ -414,7 +414,9 @@ export class HttpHandler {
     const calls = this.#reader.all(route, exchange, content)
     const taken = calls.map((call) => {
       const receipt = inTrace(call, () => take(call))
-      return call.options.durable === true ? receipt.catch((error: unknown) => adviseReplication(error)) : receipt
+      return call.options.durable === true
+        ? receipt.catch((error: unknown) => adviseReplication(error, route))
+        : receipt
     })
     if (modeOf(headers) !== 'batch') {
       const receipt = await taken[0]!

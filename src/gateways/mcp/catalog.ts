@@ -26,7 +26,7 @@ import { type MeshTool, toolsOf, withDetails } from './tool-definitions.ts'
 
 const DETAILS_PER_QUERY = 1_000
 /** A name stays ambiguous for this long after one of its servers has gone, because that server's pages are still open. */
-const CONTESTED_MS = 600_000
+export const CONTESTED_MS = 600_000
 const MAX_CONTESTED = 1_024
 /** How long a call waits for a stale catalog to be refreshed. A host that does not answer must not delay it more. */
 const REFRESH_WAIT_MS = 250

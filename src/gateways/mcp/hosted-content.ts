@@ -2,10 +2,11 @@
 
 import { ProtocolError, ProtocolErrorCode, ResourceNotFoundError } from '@modelcontextprotocol/server'
 import { propertyOf } from '../../../protocols/errors.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import { isJsonObject } from '../json-values.ts'
-import { type Catalog, type Snapshot, serversWith } from './catalog.ts'
+import { type Catalog, CONTESTED_MS, type Snapshot, serversWith } from './catalog.ts'
 import type { ClientSession } from './client-session.ts'
 import { type ForwardedMethod, RESOURCE_LISTS } from './conventions.ts'
 import type { ClientChannel, HostedCalls } from './hosted-calls.ts'
@@ -29,6 +30,7 @@ const LEGACY_NOT_FOUND = -32_002
 const GRACE_MS = 250
 /** How long lists may take otherwise. */
 const LIST_WAIT_MS = 2_000
+const MAX_REMEMBERED = 256
 
 type Owner = ServerUri & { readonly peer?: string | undefined }
 type Ask = (owner: Owner, channel: ClientChannel) => Promise<Outcome>
@@ -37,8 +39,10 @@ type Ask = (owner: Owner, channel: ClientChannel) => Promise<Outcome>
 export class HostedContent {
   readonly #catalog: Catalog
   readonly #hosted: HostedCalls
-  readonly #clock: Pick<Clock, 'after'>
+  readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #lists: ListCache
+  /** The latest lists of each server. A server that restarts must not lose its URIs to another meanwhile. */
+  readonly #remembered = new BoundedMap<string, ServerResources & { until: number }>(MAX_REMEMBERED)
 
   constructor(catalog: Catalog, hosted: HostedCalls, clock: Pick<Clock, 'after' | 'monotonic'>) {
     this.#catalog = catalog
@@ -50,6 +54,9 @@ export class HostedContent {
   /** Returns a function that gives the URI under which clients see a server's resource. */
   async publicUris(waitMs: number = LIST_WAIT_MS): Promise<(server: string, uri: string, isLink?: boolean) => string> {
     const servers = await this.#resources(await this.#catalog.recent(), waitMs)
+    const now = this.#clock.monotonic()
+    for (const known of this.#remembered.values())
+      if (known.until > now && !servers.some(({ name }) => name === known.name)) servers.push(known)
     return (server, uri, isLink = false) => publicUri(servers, server, uri, isLink)
   }
 
@@ -159,7 +166,10 @@ export class HostedContent {
     return Promise.all(
       resourceServers.map(async ({ agent, ...known }) => {
         const lists = await Promise.all(methods.map((method) => this.#lists.keys(agent, method, waitMs)))
-        return { ...known, name: agent.name, uris: lists[0] ?? NO_KEYS, templates: lists[1] ?? NO_KEYS }
+        const server = { ...known, name: agent.name, uris: lists[0] ?? NO_KEYS, templates: lists[1] ?? NO_KEYS }
+        if (lists.length > 0)
+          this.#remembered.touch(agent.name, { ...server, until: this.#clock.monotonic() + CONTESTED_MS })
+        return server
       })
     )
   }

@@ -85,6 +85,8 @@ describe('a gateway that has not joined the mesh', () => {
   it('answers every route with 503 and Retry-After if it cannot join [slow]', async () => {
     const bootstrap = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
     await using gateway = await plainNode({}, { ...EXPOSED, logger: false, bootstrap })
+    const a2a = { agents: { far: `http://127.0.0.1:${await freePort()}` } }
+    await using relay = await plainNode({}, { logger: false, bootstrap, a2a })
     const gets = ['/agents', '/openapi.json', CARD, '/topics/a', '/replicated/jobs', '/mcp']
     const posts = ['/mcp', '/a2a/greeter', '/topics/a', '/replicated/jobs/a', '/jobs/1/reply', '/agents/a/jobs']
     posts.push('/agents/a/messages', '/agents/a/requests/b', '/agents/a/streams/b')
@@ -97,6 +99,11 @@ describe('a gateway that has not joined the mesh', () => {
       assert.deepEqual([url, status, headers.get('retry-after'), headers.get('connection')], [url, 503, '1', 'close'])
     }
     assert.match((await stdio).error.message, /has not joined the mesh/)
+    // Its remote agent can be listed by now, but does not make it healthy.
+    assert.deepEqual(
+      [(await fetch(`${relay.url}/agents`)).status, (await fetch(`${relay.url}/healthz`)).status],
+      [200, 503]
+    )
   })
 
   it('answers a held call when it is stopped', async () => {

@@ -213,6 +213,23 @@ describe('several hosted MCP servers', () => {
     assert.equal(await read(client, qualify('billing', PAGE)), `billing ${PAGE}`)
   })
 
+  it('keep their qualified URIs while the other server is away', async () => {
+    const gateway = await scope.node({
+      transports: HTTP,
+      mcp: { expose: ['*'], servers: { weather: await weather.listen() } }
+    })
+    const host = await scope.node({
+      bootstrap: gateway.multiaddrs,
+      mcp: { servers: { billing: await billing.listen() } }
+    })
+    const listed = async (): Promise<string[]> =>
+      (await post(gateway, 'resources/list')).result.resources.map(({ uri }) => uri)
+    await until('both servers', async () => (await listed()).length === 4)
+    await host.stop()
+    await until('one server', async () => (await listed()).length === 2)
+    assert.deepEqual(await listed(), [qualify('weather', SETTINGS), 'only://weather'])
+  })
+
   it('keep their pages apart if discovery has only summaries', async () => {
     for (const { tools } of [billing, weather])
       tools.push({ name: 'big', inputSchema, description: 'x'.repeat(600_000) })

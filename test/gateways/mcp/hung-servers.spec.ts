@@ -73,6 +73,12 @@ describe('a hosted MCP server that answers no ping [slow]', function () {
       server.on = { ping() {}, 'tools/list'() {}, 'tools/call'() {} }
       await eventually('the loss', () => pidOf('url', {}, 3_000).catch(() => downs.length > 0))
     },
+    async 'is restarted although a call that followed the cancelled one still waits'() {
+      const problems = eventsOf(await host('last'), 'mcp-relay-problem')
+      await hang('last')
+      await assert.rejects(pidOf('last'), { code: 'ERR_LINK_CLOSED' })
+      assert.match(problems[0]!.message, /does not answer pings/)
+    },
     async 'finishes a long call outside its pool, and may then ask a question'() {
       await Promise.all([host('s'), host('s')])
       const call = (await connect(scope, gateway, 'ada')).call('work', { until: `${folder}/done`, asks: true })
@@ -94,7 +100,7 @@ describe('a hosted MCP server that answers no ping [slow]', function () {
     caller = await gateway.agent('caller')
     for (const [title, run] of Object.entries(scenarios)) outcomes.set(title, handled(run()))
     // The long calls outlast the restarts of the hung servers.
-    await Promise.allSettled([...outcomes.values()].slice(0, 3))
+    await Promise.allSettled([...outcomes.values()].slice(0, 4))
     await writeFile(`${folder}/done`, '')
   })
   after(() => scope.disposeAsync())
