@@ -123,6 +123,9 @@ export class ReportHandler {
       if (block !== undefined && attempt > known.closed) dispatcher.chargeBlock(known, peer, attempt, block)
       return Verdict.drop
     }
+    const portable = header.portables?.[position] ?? undefined
+    // A gateway that has taken the job over may also hold an earlier copy of its message.
+    if (known.portable !== undefined && known.portable[0] !== portable?.[0]) return Verdict.drop
     const send = known.holder === undefined ? dispatcher.adopt(known, peer, attempt) : known
     dispatcher.found(send, peer, attempt)
     if (send.adoptedAt !== undefined) {
@@ -133,7 +136,7 @@ export class ReportHandler {
     const isRecalled = (phase === 'queued' || phase === 'claiming') && (header.recalls || send.bound === undefined)
     if (isRecalled && state.table.isPaused(send.row)) return Verdict.recall
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
-    else if (phase === 'running') dispatcher.running(send, header.portables?.[position] ?? undefined)
+    else if (phase === 'running') dispatcher.running(send, portable)
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send
     const stored = state.table.progress.get(send.row)

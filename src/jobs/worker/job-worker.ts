@@ -168,6 +168,9 @@ export class JobWorker implements RunHost {
     if (inbox === undefined || this.#stopping) throw stoppedError()
     const run = new JobRun(resumedMessage(agent, id, reply.run), runKey(agent, id, time), time, this)
     Object.assign(run, { portable: [call.key, lease], firstPart: nextPart, reported: true })
+    const former = this.#runs.get(run.key)
+    if (former instanceof JobRun && former.phase === 'ended') former.answer(false)
+    else if (former instanceof JobRun) this.#drop(former)
     this.#runs.set(run.key, run)
     this.#reporter.keepsPortables = true
     this.#reporter.keepLeases()
