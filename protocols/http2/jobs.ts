@@ -6,7 +6,7 @@ import { isCount, isFlag, isText, optional } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { type MemberTypes, parseMembers } from './members.ts'
 
-/** The pulls that agree in these form one instance of the agent. Without `types`, it takes every type. */
+/** Pulls with equal values form one instance of the agent. Without `types`, it takes every type. */
 export interface PoolSpec {
   readonly agent: string
   readonly types?: readonly string[] | undefined

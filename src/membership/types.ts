@@ -94,7 +94,7 @@ export interface MembershipDriver extends Membership, Pinning {
    * reject with `ERR_STOPPED`.
    */
   stop(options: { leave: boolean }): Promise<void>
-  /** The number of peers that `joined` counts, and whether no bootstrap dial or exchange of views is under way. */
+  /** `exchanged` is the peer count of `joined`. `isSettled` is false while a bootstrap dial or view exchange is pending. */
   readonly joinProgress: { readonly exchanged: number; readonly isSettled: boolean }
   /** The number of peers that `joined` counts, and sentences that say what was tried to reach more. */
   joinStatus(): { peers: number; attempts: string[] }

@@ -51,7 +51,7 @@ export class NodeJoinGate implements JoinGate {
     if (!this.#isHealthy && (this.#metAt === undefined || this.#isLoading)) throw this.#refusal()
   }
 
-  /** Every replica of a gateway has the same HTTP workers and remote agents, so they do not make a lone one useful. */
+  /** A gateway without peers is healthy only for its own handlers. HTTP workers and remote A2A agents do not count. */
   get #isHealthy(): boolean {
     const isOwn = ({ inbox }: LocalAgent): boolean =>
       !inbox.hasOutsideWorkers && !inbox.describe().tags.includes(RELAY_TAG)

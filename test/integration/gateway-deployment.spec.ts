@@ -142,8 +142,11 @@ needs('python3').describe('two gateways behind a round-robin proxy [slow]', func
     assert.equal(proxy.served.size, 4)
   })
 
-  for (const fault of ['kill', 'freeze'] as const) {
-    it(`get a ${fault} while the Python example runs a step, and the step is paid for once`, async () => {
+  for (const [fault, state] of [
+    ['kill', 'killed'],
+    ['freeze', 'frozen']
+  ] as const) {
+    it(`are ${state} while the Python example runs a step, and the step is paid for once`, async () => {
       await using scope = new Scope()
       const { voter, front, proxy, gateways, start, python } = await deployment(scope)
       const worker = python('worker.py')

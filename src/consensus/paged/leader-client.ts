@@ -15,7 +15,7 @@ export const DEFAULT_TIMEOUT_MS = 10_000
 const ATTEMPT_MS = 2_000
 const MAX_ATTEMPT_MS = 30_000
 /** The timeout allows for 4 Mbit/s. */
-const SLOW_BYTES_PER_MS = 500
+export const SLOW_BYTES_PER_MS = 500
 const FIRST_DELAY_MS = 10
 const MAX_DELAY_MS = 200
 /** Further calls wait here, so that the leader keeps room for this node's submissions and reports. */

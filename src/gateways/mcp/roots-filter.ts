@@ -30,7 +30,7 @@ export function withholdRoots(transport: Transport, onWithheld: () => void): voi
   }
 }
 
-/** Any other value than an object gives an empty one. */
+/** Returns an empty object if `object` is not a JSON object. */
 function mapValues(object: unknown, map: (value: unknown, key: string) => unknown): object {
   const entries = Object.entries(isJsonObject(object) ? object : {})
   return Object.fromEntries(entries.map(([key, value]) => [key, map(value, key)]))

@@ -29,7 +29,7 @@ export class AnnouncementTracker {
     sink.push({ kind: 'progress' })
   }
 
-  /** Whether the first bootstrap dials are over, and no exchange of views is still under way. */
+  /** True once the first bootstrap dials have ended, and every contact has exchanged views, declined or hung up. */
   get isSettled(): boolean {
     const contacts = this.#view.contacts.values()
     return !this.#dialer.joining && contacts.every((contact) => contact.exchanged || contact.declined || contact.hungUp)

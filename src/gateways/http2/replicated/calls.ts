@@ -1,9 +1,9 @@
 /** Runs messages and requests as replicated jobs, so that a retry at any gateway finds the first call. */
 
-import { createHash } from 'node:crypto'
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Agent } from '../../../agent/agent.ts'
+import { digestOf } from '../../../delivery/sender/digest.ts'
 import { describeJob, hasResult, isFinished } from '../../../jobs/records.ts'
 import { sourceOf } from '../../../messaging/source.ts'
 import { noAgentError } from '../../../routing/errors.ts'
@@ -15,8 +15,7 @@ import { type JobCall, waitForEnd } from './job-routes.ts'
 
 /** The ids of jobs are shared by all callers, while that of a call is unique only for its caller and source. */
 export function jobIdOf(caller: string, { source, options: { id } }: HttpCall): string | undefined {
-  const scope = createHash('sha256').update(JSON.stringify([caller, source]))
-  return id && `${id}@${scope.digest('base64url').slice(0, 22)}`
+  return id && `${id}@${digestOf(JSON.stringify([caller, source])).toString('base64url')}`
 }
 
 /** Resolves and rejects like `proxy.request()`. The job continues after a timeout, so that a retry gets its outcome. */

@@ -12,23 +12,24 @@ import { routeOf } from '../../../../protocols/http2/resources.ts'
 import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
 import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
+import { SLOW_BYTES_PER_MS } from '../../../consensus/paged/leader-client.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { applyRequest, GONE, gone, type JobRequest, refusal } from './job-actions.ts'
-import { keyOf, type LeasedJob, STORE_MS } from './leased-job.ts'
+import { type LeasedJob, leaseKeyOf, STORE_MS } from './leased-job.ts'
 
 /** In place of a holder: the leader runs 0.2.0, so an attempt ends with its gateway. */
 const OLD_LEADER = ''
+const HOLDER_GONE = 'The gateway that leased the job has stopped.'
 const MAX_MOVED = 4_096
-/** The holders that one request tries. A further one means that the job is moving right now. */
+/** The most gateways that one request tries before it gets 503. */
 const MAX_HOLDERS = 4
 /** How long the holder of a replicated job has to answer, beyond the time for which it may hold the request. */
 const ANSWER_MS = 3_000
-const SLOW_BYTES_PER_MS = 500
-/** A part of any other job may wait this long for a slow reader. */
+/** The timeout for a job that is not replicated. Its parts may wait for a slow reader. */
 const MAX_FORWARD_MS = 300_000
 
 export interface JobRouterHost {
-  /** The jobs that this gateway holds, by `keyOf`. */
+  /** The jobs that this gateway holds, by `leaseKeyOf`. */
   readonly jobs: ReadonlyMap<string, LeasedJob>
   /** The gateway is draining or has stopped, so it takes over no job. */
   readonly isLeaving: boolean
@@ -61,10 +62,10 @@ export class JobRouter {
   async route(id: string, request: JobRequest): Promise<WorkerAnswer> {
     const { peer: self, departures } = this.#components
     const { caller } = request
-    const key = keyOf(id, caller)
+    const key = leaseKeyOf(id, caller)
     const ticket = parseTicket(id)
     if (ticket === undefined)
-      return gone('This is no job id. Use the member "id" of the pull\'s answer, not that of its event.')
+      return gone('The job id is not valid here. Use the top-level "id" of the pulled job, not "event.id".')
     if (!this.#host.jobs.has(key)) {
       this.#host.checkHost(caller, ticket.agent)
       this.#host.keepPool(caller, ticket)
@@ -72,13 +73,9 @@ export class JobRouter {
     let holder = this.#host.jobs.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
       const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
-      const mayMove =
-        ticket.job !== undefined && (answer?.status === GONE || (answer?.status === 503 && holder !== self))
-      if (answer !== undefined && !mayMove) return answer
-      if (ticket.job === undefined) {
-        if (departures.isAbsent(holder)) return gone('The gateway that leased the job has stopped.')
-        break
-      }
+      if (ticket.job === undefined) return answer ?? (departures.isAbsent(holder) ? gone(HOLDER_GONE) : unreachable())
+      const mayMove = answer === undefined || answer.status === GONE || (answer.status === 503 && holder !== self)
+      if (!mayMove) return answer
       const next: string | undefined = await this.#takeOver(key, caller, ticket, holder)
       if (next === OLD_LEADER) return answer ?? gone()
       if (next === undefined) return answer?.status === GONE ? answer : gone()
@@ -112,7 +109,7 @@ export class JobRouter {
     if (route?.kind !== 'job' || ticket === undefined || call.caller === undefined) return gone()
     const forbidden = hostRefusal(call.caller, ticket.agent, peer)
     if (forbidden !== undefined) return refusal(forbidden)
-    const key = keyOf(route.id, call.caller)
+    const key = leaseKeyOf(route.id, call.caller)
     // The other gateway then takes over the job, so the drain need not wait for it.
     if (call.canTake && this.#host.isLeaving && this.#host.jobs.get(key)?.mayMove) return unreachable()
     const limit = new DecodeReservation(decoding)

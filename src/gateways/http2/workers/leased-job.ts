@@ -25,12 +25,13 @@ export interface LeasedJobHost extends StepHost {
   ended(job: LeasedJob): void
 }
 
-/** Covers the caller, so that no caller can answer another's job. */
-export function keyOf(id: string, caller: string): string {
+/** Identifies a leased job. It includes the caller, so that no caller can answer another's job. */
+export function leaseKeyOf(id: string, caller: string): string {
   return digestOf(`${id}/${caller}`).toString('base64url')
 }
 
-export function jobOf(context: ReceiveContext | CallContext): Job {
+/** The message or request that the handler runs. */
+export function deliveryOf(context: ReceiveContext | CallContext): Job {
   return context instanceof CallContext ? context.call : context.inbound
 }
 
@@ -59,7 +60,7 @@ export class LeasedJob {
   #nextPart: number
 
   constructor(context: ReceiveContext | CallContext, portable: Portable, host: LeasedJobHost) {
-    const job = jobOf(context)
+    const job = deliveryOf(context)
     const isRequest = context instanceof CallContext && context.call.control === undefined
     this.key = portable[0]
     this.context = context
@@ -151,7 +152,7 @@ export class LeasedJob {
   async #stored(): Promise<boolean> {
     if (this.run === undefined) return true
     const stored = await this.hold(this.run.stored(), Math.min(STORE_MS, this.leaseMs / 3))
-    await jobOf(this.context).job!.whenWritable()
+    await deliveryOf(this.context).job!.whenWritable()
     return stored !== PENDING
   }
 
@@ -221,7 +222,7 @@ export class LeasedJob {
   }
 }
 
-/** A reason saves creating an exception for each job. */
+/** Without a reason, `abort()` would create an exception for each job. */
 const ENDED = new MeshError('ERR_SETTLED', 'The job has ended.')
 
 async function within<T>(

@@ -19,7 +19,7 @@ import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { refuse } from '../refuse.ts'
-import { jobOf, keyOf, LeasedJob, type LeasedJobHost, PENDING } from './leased-job.ts'
+import { deliveryOf, LeasedJob, type LeasedJobHost, leaseKeyOf, PENDING } from './leased-job.ts'
 import { type KnownContracts, PoolContract } from './pool-contract.ts'
 
 /** The most jobs of each kind that one pool runs at once. */
@@ -71,7 +71,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly #queues: (() => void)[] = []
   /** Started jobs whose validator has not finished. Each holds a slot. */
   readonly #validating = new Set<Context>()
-  /** That of the latest pull. */
+  /** The lease of the latest pull. */
   #leaseMs = 0
   #rotation: Timer | undefined
   #sender: Agent | undefined
@@ -180,7 +180,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       const advice = 'Use stream(), --stream or the route /streams.'
       throw new MeshError('ERR_UNSUPPORTED', `The handler for "${message.type}" answers with a stream. ${advice}`)
     }
-    const resumed = jobOf(context as CallContext).job?.portable
+    const resumed = deliveryOf(context as CallContext).job?.portable
     if (resumed !== undefined)
       return this.#lease(new LeasedJob(context as CallContext, resumed, this), resumed[1]).result
     const validator = this.#contract.validatorOf(message.type)
@@ -213,9 +213,9 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       peer: this.#components.peer,
       nonce: randomUUID(),
       ...spec,
-      job: jobOf(own).job && message.id
+      job: deliveryOf(own).job && message.id
     })
-    const job = new LeasedJob(own, [keyOf(id, caller), this.#leaseMs], this)
+    const job = new LeasedJob(own, [leaseKeyOf(id, caller), this.#leaseMs], this)
     const offer = { id, message, isReady: job.run === undefined }
     this.#unassigned.set(job, offer)
     if (job.run === undefined) this.#assign()

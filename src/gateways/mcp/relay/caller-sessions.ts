@@ -138,7 +138,7 @@ export class CallerSessions {
     return fitsShare(maxSessions, this.#shares.total, this.#shares.of(caller), 1, reserve)
   }
 
-  /** The longest idle session of the caller that has the most. A caller never evicts one that has no more than it. */
+  /** The longest idle session of the caller that has the most. A caller evicts only its own, or a larger caller's. */
   #evictable(caller: string): Entry | undefined {
     const before = this.#options.clock.monotonic() - MIN_IDLE_MS
     const lead = (entry: Entry): number => this.#shares.of(entry.caller) - this.#shares.of(caller)
