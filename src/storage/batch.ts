@@ -8,35 +8,40 @@ const LENGTHS = 8
 
 /** A shared buffer that grows to the largest batch. It is never held across an await. */
 let scratch = Buffer.allocUnsafeSlow(65_536)
+let lengths = new DataView(scratch.buffer)
 
 /** Returns a view that the next call overwrites. Writes each value's offset to `offsets`. */
 export function encodeBatch(changes: readonly Change[], offsets: number[]): Uint8Array {
   let bound = 0
   for (const { key, value } of changes) bound += LENGTHS + 3 * key.length + (value?.length ?? 0)
-  if (bound > scratch.length) scratch = Buffer.allocUnsafeSlow(2 * bound)
+  if (bound > scratch.length) {
+    scratch = Buffer.allocUnsafeSlow(2 * bound)
+    lengths = new DataView(scratch.buffer)
+  }
   let at = 0
   for (let i = 0; i < changes.length; i++) {
     const { key, value } = changes[i]!
     const length = writeKey(key, at + LENGTHS)
-    scratch.writeUInt32LE(length, at)
-    scratch.writeUInt32LE(value === undefined ? DELETED : value.length, at + 4)
+    lengths.setUint32(at, length, true)
+    lengths.setUint32(at + 4, value === undefined ? DELETED : value.length, true)
     at += LENGTHS + length
     offsets[i] = at
     if (value === undefined) continue
     scratch.set(value, at)
     at += value.length
   }
-  return scratch.subarray(0, at)
+  return new Uint8Array(lengths.buffer, 0, at)
 }
 
 /** Returns the key's length in bytes. Short ASCII keys, the common case, avoid a native call. */
 function writeKey(key: string, at: number): number {
   const { length } = key
-  if (length > SHORT_KEY) return scratch.write(key, at)
+  const out = scratch
+  if (length > SHORT_KEY) return out.write(key, at)
   for (let i = 0; i < length; i++) {
     const code = key.charCodeAt(i)
-    if (code > 0x7f) return scratch.write(key, at)
-    scratch[at + i] = code
+    if (code > 0x7f) return out.write(key, at)
+    out[at + i] = code
   }
   return length
 }

@@ -47,6 +47,8 @@ interface Pending {
   readonly offset: number
 }
 
+type OnLost = (changes: readonly Change[]) => void
+
 /** Deletes a key that is never used, for when the log needs a write. */
 const NO_CHANGE: readonly Change[] = [{ key: '\0', value: undefined }]
 
@@ -117,7 +119,7 @@ class LogStore implements Store {
   /** The reserve's size at the last intake. Draining adds keys for a moment, which must not grow the reserve. */
   #intakeReserve: number
   /** Deferred batches whose callers want to hear of a failure, with the index of their record. */
-  #watched: { readonly index: number; readonly lost: () => void }[] = []
+  #watched: { readonly index: number; readonly changes: readonly Change[]; readonly onLost: OnLost }[] = []
   /** The free space at the last measurement, plus the size of the store's files then. */
   #available: number | undefined
   #version: number
@@ -257,14 +259,10 @@ class LogStore implements Store {
     return this.#log.sync()
   }
 
-  writeLater(
-    changes: readonly Change[],
-    kind: WriteKind = kindOf(changes),
-    onLost?: (changes: readonly Change[]) => void
-  ): void {
+  writeLater(changes: readonly Change[], kind: WriteKind = kindOf(changes), onLost?: OnLost): void {
     if (this.#closed) return
     this.#place(changes, ++this.#version, kind)
-    if (onLost !== undefined) this.#watched.push({ index: this.#log.last, lost: () => onLost(changes) })
+    if (onLost !== undefined) this.#watched.push({ index: this.#log.last, changes, onLost })
   }
 
   sync(): Promise<void> {
@@ -310,7 +308,7 @@ class LogStore implements Store {
   failed(): void {
     this.#pending = []
     this.#writeBuffer.clear()
-    for (const { lost } of this.#watched.splice(0)) lost()
+    for (const { changes, onLost } of this.#watched.splice(0)) onLost(changes)
     // The log accepts writes again once this call has returned.
     if (this.full && !this.#compaction.running) queueMicrotask(() => this.#compaction.consider())
   }
@@ -342,7 +340,7 @@ class LogStore implements Store {
       const pending = { key, value, version, record, offset: Math.max(0, from) + offsets[i]! }
       this.#pending.push(pending)
       // Readers can still find a compacted value at its old location.
-      if (version !== 0) this.#writeBuffer.set(key, pending)
+      if (version !== 0) this.#writeBuffer.add(pending)
     }
   }
 

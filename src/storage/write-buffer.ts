@@ -1,3 +1,23 @@
+interface Keyed {
+  readonly key: string
+}
+
+/** The changes of one group commit. They are indexed when they are first read, because most groups are never read. */
+class GroupChanges<T extends Keyed> {
+  readonly #unindexed: T[] = []
+  #byKey: Map<string, T> | undefined
+
+  add(change: T): void {
+    this.#unindexed.push(change)
+  }
+
+  get byKey(): Map<string, T> {
+    const byKey = (this.#byKey ??= new Map())
+    if (this.#unindexed.length > 0) for (const change of this.#unindexed.splice(0)) byKey.set(change.key, change)
+    return byKey
+  }
+}
+
 /**
  * Buffers the newest value of each key that is not on disk yet. At most two group commits exist at a time, and the
  * later one's value wins.
@@ -5,43 +25,43 @@
  * Each group has its own map, because one long-lived V8 map with high churn would keep every message alive (see
  * `IdTable`).
  */
-export class WriteBuffer<T> {
+export class WriteBuffer<T extends Keyed> {
   /** The values of the group being written, once a later group has begun. */
-  #former = new Map<string, T>()
-  #current = new Map<string, T>()
+  #former: GroupChanges<T> | undefined
+  #current: GroupChanges<T> | undefined
 
   get(key: string): T | undefined {
-    return this.#current.get(key) ?? this.#former.get(key)
+    return this.#current?.byKey.get(key) ?? this.#former?.byKey.get(key)
   }
 
   has(key: string): boolean {
-    return this.#current.has(key) || this.#former.has(key)
+    return this.get(key) !== undefined
   }
 
-  set(key: string, next: T): void {
-    this.#current.set(key, next)
+  add(change: T): void {
+    this.#current ??= new GroupChanges()
+    this.#current.add(change)
   }
 
   /** A key that is in both groups is yielded twice. */
   *keys(): Generator<string> {
-    yield* this.#former.keys()
-    yield* this.#current.keys()
+    yield* this.#former?.byKey.keys() ?? []
+    yield* this.#current?.byKey.keys() ?? []
   }
 
   /** Starts a new group. All but the previous group must have been written. */
   begin(): void {
     this.#former = this.#current
-    this.#current = new Map()
+    this.#current = undefined
   }
 
   /** Drops the oldest group after its commit. `all` means that no later group has begun. */
   written(all: boolean): void {
     if (all) this.clear()
-    else this.#former = new Map()
+    else this.#former = undefined
   }
 
   clear(): void {
-    this.#former = new Map()
-    this.#current = new Map()
+    this.#former = this.#current = undefined
   }
 }

@@ -11,7 +11,7 @@ describe('WriteBuffer', () => {
   it('returns the newest uncommitted value for any order of operations', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
-        const overlay = new WriteBuffer<{ version: number }>()
+        const overlay = new WriteBuffer<{ key: string; version: number }>()
         let open: Map<string, number> | undefined
         let underWay: Map<string, number> | undefined
         for (const [version, it] of steps.entries()) {
@@ -28,7 +28,7 @@ describe('WriteBuffer', () => {
             if (open === undefined) overlay.begin()
             open ??= new Map()
             open.set(it, version)
-            overlay.set(it, { version })
+            overlay.add({ key: it, version })
           }
           const model = new Map([...(underWay ?? []), ...(open ?? [])])
           for (const key of KEYS) {
