@@ -70,7 +70,7 @@ export function pipelineCalls({
     },
     hold: (pipeline, { agent, name: type }, retriesLeft, signal) => {
       const template = templatesOf(pipeline).for(agent, { type })
-      if (!held.applies(template, clock.monotonic())) return undefined
+      if (!held.applies(template)) return undefined
       const turn = Promise.withResolvers<void>()
       held.add(template, {
         ticket: ++tickets,

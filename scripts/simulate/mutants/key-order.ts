@@ -36,8 +36,8 @@ export const keyOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/delivery/sender/outbox-store.ts',
-    find: "n.toString(16).padStart(2, '0')",
-    replace: 'n.toString(16)'
+    find: 'String.fromCharCode(...codes)',
+    replace: 'PREFIX + n.toString(16)'
   },
   {
     name: 'a restored message loses its key',

@@ -20,6 +20,8 @@ export interface OutboxEntry {
   slot: number
 }
 
+const DISTANT_MS = 60_000
+
 /** Invariant: an entry is settled once, and `takeDue` returns every unsettled entry by its `expires`. */
 export class Outbox<P extends OutboxEntry> {
   /** Entries that are delayed or can expire. */
@@ -40,9 +42,11 @@ export class Outbox<P extends OutboxEntry> {
     return this.#due.ascending()
   }
 
-  add(entry: P): void {
+  /** A distant expiry is rounded down until it is near, because the heap removes an entry fastest from among equals. */
+  add(entry: P, now = entry.expires): void {
+    const { expires } = entry
     this.size++
-    this.#schedule(entry, entry.expires)
+    this.#schedule(entry, expires - now > DISTANT_MS ? Math.floor(expires / DISTANT_MS) * DISTANT_MS : expires)
   }
 
   /** Opens an attempt of a ready entry. */
@@ -75,7 +79,9 @@ export class Outbox<P extends OutboxEntry> {
 
   /** Returns an entry that is ready again, or one that has expired and that the caller must settle. */
   takeDue(now: number): P | undefined {
-    const entry = this.#due.take(now)
+    let entry = this.#due.take(now)
+    for (; entry !== undefined && now < entry.expires && entry.state !== 'delayed'; entry = this.#due.take(now))
+      this.#schedule(entry, entry.expires)
     if (entry === undefined || now >= entry.expires) return entry
     this.#countDelayed(entry, -1)
     entry.state = 'ready'

@@ -84,7 +84,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     send.ticket = this.#components.pools.nextTicket()
     send.since = this.#components.links.turn.monotonic
     this.open.add(send)
-    this.outbox.add(send)
+    this.outbox.add(send, send.since)
     this.#wakeup.arm()
   }
 
@@ -167,9 +167,13 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   }
 
   hold(send: S): boolean {
-    const { stalls, links } = this.#components
+    // A separate method, because its closures would make every call allocate a context.
+    return send.mayBeHeld && this.#components.stalls.held.applies(send.template) && this.#hold(send)
+  }
+
+  #hold(send: S): boolean {
+    const { stalls } = this.#components
     const { template, setbacks } = send
-    if (!send.mayBeHeld || !stalls.held.applies(template, links.turn.monotonic)) return false
     // A run that has outlived its link must be adopted now.
     if (setbacks?.loss !== undefined || send.formerPeer !== undefined) return false
     const { strategy, maxRetries, maxRetryDelay = RETRY_MAX } = template.policy

@@ -28,12 +28,15 @@ export class DeleteBatcher {
   }
 
   /** `idChanges` holds the writes that remember a caller-supplied id. */
-  add({ key: record, body }: Pick<StoredCopy, 'key' | 'body'>, idChanges: readonly Change[] | undefined): void {
+  add(
+    { key: record, body, mayHaveAttemptState }: Pick<StoredCopy, 'key' | 'body' | 'mayHaveAttemptState'>,
+    idChanges: readonly Change[] | undefined
+  ): void {
     if (this.#changes.length === 0) queueMicrotask(this.#removeAll)
     this.#changes.push({ key: record, value: undefined })
     if (body !== undefined) this.#changes.push({ key: body.key, value: undefined })
-    const state = attemptKey(record)
-    if (this.#store().version(state) !== 0) this.#changes.push({ key: state, value: undefined })
+    const state = mayHaveAttemptState ? attemptKey(record) : undefined
+    if (state !== undefined && this.#store().version(state) !== 0) this.#changes.push({ key: state, value: undefined })
     if (idChanges !== undefined) this.#changes.push(...idChanges)
   }
 

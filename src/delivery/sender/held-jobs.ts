@@ -42,9 +42,10 @@ export class HeldJobs {
   }
 
   /** Whether a job has to be added. It must not overtake the jobs that are about to be released. */
-  applies(route: Route, now: number): boolean {
+  applies(route: Route): boolean {
     if (this.#holds.size > 0 && this.#holds.has(keyOf(route))) return true
-    return this.#components.router.isFailing(route, now) && !this.#stopped
+    const { router, clock } = this.#components
+    return router.hasStreak(route) && router.isFailing(route, clock.monotonic()) && !this.#stopped
   }
 
   add(template: Template, job: HeldJob): void {

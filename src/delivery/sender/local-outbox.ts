@@ -80,7 +80,7 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
     if (copy.key !== '' && !(copy.stored && storedClaim === claim && may)) this.#ahead.send(attempt)
     else if (may) this.transmit(attempt)
     else {
-      const transmit = (): void => this.transmit(attempt)
+      const transmit = this.transmit.bind(this, attempt)
       // `transmit` checks whether the reservation succeeded.
       numbers.secured(peer).then(transmit, transmit)
     }
@@ -189,7 +189,7 @@ export function restoreSends(
     send.draft = undefined
     send.copy.key = stored.record
     send.copy.body = stored.body
-    send.copy.stored = send.copy.submitted = true
+    send.copy.stored = send.copy.submitted = send.copy.mayHaveAttemptState = true
     // The stored data may have been re-encoded for its receiver.
     send.identity &&= { id: send.identity.id, content: { ...send.identity.content, encoded: stored.content } }
     send.attempts = attempts

@@ -31,6 +31,8 @@ const COORDINATED = 2
 
 /** A scratch buffer for the header. It grows as needed and is only used synchronously. */
 let head = Buffer.allocUnsafeSlow(1_024)
+/** The receiver of the last record, which is usually that of the next. */
+let last = { peer: '', bytes: Buffer.alloc(0) }
 
 /**
  * Layout: version byte; varints accepted, attempts, uncounted and number; length-prefixed peer, content and, in version
@@ -47,7 +49,10 @@ export function encodeRecord(
   at = writeVarint(head, at, attempts)
   at = writeVarint(head, at, uncounted)
   at = writeVarint(head, at, number)
-  at = writeText(head, at, peer)
+  if (peer !== last.peer) last = { peer, bytes: Buffer.from(peer) }
+  at = writeVarint(head, at, last.bytes.length)
+  head.set(last.bytes, at)
+  at += last.bytes.length
   at = writeVarint(head, at, content.length)
   if (content !== '') at += head.write(content, at, 'latin1')
   if (coordinated !== '') at = writeText(head, at, coordinated)

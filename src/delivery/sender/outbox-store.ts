@@ -17,8 +17,7 @@ const ATTEMPT_PREFIX = 't/'
 const ATTEMPT_DIGITS = 10
 /** Hexadecimal digits of a key. */
 const DIGITS = 14
-/** Precomputed last two digits, which make keys cheap to build. */
-const LAST_TWO = Array.from({ length: 0x100 }, (_, n) => n.toString(16).padStart(2, '0'))
+const HEX_CODES = Buffer.from('0123456789abcdef')
 
 export interface RecoveredMessage extends SendProgress {
   record: string
@@ -36,23 +35,24 @@ export class OutboxStore {
   readonly #store: () => Store
   readonly #decoder = new StandaloneDecoder()
   #last = 0
-  /** The prefix of the current 256 keys. */
-  #beginning = ''
-  #beginningOf = -1
+  /** The character codes of the last key. The 256 keys of a page differ only in their last two. */
+  #codes: number[] = []
+  #page = -1
 
   constructor(store: () => Store) {
     this.#store = store
   }
 
-  /** Allocates the next record key. */
+  /** Allocates the next record key. Unlike a concatenation, it is a flat string, which is faster to read and hash. */
   key(): string {
     const n = ++this.#last
     const page = Math.floor(n / 0x100)
-    if (page !== this.#beginningOf) {
-      this.#beginning = PREFIX + page.toString(16).padStart(DIGITS - 2, '0')
-      this.#beginningOf = page
-    }
-    return this.#beginning + LAST_TWO[n % 0x100]!
+    if (page !== this.#page) this.#codes = [...Buffer.from(PREFIX + n.toString(16).padStart(DIGITS, '0'))]
+    this.#page = page
+    const codes = this.#codes
+    codes[codes.length - 2] = HEX_CODES[(n >> 4) & 0xf]!
+    codes[codes.length - 1] = HEX_CODES[n & 0xf]!
+    return String.fromCharCode(...codes)
   }
 
   /** The writes that store the message's current state. Its draft must be in memory. */
@@ -76,8 +76,10 @@ export class OutboxStore {
       : [{ key: record, value: body ? encodeReference({ ...body, accepted }) : encodeRecord(state, draft!) }]
     // A reference has no room for attempt state, and that of a dead letter's old record is out of date.
     const overridesBody = body !== undefined && (attempts > 0 || !body.keepsDeadline)
-    if (stored || state.crashes > 0 || overridesBody)
+    if (stored || state.crashes > 0 || overridesBody) {
+      send.copy.mayHaveAttemptState = true
       changes.push({ key: attemptKey(record), value: encodeAttemptState(state) })
+    }
     if (replaces !== undefined && !stored) changes.push(...replaces)
     return changes
   }

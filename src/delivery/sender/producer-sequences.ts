@@ -26,6 +26,8 @@ interface Sequence {
   readonly peer: string
   readonly allocator: SequenceAllocator
   readonly history: SequenceHistory
+  /** False if the history is certainly not in the store. */
+  mayBeStored: boolean
 }
 
 /** This node's producer sequences, one per receiving host, and their stored state. */
@@ -137,7 +139,8 @@ export class ProducerSequences {
     const allocator = new SequenceAllocator(bound, first)
     // An in-memory store ends with the process, so it needs no reservations.
     if (!this.#store().durable) allocator.confirm(Number.POSITIVE_INFINITY)
-    const sequence = { peer, allocator, history: new SequenceHistory(this.#epoch, first, stored) }
+    const history = new SequenceHistory(this.#epoch, first, stored)
+    const sequence = { peer, allocator, history, mayBeStored: this.#age !== undefined }
     this.#byPeer.set(peer, sequence)
     return sequence
   }
@@ -170,11 +173,12 @@ export class ProducerSequences {
   }
 
   #historyChanges(peer: string): Change[] {
-    const { allocator, history } = this.#sequenceOf(peer)
+    const sequence = this.#sequenceOf(peer)
     const key = HISTORY_PREFIX + peer
-    const stored = history.toStored(allocator.floor, allocator.reserved)
+    const stored = sequence.history.toStored(sequence.allocator.floor, sequence.allocator.reserved)
+    sequence.mayBeStored ||= stored !== undefined
     if (stored !== undefined) return [{ key, value: Buffer.from(JSON.stringify(stored)) }]
-    return this.#store().version(key) === 0 ? [] : [{ key, value: undefined }]
+    return !sequence.mayBeStored || this.#store().version(key) === 0 ? [] : [{ key, value: undefined }]
   }
 
   /** Stores a reservation for messages that have no record of their own. Rejects with `ERR_STORAGE`. */

@@ -19,8 +19,7 @@ export class SendResult {
 
   /** Resolves when a durable message is stored, and otherwise with the final outcome. */
   get receipt(): Promise<Receipt> {
-    const { settled } = this
-    if (!this.#durable) return settled
+    if (!this.#durable) return this.settled
     this.#receipt ??= Promise.withResolvers()
     return this.#receipt.promise
   }

@@ -11,6 +11,8 @@ export class StoredCopy {
   writes = 0
   /** The record is on disk. */
   stored = false
+  /** False while no attempt state has been written for the record. */
+  mayHaveAttemptState = false
   /** The record counts the current run on this node as a crash, in case that run ends the process. */
   precharged = false
   /** The deletion of the dead letter that it was, written together with the record. */

@@ -45,6 +45,17 @@ describe('Outbox', () => {
     assert.deepEqual([entry.state, entry.attempts, outbox.inFlight, outbox.wakeAt], ['ready', 0, 0, 500])
   })
 
+  it('returns entries with a distant expiry exactly when they expire', () => {
+    const outbox = new Outbox()
+    const [late, early] = [entryFor('worker', 150_002), entryFor('worker', 150_001)]
+    for (const entry of [late, early]) outbox.add(entry, 0)
+    assert.ok(outbox.wakeAt <= 150_001)
+    assert.equal(outbox.takeDue(150_000), undefined)
+    assert.deepEqual([outbox.wakeAt, [...outbox.delayed]], [150_001, []])
+    assert.equal(outbox.takeDue(150_002), early)
+    assert.equal(outbox.takeDue(150_002), late)
+  })
+
   it('accepts a late acknowledgement during a delay, once', () => {
     const outbox = new Outbox()
     const entry = begun(outbox)
