@@ -69,6 +69,11 @@ export class FlushScheduler {
   /** Frees slabs at the end of the iteration, when no running code can still read them. */
   release(slabs: readonly Uint8Array[]): void {
     this.#spent.push(...slabs)
+    this.cacheTime()
+  }
+
+  /** Turns on the cached time until the iteration ends. Call it before a batch of work that reads the time. */
+  cacheTime(): void {
     if (this.#armed) return
     this.#armed = true
     this.#clock.endOfTurn(this.#end)

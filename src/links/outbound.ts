@@ -8,17 +8,22 @@ import type { ChannelSecuritySpec } from './types.ts'
 /** Nested maps avoid building a key for each message. */
 class OutboundLinks {
   readonly #links = new Map<string, Map<string, Partial<Record<Lane, StreamLink>>>>()
+  /** The result of the last lookup. Consecutive messages usually take the same link. */
+  #last: StreamLink | undefined
 
   get empty(): boolean {
     return this.#links.size === 0
   }
 
   get(peer: string, protocol: string, lane: Lane): StreamLink | undefined {
-    return this.#links.get(peer)?.get(protocol)?.[lane]
+    const last = this.#last
+    if (last?.peer === peer && last.protocol === protocol && last.lane === lane) return last
+    return (this.#last = this.#links.get(peer)?.get(protocol)?.[lane])
   }
 
   set(link: StreamLink): void {
     const { peer, protocol, lane } = link
+    this.#last = undefined
     let protocols = this.#links.get(peer)
     if (protocols === undefined) this.#links.set(peer, (protocols = new Map()))
     const lanes = protocols.get(protocol)
@@ -32,6 +37,7 @@ class OutboundLinks {
     const protocols = this.#links.get(peer)
     const lanes = protocols?.get(protocol)
     if (protocols === undefined || lanes?.[lane] !== link) return
+    this.#last = undefined
     delete lanes[lane]
     if (Object.keys(lanes).length === 0) protocols.delete(protocol)
     if (protocols.size === 0) this.#links.delete(peer)

@@ -305,6 +305,7 @@ export class PointToPoint implements LinkHandler {
 
   #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {
     const { sent } = this.#stateOf(link)
+    if (sent.size > 1) this.#options.turn.cacheTime()
     decodeAck(body, sent.next, (first, last) => sent.settleAll(first, last, how))
   }
 

@@ -11,6 +11,7 @@ import {
 import type { Ed25519PrivateKey, PeerId } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { MeshError } from '../../protocols/errors.ts'
+import { internalize } from '../base/core/internalize.ts'
 import { shellWord } from '../base/shell-word.ts'
 import { foreignIdentityError } from '../storage/errors.ts'
 import { FileDisk } from '../storage/file-disk.ts'
@@ -193,7 +194,7 @@ async function checkKeyPair(key: Ed25519PrivateKey): Promise<void> {
 function identityOf(privateKey: Ed25519PrivateKey): Identity {
   const peerId = peerIdFromPrivateKey(privateKey)
   cacheSigningKey(privateKey)
-  return { privateKey, peerId, peer: peerId.toString() }
+  return { privateKey, peerId, peer: internalize(peerId.toString()) }
 }
 
 function unusable(file: string, what: string, cause?: unknown): MeshError {

@@ -1,3 +1,5 @@
+// The global of this name is a getter, which costs as much as reading the clock.
+import { performance } from 'node:perf_hooks'
 import type { Clock } from '../base/ports.ts'
 
 /** The real clock. Timers are unreferenced, so they never keep the process alive. */

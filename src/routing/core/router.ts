@@ -2,6 +2,7 @@
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { BoundedMap, BoundedSet } from '../../base/core/bounded-map.ts'
+import { internalize } from '../../base/core/internalize.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
 import { Candidates, isUntried, mayHandle } from './candidates.ts'
@@ -92,7 +93,8 @@ export class Router {
     this.#assumed.delete(location.peer)
     const known = this.#localities.get(location.peer)
     if (known !== undefined && known.region === location.region && known.zone === location.zone) return known
-    const { peer, region, zone, foreign } = location
+    const { region, zone, foreign } = location
+    const peer = internalize(location.peer)
     const locality: Locality = {
       peer,
       region,

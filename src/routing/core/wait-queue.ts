@@ -49,8 +49,9 @@ export class WaitQueue {
 
   wait(ticket: number, resume: () => void, late: boolean, sender: string): Waiter {
     const waiter = new Waiter(this, ticket, resume, late, sender)
-    if (!this.#bySender.has(sender)) this.#bySender.set(sender, new RemovableQueue())
-    this.#bySender.get(sender)!.push(waiter)
+    let queue = this.#bySender.get(sender)
+    if (queue === undefined) this.#bySender.set(sender, (queue = new RemovableQueue()))
+    queue.push(waiter)
     this.length++
     return waiter
   }
@@ -63,19 +64,25 @@ export class WaitQueue {
 
   /** The next waiter's ticket, or Infinity. */
   get first(): number {
-    return this.#bySender.values().next().value?.peek()?.ticket ?? Number.POSITIVE_INFINITY
+    return this.length === 0 ? Number.POSITIVE_INFINITY : this.#next.peek()!.ticket
+  }
+
+  get #next(): RemovableQueue<Waiter> {
+    return this.#bySender.values().next().value!
   }
 
   /** Wakes the next waiter. */
   wake(now: number): void {
-    const [queue] = this.#bySender.values()
-    if (queue === undefined) return
+    if (this.length === 0) return
+    const queue = this.#next
     const waiter = queue.shift()!
     const before = this.#woken++
     waiter.gone = true
     this.length--
-    if (queue.length === 0 || this.#bySender.size > 1) this.#bySender.delete(waiter.sender)
-    if (queue.length > 0) this.#bySender.set(waiter.sender, queue)
+    if (queue.length === 0 || this.#bySender.size > 1) {
+      this.#bySender.delete(waiter.sender)
+      if (queue.length > 0) this.#bySender.set(waiter.sender, queue)
+    }
     if (waiter.late) this.#wokenAt = now
     try {
       waiter.resume()
