@@ -80,6 +80,7 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
 function readOutcome(input: ByteReader): RunOutcome {
   const ok = input.number(1) === 1
   const map = readMap(input)
+  if (ok && map === undefined) return { ok, error: undefined, result: readValue(input) }
   const error = map && errorOf(map)
   const trace = typeof map?.trace === 'string' ? { trace: map.trace } : undefined
   if (ok) return { ok, error, ...trace, result: readValue(input) }

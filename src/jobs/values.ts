@@ -1,6 +1,7 @@
 /** Encodes the data, results and progress of jobs. */
 
 import { isDeepStrictEqual } from 'node:util'
+import { copyFrom } from '../../protocols/envelope/copy.ts'
 import { isBytes } from '../../protocols/envelope/kinds.ts'
 import { pack } from '../../protocols/envelope/messagepack.ts'
 import { DataCode } from '../../protocols/envelope/outgoing.ts'
@@ -20,7 +21,7 @@ export function encodeValue(value: unknown, what: string, messageBytes: number):
     const summary = `The ${what} has ${data.length} bytes, more than limits.messageBytes.`
     throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Store it elsewhere, and pass a reference.`)
   }
-  return isRaw ? { code: DataCode.bytes, data: new Uint8Array(data) } : { code: DataCode.messagepack, data }
+  return isRaw ? { code: DataCode.bytes, data: copyFrom(data, 0) } : { code: DataCode.messagepack, data }
 }
 
 /** A job's time as a whole number, which workers derive from the message in the same way. */

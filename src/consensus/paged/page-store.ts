@@ -11,6 +11,8 @@ const WRITE_BYTES = 1_048_576
 /** The pages that are read at a time, however many calls need one. */
 const MAX_LOADING = 16
 const CACHE_BYTES = 8 * 2 ** 20
+/** The leader reads most pages only just after applying them. Keeping more would make each minor collection copy them. */
+const RECENT_PAGES = 4
 
 /** How one group stores and reads its pages. */
 export interface PageFormat<Command> {
@@ -54,6 +56,7 @@ export class PageStore<Command> {
   readonly #unsaved = new Map<number, Uint8Array>()
   /** Decoded pages, oldest first. */
   readonly #cache = new Map<number, { command: Command; bytes: number }>()
+  #recent: { readonly page: number; readonly command: Command }[] = []
   readonly #loading = new Map<number, Promise<Command>>()
   readonly #reads = new Limiter(MAX_LOADING)
   #cacheBytes = 0
@@ -71,7 +74,7 @@ export class PageStore<Command> {
   add(page: number, bytes: Uint8Array, decoded: Command | undefined): void {
     this.checksums.set(page, zlib.crc32(bytes) | 0)
     if (this.#components.store.version(this.#keyOf(page)) === 0) this.#unsaved.set(page, bytes)
-    if (decoded !== undefined) this.#remember(page, decoded, bytes.length)
+    if (decoded !== undefined) this.#recent = [{ page, command: decoded }, ...this.#recent.slice(0, RECENT_PAGES - 1)]
   }
 
   /** Whether the bytes can be this history's page. */
@@ -162,7 +165,7 @@ export class PageStore<Command> {
 
   /** The page, if it can be had without waiting. */
   peek(page: number): Command | undefined {
-    const cached = this.#cache.get(page)
+    const cached = this.#recent.find((one) => one.page === page) ?? this.#cache.get(page)
     if (cached !== undefined) return cached.command
     const bytes = this.#unsaved.get(page)
     return bytes && this.#remember(page, this.#format.decode(bytes), bytes.length)
@@ -202,10 +205,12 @@ export class PageStore<Command> {
   #forget(page: number): void {
     this.#cacheBytes -= this.#cache.get(page)?.bytes ?? 0
     this.#cache.delete(page)
+    this.#recent = this.#recent.filter((one) => one.page !== page)
   }
 
   clearCache(): void {
     this.#cache.clear()
+    this.#recent = []
     this.#cacheBytes = 0
   }
 }

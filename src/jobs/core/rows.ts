@@ -23,6 +23,8 @@ export const Status = {
 } as const
 
 const INITIAL_ROWS = 256
+/** One page of memory. */
+const ZEROS = new Uint8Array(4_096)
 
 type Column = Float64Array | Uint32Array | Int32Array | Uint16Array | Uint8Array
 
@@ -101,9 +103,12 @@ export class Rows {
     const widened = <T extends Column>(column: T, width = 1): T => {
       const wider = new (column.constructor as new (length: number) => T)(rows * width)
       // Memory that is never written takes no space, and several columns are mostly zero.
-      for (let i = 0; i < column.length; i++) if (column[i] !== 0) wider[i] = column[i]!
-      // Free the old column now, or growing would need twice the table's memory until the next collection.
       const old = column.buffer as ArrayBuffer
+      for (let at = 0; at < old.byteLength; at += ZEROS.length) {
+        const block = new Uint8Array(old, at, Math.min(ZEROS.length, old.byteLength - at))
+        if (Buffer.compare(block, ZEROS) !== 0) new Uint8Array(wider.buffer).set(block, at)
+      }
+      // Free the old column now, or growing would need twice the table's memory until the next collection.
       old.transfer(0)
       return wider
     }

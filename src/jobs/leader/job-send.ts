@@ -12,7 +12,7 @@ import type {
   Submitter,
   Update
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { joinOrigin, splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
+import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import { Charges } from '../../delivery/core/failure-policy.ts'
 import { PendingSend, Setbacks } from '../../delivery/sender/pending-send.ts'
 import type { GuaranteeDefaults } from '../../messaging/guarantee.ts'
@@ -192,7 +192,7 @@ export class JobTemplates {
   readonly #epoch: number
   readonly #defaults: GuaranteeDefaults
   readonly #access: Pick<JobAccess, 'hasRules'>
-  readonly #cache = new WeakMap<AttributeSet, Template>()
+  readonly #cache = new WeakMap<AttributeSet, Submitter & { isTurn: boolean; template: Template }>()
 
   constructor(self: string, epoch: number, defaults: GuaranteeDefaults, access: Pick<JobAccess, 'hasRules'>) {
     this.#access = access
@@ -202,10 +202,10 @@ export class JobTemplates {
   }
 
   for(attributes: AttributeSet, owner: string, zone: string, isTurn: boolean): Template {
-    let template = this.#cache.get(attributes)
-    const job = template?.attributes.guarantee?.job
-    if (template === undefined || job?.owner !== owner || joinOrigin(job) !== zone || (job.turn === true) !== isTurn)
-      this.#cache.set(attributes, (template = this.#build(attributes, { owner, zone }, isTurn)))
+    const cached = this.#cache.get(attributes)
+    if (cached?.owner === owner && cached.zone === zone && cached.isTurn === isTurn) return cached.template
+    const template = this.#build(attributes, { owner, zone }, isTurn)
+    this.#cache.set(attributes, { owner, zone, isTurn, template })
     return template
   }
 
