@@ -28,14 +28,18 @@ const HEAD_BYTES = 96
 
 const head = (group: string): number => HEAD_BYTES + 3 * group.length
 
-/** Encodes one message. Heartbeats are batched by `encodeHeartbeats` and `encodeHeartbeatReplies`. */
-export function encodeMessage(message: Single): Frame {
+/**
+ * Encodes one message. Heartbeats are batched by `encodeHeartbeats` and `encodeHeartbeatReplies`. The body of an append
+ * is a view of `reused`, whose earlier content it overwrites.
+ */
+export function encodeMessage(message: Single, reused?: ByteWriter): Frame {
   const { group, term } = message
   switch (message.kind) {
     case 'append': {
       const { prevIndex, prevTerm, commit, entries } = message
-      const writer = new ByteWriter(head(group) + boundOfEntries(entries)).text(group).number(term)
-      writer.number(prevIndex).number(prevTerm).number(commit)
+      const writer = reused ?? new ByteWriter(head(group) + boundOfEntries(entries))
+      writer.length = 0
+      writer.text(group).number(term).number(prevIndex).number(prevTerm).number(commit)
       writeEntries(writer, entries, prevTerm)
       return { kind: Kind.append, body: writer.view() }
     }

@@ -49,8 +49,9 @@ export interface Store {
   version(key: string): number
   /**
    * Applies a batch atomically, in call order, and resolves once it is on disk. The values must not be modified
-   * afterwards. If a write fails, all later pending writes fail too, because they may depend on it. Rejects with
-   * `ERR_STORAGE` and a `details.reason` such as `'ENOSPC'`.
+   * afterwards, except that a durable store lets go of a written value whose key was never read. If a write fails, all
+   * later pending writes fail too, because they may depend on it. Rejects with `ERR_STORAGE` and a `details.reason`
+   * such as `'ENOSPC'`.
    */
   write(changes: readonly Change[], kind?: WriteKind): Promise<void>
   /**

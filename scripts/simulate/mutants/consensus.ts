@@ -149,7 +149,7 @@ export const consensus: readonly Mutant[] = [
     scenario,
     seed: 36,
     file: 'src/consensus/replica/raft-store.ts',
-    find: 'const value = encodeLogRecord({ hardState, entries })',
-    replace: 'const value = encodeLogRecord({ hardState: entries.length > 0 ? hardState : undefined, entries })'
+    find: 'const value = encodeLogRecord({ hardState, entries }, writer)',
+    replace: 'const value = encodeLogRecord({ hardState: entries.length > 0 ? hardState : undefined, entries }, writer)'
   }
 ]

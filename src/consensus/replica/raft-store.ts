@@ -1,5 +1,6 @@
 /** Stores a replica's log and snapshot in the node's key-value store. */
 
+import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store, StoreSpace } from '../../storage/types.ts'
 import type { KnownStoresState } from '../core/raft/known-stores.ts'
@@ -20,6 +21,8 @@ type Write = Pick<RaftWrite, 'hardState' | 'snapshot' | 'entries'>
 
 /** Snapshots are split to keep store records small. */
 const PART_BYTES = 1_048_576
+/** The buffers of written records that are kept for reuse. New ones would cause full collections on a busy follower. */
+const SPARES = { count: 2, bytes: 262_144 }
 
 /** The store keys of one group. */
 export class Keys {
@@ -96,6 +99,7 @@ export class RaftStore {
   #fresh: boolean
   #hardState: HardState
   readonly #kept: number[]
+  readonly #spares: ByteWriter[] = []
   /** `#synced` is the last record on disk, and `#witnessed` the last one named by the marker. */
   #synced = 0
   #witnessed = 0
@@ -163,10 +167,13 @@ export class RaftStore {
   }
 
   async #append(write: Write): Promise<void> {
-    const changes = this.#changes(write)
+    const writer = this.#spares.pop() ?? new ByteWriter()
+    const changes = this.#changes(write, writer)
     const number = this.#last
     await this.#write(changes)
     this.#synced = number
+    if (this.#store.durable && this.#spares.length < SPARES.count && writer.length <= SPARES.bytes)
+      this.#spares.push(writer)
   }
 
   get #last(): number {
@@ -174,9 +181,9 @@ export class RaftStore {
   }
 
   /** Builds the write's record, preceded by the base on first use. */
-  #changes({ hardState, entries }: Write): Change[] {
+  #changes({ hardState, entries }: Write, writer?: ByteWriter): Change[] {
     this.#hardState = hardState ?? this.#hardState
-    const value = encodeLogRecord({ hardState, entries })
+    const value = encodeLogRecord({ hardState, entries }, writer)
     const key = this.#keys.record(this.#last + 1)
     this.#kept.push(entries.at(-1)?.index ?? 0)
     const record = { key, value }

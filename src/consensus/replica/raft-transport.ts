@@ -1,5 +1,6 @@
 /** Sends the Raft messages of all groups over links. */
 
+import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import {
   encodeHeartbeatReplies,
@@ -30,6 +31,8 @@ function laneOf(kind: GroupMessage['kind']): Lane {
 export class RaftTransport {
   readonly #links: Links
   readonly #lost: (peer: string, group: string) => void
+  /** Shared by all appends, because a link copies what it sends. */
+  readonly #writer = new ByteWriter()
   /** Keyed by peer, and replaced on each flush. */
   #beats = new Map<string, Beats>()
 
@@ -43,7 +46,7 @@ export class RaftTransport {
     const message = { ...content, group } as GroupMessage
     if (message.kind === 'heartbeat') this.#beatsOf(to).heartbeats.push(message)
     else if (message.kind === 'heartbeat-reply') this.#beatsOf(to).replies.push(message)
-    else this.#put(to, laneOf(message.kind), encodeMessage(message), [group])
+    else this.#put(to, laneOf(message.kind), encodeMessage(message, this.#writer), [group])
   }
 
   /** Sends nothing until the peer's hello shows that it knows this frame. The sender repeats unanswered lists. */

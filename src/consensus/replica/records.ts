@@ -38,10 +38,12 @@ export interface Base {
   readonly voters: readonly string[]
 }
 
-export function encodeLogRecord({ hardState, entries }: LogRecord): Uint8Array {
+/** The result is a view of `reused`, whose earlier content it overwrites. */
+export function encodeLogRecord({ hardState, entries }: LogRecord, reused?: ByteWriter): Uint8Array {
   const first = entries[0]
-  const writer = new ByteWriter(32 + boundOfHardState(hardState) + boundOfEntries(entries)).number(VERSION)
-  writeHardState(writer, hardState)
+  const writer = reused ?? new ByteWriter(32 + boundOfHardState(hardState) + boundOfEntries(entries))
+  writer.length = 0
+  writeHardState(writer.number(VERSION), hardState)
   writer.number(first === undefined ? 0 : first.index - 1)
   writeEntries(writer, entries, 0)
   return writer.view()
