@@ -2,7 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { Fragment } from '../../../protocols/paged-groups/constants.ts'
-import type { Clock } from '../../base/ports.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
 import type { VoterDisks } from '../control-plane/voter-disks.ts'
 import type { Usage } from '../core/control-plane/disk-plan.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -53,6 +53,8 @@ export abstract class Proposer<Section> {
   #pendingBytes = 0
   #scheduled = false
   #proposing = false
+  /** Set while the open command waits for more changes. */
+  #linger: Timer | undefined
   #stopReason: unknown
 
   constructor(components: ProposerComponents) {
@@ -102,7 +104,20 @@ export abstract class Proposer<Section> {
     return command.items - items
   }
 
+  /** If the last `items` are all that is queued, they wait up to `ms` for the next change and share its commit. */
+  protected linger(items: number, ms: number): void {
+    if (this.#queue[0]?.items === items) this.#linger ??= this.#components.clock.after(ms, () => this.endLinger())
+  }
+
+  protected endLinger(): void {
+    if (this.#linger === undefined) return
+    this.#linger.cancel()
+    this.#linger = undefined
+    this.#schedule()
+  }
+
   #open(bytes = 0): PendingCommand<Section> {
+    this.endLinger()
     const open = this.#queue.at(-1)
     if (open !== undefined && open.bytes + bytes <= PAGE_BYTES) return open
     const command = (this.#last = { ...Promise.withResolvers<Applied>(), sections: [], items: 0, bytes: 0 })
@@ -125,7 +140,7 @@ export abstract class Proposer<Section> {
   async #proposeQueued(): Promise<void> {
     if (this.#proposing) return
     this.#proposing = true
-    while (this.#queue.length > (this.#inFlight < MAX_IN_FLIGHT ? 0 : 1)) {
+    while (this.#queue.length > (this.#inFlight < MAX_IN_FLIGHT && this.#linger === undefined ? 0 : 1)) {
       const rest = this.#propose(this.#queue.shift()!)
       if (rest !== undefined) await rest
     }
@@ -176,6 +191,7 @@ export abstract class Proposer<Section> {
 
   stop(reason: unknown): void {
     this.#stopReason ??= reason
+    this.#linger?.cancel()
     for (const command of this.#queue.splice(0)) command.reject(reason)
   }
 }

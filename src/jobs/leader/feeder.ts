@@ -11,6 +11,8 @@ import type { Occupancy } from './job-send.ts'
 const FLOW_JOBS = 1_024
 const TOTAL = { jobs: 32_768, bytes: 32 * 2 ** 20 }
 const MINIMUM = { jobs: 8, bytes: 1 }
+/** So many jobs are sent only after the answer to their submitter, which can then work at the same time. */
+const MANY_JOBS = 32
 /** A new leader waits this long for all workers, so that jobs keep their order. Then later jobs go ahead. */
 const REPORT_GRACE_MS = 300
 /** How long a job whose page cannot be read is passed over. */
@@ -129,7 +131,10 @@ export class Feeder {
   readonly #fillDue = (): void => {
     const due = this.#due
     this.#due = new Set()
-    for (const window of due) if (this.#isOpen(window) && !window.waiting) this.#fill(window)
+    for (const window of due) {
+      if (window.flow.queue.size - window.passed.size < MANY_JOBS) this.#fill(window)
+      else this.#components.clock.endOfTurn(() => this.#fill(window))
+    }
   }
 
   #isOpen(window: Window): boolean {
@@ -143,6 +148,7 @@ export class Feeder {
   #fill(window: Window): void {
     const { clock, state, roster, dispatcher, proposer } = this.#components
     const { flow, passed } = window
+    if (!this.#isOpen(window) || window.waiting) return
     if (window.held !== undefined && clock.monotonic() - roster.since < REPORT_GRACE_MS) return
     const jobs = Math.min(FLOW_JOBS, Math.max(MINIMUM.jobs, TOTAL.jobs / this.#windows.size))
     const bytes = Math.max(MINIMUM.bytes, TOTAL.bytes / this.#windows.size)

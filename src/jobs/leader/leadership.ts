@@ -125,6 +125,7 @@ export class Leadership implements TableObserver {
     if (ADDING_CALLS.has(call.op) && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
     if (NEW_CALLS.includes(call.op)) this.#proposer.requireVoters('This call or option')
+    if (queries.holdsCalls || (call.op !== 'submit' && call.op !== 'report')) this.#proposer.hurry()
     switch (call.op) {
       case 'submit':
         return this.#intake.submit(peer, body)

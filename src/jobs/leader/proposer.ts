@@ -9,6 +9,7 @@ import {
   RECORD_OVERHEAD
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Clock } from '../../base/ports.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 import { MAX_FINISHED } from '../core/finished-jobs.ts'
 import { olderVoter } from '../records.ts'
@@ -18,16 +19,25 @@ import type { JobState } from '../replica/job-state.ts'
 const MAX_ALL_PROGRESS = 2 ** 30
 /** Version 1 drops old progress only far beyond `backlogBytes`, so an excess on disk lowers that by a multiple. */
 const EXCESS_FACTOR = 8
+/** A batch of this many jobs suggests that another follows, and so many successes may wait this long for it. */
+const LINGER = { jobs: 32, ms: 15 }
+/** Successes do not wait for this long after a sign that a client or a run may depend on them. */
+const HURRY_MS = 100
 
 export class JobProposer extends Proposer<Section> {
   readonly #limits: CommandLimits
   readonly #state: JobState
+  readonly #clock: Clock
   #isUpgraded = false
+  /** In monotonic ms. */
+  #largeBatchAt = Number.NEGATIVE_INFINITY
+  #hurriedAt = Number.NEGATIVE_INFINITY
 
   constructor(limits: CommandLimits, state: JobState, components: ProposerComponents) {
     super(components)
     this.#limits = limits
     this.#state = state
+    this.#clock = components.clock
   }
 
   /** The configured limits, with fewer finished jobs if the voters' disks need the room. */
@@ -62,7 +72,24 @@ export class JobProposer extends Proposer<Section> {
     this.upgrade()
   }
 
+  /**
+   * Lets the successes that were just added share the commit of the next submission, which halves the commits of a busy
+   * queue. It does nothing if keys, clients or other changes may be waiting for them.
+   */
+  deferSuccesses(count: number): void {
+    if (count < LINGER.jobs || this.#state.table.keys.size > 0) return
+    const now = this.#clock.monotonic()
+    if (now - this.#largeBatchAt < 2 * LINGER.ms && now - this.#hurriedAt > HURRY_MS) this.linger(count, LINGER.ms)
+  }
+
+  /** Commits deferred successes now, and defers none for a while. */
+  hurry(): void {
+    this.#hurriedAt = this.#clock.monotonic()
+    this.endLinger()
+  }
+
   add(change: Change): number {
+    if (change.kind !== 'succeeded' && change.kind !== 'reach') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
     return this.addSection(
       change,
@@ -78,6 +105,7 @@ export class JobProposer extends Proposer<Section> {
 
   /** Returns the index of the first job in the results of `committed`. */
   addBatch({ owner, zone }: Submitter, batch: Uint8Array, jobs: number, tick?: Tick): number {
+    if (jobs >= LINGER.jobs) this.#largeBatchAt = this.#clock.monotonic()
     return this.addSection({ kind: 'batch', owner, zone, batch, tick }, jobs, batch.length)
   }
 

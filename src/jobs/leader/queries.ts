@@ -73,6 +73,10 @@ export class Queries {
     this.#components = components
   }
 
+  get holdsCalls(): boolean {
+    return this.#watchers.size > 0
+  }
+
   changed(row: number): void {
     this.#summaries.delete(row)
     if (this.#watchers.size > 0) for (const [{ hasNews }, end] of this.#watchers.get(row) ?? []) if (hasNews()) end()

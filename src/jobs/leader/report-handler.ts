@@ -92,6 +92,7 @@ export class ReportHandler {
       verdicts[i] = verdict ?? Verdict.done
     }
     if (complete) roster.reported(peer)
+    proposer.deferSuccesses(runs.length)
     await proposer.committed
     for (const { position, applied, index } of proposed)
       if ((await applied).results[index] === 0) verdicts[position] = Verdict.drop
