@@ -167,7 +167,14 @@ function bounded(value: number, limit: number): number {
 function checkExtra(extra: Extra): Extra {
   const { time, causality, security, correlation, key, hops, deadline, traceparent, tracestate, extensions } = extra
   const routing = { correlation, key, hops }
-  checkReceived({ time, causality, security, routing, qos: { deadline }, extensions })
+  checkReceived({
+    time,
+    causality,
+    security,
+    routing,
+    qos: deadline === undefined ? undefined : { deadline },
+    extensions
+  })
   if (extra.sequence !== undefined) checkPlace(extra)
   if (traceparent !== undefined && receivedTrace(traceparent) === undefined) delete extra.traceparent
   if (tracestate !== undefined && receivedTrace(SOME_TRACE, tracestate)?.tracestate === undefined) {

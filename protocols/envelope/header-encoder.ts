@@ -6,12 +6,12 @@ import { type AttributeSet, encodeAttributes, MAX_INTERNED_BYTES, MAX_SLOTS, pac
 import * as layout from './header-layout.ts'
 import { isoTime, msOf } from './iso-time.ts'
 import type { Extra, Outgoing } from './outgoing.ts'
+import { packTraceparent } from './trace.ts'
 import { MAX_VARINT, writeSigned, writeVarint } from './varint.ts'
 
 /** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
 const { Flag, FORMAT_SHIFT, LAST_FLAGGED, MAX_EXTRA_BYTES, MAX_ID_BYTES, TRACE_BYTES } = layout
 
-const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/
 const FIXED_BYTES = 1 + MAX_VARINT * 8 + TRACE_BYTES
 const INITIAL_SLOTS = 32
 
@@ -49,6 +49,9 @@ export class HeaderEncoder {
   #counter = 0
   #definition: Uint8Array | undefined
   #extra: Uint8Array | undefined
+  /** Holds the trace of the measured message if `#hasTrace` is set. */
+  readonly #trace = new Uint8Array(TRACE_BYTES)
+  #hasTrace = false
   #stamps: BlockEncoder | undefined
   readonly #reading: Reading
   /** Datagrams only: slots whose definitions have been sent but not confirmed. */
@@ -97,19 +100,20 @@ export class HeaderEncoder {
         throw new MeshError('ERR_INVALID_MESSAGE', `id takes ${length} bytes; the limit is ${MAX_ID_BYTES}`)
       size += length
     }
-    if (extra !== undefined || trace !== undefined || (time !== undefined && canonicalMs(time) === undefined)) {
-      this.#extra = this.#packExtra(message)
-      if (this.#extra !== undefined) size += this.#extra.length
-    } else {
-      this.#extra = undefined
-    }
+    this.#hasTrace = trace !== undefined && packTraceparent(trace.traceparent, this.#trace)
+    let all = extra
+    if (time !== undefined && canonicalMs(time) === undefined) all = { ...all, time }
+    if (trace?.tracestate !== undefined) all = { ...all, tracestate: trace.tracestate }
+    if (trace !== undefined && !this.#hasTrace) all = { ...all, traceparent: trace.traceparent }
+    this.#extra = all && packExtra(all)
+    if (this.#extra !== undefined) size += this.#extra.length
     if (message.stamp !== undefined) size += (this.#stamps ??= new BlockEncoder()).measure(message.stamp)
     return size
   }
 
   /** Writes the header and data at `start`. Returns the end offset. */
   write(out: Buffer, start: number, message: Outgoing): number {
-    const { attributes, trace, data, code } = message
+    const { attributes, data, code } = message
     let flags = code > LAST_FLAGGED ? 0 : code << FORMAT_SHIFT
     let at = start + 1
 
@@ -145,10 +149,9 @@ export class HeaderEncoder {
       }
     }
 
-    if (trace !== undefined && TRACEPARENT.test(trace.traceparent)) {
+    if (this.#hasTrace) {
       flags |= Flag.trace
-      const text = trace.traceparent
-      out.write(text.slice(3, 35) + text.slice(36, 52) + text.slice(53), at, TRACE_BYTES, 'hex')
+      out.set(this.#trace, at)
       at += TRACE_BYTES
     }
 
@@ -169,25 +172,6 @@ export class HeaderEncoder {
     if (code > LAST_FLAGGED) out[at++] = code
     out.set(data, at)
     return at + data.length
-  }
-
-  #packExtra(message: Outgoing): Uint8Array | undefined {
-    const extra: Extra = { ...message.extra }
-    if (message.time !== undefined && canonicalMs(message.time) === undefined) extra.time = message.time
-    if (message.trace?.tracestate !== undefined) extra.tracestate = message.trace.tracestate
-    if (message.trace !== undefined && !TRACEPARENT.test(message.trace.traceparent)) {
-      extra.traceparent = message.trace.traceparent
-    }
-    for (const name in extra) if (extra[name] === undefined) delete extra[name]
-    if (Object.keys(extra).length === 0) return undefined
-    const bytes = packMap(extra)
-    if (bytes.length > MAX_EXTRA_BYTES) {
-      throw new MeshError(
-        'ERR_MESSAGE_TOO_LARGE',
-        `the header takes ${bytes.length} bytes; the limit is ${MAX_EXTRA_BYTES}`
-      )
-    }
-    return bytes
   }
 
   /** Assigns a slot. `MAX_SLOTS` means that the set applies to this message only. */
@@ -225,6 +209,24 @@ export class HeaderEncoder {
     }
     return slot
   }
+}
+
+/** Leaves out undefined members. Returns undefined if none remain. */
+function packExtra(extra: Extra): Uint8Array | undefined {
+  const defined: Extra = {}
+  let isEmpty = true
+  for (const name in extra) {
+    if (extra[name] === undefined) continue
+    defined[name] = extra[name]
+    isEmpty = false
+  }
+  if (isEmpty) return undefined
+  const bytes = packMap(defined)
+  if (bytes.length <= MAX_EXTRA_BYTES) return bytes
+  throw new MeshError(
+    'ERR_MESSAGE_TOO_LARGE',
+    `the header takes ${bytes.length} bytes; the limit is ${MAX_EXTRA_BYTES}`
+  )
 }
 
 /** Returns the time in ms if it is exactly in `Date.toISOString` form. Only such times can be sent as numbers. */

@@ -26,7 +26,7 @@ const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){2}-(?!0000-0{12}$)[0-9a-f]{4}-[0-9a-f
 
 /** Converts a message id to a 32-digit trace id. Caller-supplied ids that are not UUIDs are hashed. */
 function digitsOf(id: string, ours: boolean): string {
-  if (ours || UUID.test(id))
+  if (ours || (id.length === 36 && UUID.test(id)))
     return id.slice(0, 8) + id.slice(9, 13) + id.slice(14, 18) + id.slice(19, 23) + id.slice(24)
   return fnv1a(id, 0x811c9dc5) + fnv1a(id, 0x9e3779b9) + fnv1a(id, 0x243f6a88) + fnv1a(id, 0xb7e15162)
 }

@@ -39,6 +39,22 @@ export function formatTraceparent(parent: TraceParent): string {
   return `00-${parent.traceId}-${parent.spanId}-${parent.flags.toString(16).padStart(2, '0')}`
 }
 
+const DASH = 0x2d
+/** The value of each lower-case hexadecimal digit by its character code, and -1 for other ASCII characters. */
+const DIGITS = Int8Array.from({ length: 0x80 }, (_, code) => '0123456789abcdef'.indexOf(String.fromCharCode(code)))
+
+/** Writes the 25 bytes of trace id, span id and flags. Returns false unless the text has the form of version 00. */
+export function packTraceparent(text: string, target: Uint8Array): boolean {
+  if (text.length !== 55 || !text.startsWith('00')) return false
+  for (let i = 0, at = 2; i < 25; i++, at += 2) {
+    if ((i === 0 || i === 16 || i === 24) && text.charCodeAt(at++) !== DASH) return false
+    const byte = ((DIGITS[text.charCodeAt(at)] ?? -1) << 4) | (DIGITS[text.charCodeAt(at + 1)] ?? -1)
+    if (byte < 0) return false
+    target[i] = byte
+  }
+  return true
+}
+
 /** Whether the sampled flag is set. The traceparent must be valid. */
 export function isSampled({ traceparent }: TraceContext): boolean {
   return (parseInt(traceparent.charAt(54), 16) & TraceFlag.sampled) !== 0

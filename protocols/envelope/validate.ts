@@ -179,12 +179,12 @@ function refuseOthers(value: object): void {
  * `details.attribute`.
  */
 export function checkAttributes(attributes: Readonly<Record<string, unknown>>): void {
-  for (const name of ATTRIBUTES) {
+  for (const name in attributes) {
     const value = attributes[name]
-    if (value === undefined || name === 'data') continue
+    if (value === undefined) continue
     if (Object.hasOwn(SCALARS, name)) applyRule(SCALARS[name]!, value, name, name)
     else if (name === 'extensions') checkExtensions(value)
-    else checkStructure(name, value)
+    else if (Object.hasOwn(STRUCTURES, name)) checkStructure(name, value)
   }
 }
 

@@ -40,6 +40,13 @@ export interface DriverOptions extends PipelinePlan {
   record?: ((owner: ItemOwner, pipeline: string) => ItemOwner) | undefined
 }
 
+/** What all stage calls of one item share. */
+interface ItemContext {
+  readonly owner: ItemOwner
+  readonly correlation: string
+  readonly trace: TraceContext
+}
+
 export class PipelineDriver {
   readonly id: string
   readonly highWatermark: number
@@ -52,7 +59,7 @@ export class PipelineDriver {
   readonly #latencies = new Latencies()
   /** Distinguishes this run of the pipeline from earlier ones. See protocols/pipeline. */
   readonly #run: string
-  readonly #owners = new Map<number, ItemOwner>()
+  readonly #items = new Map<number, ItemContext>()
   readonly #calls = new Map<number, Cancellation>()
   readonly #timers = new Map<number, Timer>()
   /** The items that have lost a worker more than once and wait for their next call. */
@@ -79,9 +86,11 @@ export class PipelineDriver {
   }
 
   /** Adds an item. There must be capacity, so call it through the admission queue. */
-  enter(value: unknown, owner: ItemOwner): number {
+  enter(value: unknown, submitter: ItemOwner): number {
     const sequence = this.#machine.nextSequence
-    this.#owners.set(sequence, this.#record?.(owner, this.id) ?? owner)
+    const owner = this.#record?.(submitter, this.id) ?? submitter
+    const correlation = `${this.#run}/${sequence}`
+    this.#items.set(sequence, { owner, correlation, trace: owner.trace ?? rootTrace(correlation, false) })
     this.#handle({ kind: 'enter', value })
     return sequence
   }
@@ -146,8 +155,8 @@ export class PipelineDriver {
   }
 
   /** Re-entrant: an input raised by an effect queues its effects behind the pending ones. */
-  #handle(input: PipelineInput): void {
-    this.#machine.handle(input, this.#clock.monotonic(), this.#effects)
+  #handle(input: PipelineInput, now = this.#clock.monotonic()): void {
+    this.#machine.handle(input, now, this.#effects)
     if (this.#performing) return
     this.#performing = true
     try {
@@ -213,7 +222,8 @@ export class PipelineDriver {
     this.#calls.set(sequence, cancellation)
     this.#suspects.delete(sequence)
     const began = this.#clock.monotonic()
-    const correlation = `${this.#run}/${sequence}`
+    // The item may have been withdrawn since the machine asked for this call.
+    const { correlation = `${this.#run}/${sequence}`, trace } = this.#items.get(sequence) ?? {}
     let input: PipelineInput
     let member: Member | undefined
     let sentAt = began
@@ -230,7 +240,7 @@ export class PipelineDriver {
       const { data } = await this.#port.request(stage.agent, value, {
         type: stage.name,
         routing: { pattern: 'pipeline', pipeline: this.id, correlation },
-        trace: this.#owners.get(sequence)?.trace ?? rootTrace(correlation, false),
+        trace,
         attempt,
         signal: cancellation,
         timeout: stage.timeout,
@@ -248,7 +258,7 @@ export class PipelineDriver {
       const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)
       const isLoss = outcome === 'crashed' || outcome === 'unconfirmed'
       const worker = isLoss ? process : member?.target.locality.peer
-      if (isLoss && charges !== undefined && this.#owners.has(sequence))
+      if (isLoss && charges !== undefined && this.#items.has(sequence))
         this.#suspects.set(sequence, { agent: stage.agent, charges })
       input = { kind: 'failed', sequence, attempt, error, outcome, worker }
     }
@@ -257,8 +267,9 @@ export class PipelineDriver {
     this.#calls.delete(sequence)
     // A suspect holds up its stage until it can run alone, which is needless once its worker is back.
     for (const suspect of this.#suspects.values()) this.#port.acquit?.(suspect.agent, suspect.charges)
-    if (input.kind === 'succeeded') this.#latencies.record(stage.name, this.#clock.monotonic() - began)
-    this.#handle(input)
+    const now = this.#clock.monotonic()
+    if (input.kind === 'succeeded') this.#latencies.record(stage.name, now - began)
+    this.#handle(input, now)
   }
 
   #setTimer(sequence: number, delay: number): void {
@@ -300,8 +311,8 @@ export class PipelineDriver {
   }
 
   #disown(sequence: number): ItemOwner | undefined {
-    const owner = this.#owners.get(sequence)
-    this.#owners.delete(sequence)
+    const owner = this.#items.get(sequence)?.owner
+    this.#items.delete(sequence)
     this.#suspects.delete(sequence)
     return owner
   }
