@@ -3,7 +3,7 @@
 import { MeshError } from '../errors.ts'
 import { isLineage, type Lineage } from './id.ts'
 import type { DeliveryGuarantee, Message, QosRequirements, RoutingMetadata, SecurityContext } from './message.ts'
-import { pack, unpack } from './messagepack.ts'
+import { pack, unpackCopy } from './messagepack.ts'
 import { checkAttributes } from './validate.ts'
 
 /**
@@ -80,7 +80,7 @@ export function packMap(map: Record<string, unknown>): Uint8Array {
 
 /** Decodes a MessagePack map into a plain object. Throws `ERR_MALFORMED` for any other value. */
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> {
-  const value = unpack(bytes)
+  const value = unpackCopy(bytes)
   if (!isRecord(value)) throw new MeshError('ERR_MALFORMED', 'a header block is not a map')
   return value
 }

@@ -3,7 +3,8 @@
 import { Slab } from './slab.ts'
 
 const CHUNK_BYTES = 16_384
-const MAX_POOLED_BYTES = CHUNK_BYTES >> 2
+/** A longer copy has a buffer of its own. */
+export const MAX_POOLED_BYTES = CHUNK_BYTES >> 2
 /** Below this many bytes, a loop is faster than `subarray` and `set`. */
 const SHORT = 96
 

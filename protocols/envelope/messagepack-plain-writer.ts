@@ -51,6 +51,26 @@ export function writePlain(value: unknown): Uint8Array | undefined {
   }
 }
 
+/** The slab of `writeTransient`, which every value overwrites. */
+let scratch: Uint8Array = NO_SLAB
+let scratchView = NO_VIEW
+
+/** Like `writePlain`, but the next call may overwrite the result. It leaves nothing for the collector. */
+export function writeTransient(value: unknown): Uint8Array | undefined {
+  if (busy) return undefined
+  const [shared, sharedView, used] = [target, targetView, origin]
+  target = scratch
+  targetView = scratchView
+  origin = position = 0
+  const bytes = writePlain(value)
+  scratch = target
+  scratchView = targetView
+  target = shared
+  targetView = sharedView
+  origin = position = used
+  return bytes
+}
+
 function reserve(bytes: number): void {
   if (position + bytes > target.length) grow(bytes)
 }

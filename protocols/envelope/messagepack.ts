@@ -3,7 +3,7 @@ import { MeshError } from '../errors.ts'
 import { checkControl } from './decoded-size/check.ts'
 import { Kind, survey } from './kinds.ts'
 import { readPlain } from './messagepack-plain-reader.ts'
-import { writePlain } from './messagepack-plain-writer.ts'
+import { writePlain, writeTransient } from './messagepack-plain-writer.ts'
 import { scan, withWholeMilliseconds } from './messagepack-scan.ts'
 import { plainForm } from './plain-form.ts'
 import { lift, lower } from './tags.ts'
@@ -28,8 +28,15 @@ function prepare(value: unknown, root: string | undefined, useToJson = true): un
 
 /** Encodes a value into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE` with a path that starts at `root`. */
 export function pack(value: unknown, root?: string, useToJson = true): Uint8Array {
-  const plain = writePlain(value)
-  if (plain !== undefined) return plain
+  return writePlain(value) ?? packAny(value, root, useToJson)
+}
+
+/** Like `pack`, but the next call may overwrite the result. */
+export function packTransient(value: unknown): Uint8Array {
+  return writeTransient(value) ?? packAny(value, undefined, true)
+}
+
+function packAny(value: unknown, root: string | undefined, useToJson: boolean): Uint8Array {
   const bytes = packr.pack(prepare(value, root, useToJson))
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 }

@@ -4,6 +4,7 @@ import { MeshError } from '../errors.ts'
 import { Protection } from '../secure-channel/constants.ts'
 import type { AttributeSet } from './attributes.ts'
 import { inflatedLength } from './compression.ts'
+import { MAX_POOLED_BYTES } from './copy.ts'
 import { decodeData } from './data.ts'
 import type { DecodeLimit } from './decoded-size/check.ts'
 import { formatId, formatTrace } from './id.ts'
@@ -44,6 +45,8 @@ export interface Proven {
 const HELD_RATIO = 8
 const UNREAD = Symbol('unread')
 const TRACE_BYTES = 25
+/** A Yamux header and a frame's length and kind. No other message fits before a body that starts within them. */
+const MAX_FRAMING_BYTES = 17
 /** An all-zero trace id or span id is invalid in W3C Trace Context. */
 const NO_TRACE = /^0{32}|^.{32}0{16}/
 const EMPTY = new Uint8Array(0)
@@ -79,6 +82,8 @@ export class WireMessage implements Message {
   refusal: MeshError | undefined
   /** Whether the encoded data is kept, so that `park` can release the much larger decoded form. */
   #isBulky = false
+  /** Set by `decodeFrame`: nothing else uses the memory of the data. */
+  isPrivate = false
 
   constructor(
     attributes: AttributeSet,
@@ -135,7 +140,7 @@ export class WireMessage implements Message {
     if (this.#data === UNREAD) {
       const body = this.#body
       // Copy small payloads, so that they do not retain a chunk shared with hundreds of other messages.
-      const shared = body.buffer.byteLength > 2 * body.length + 1024
+      const shared = this.isPrivate || body.buffer.byteLength > 2 * body.length + 1024
       this.#data = shared
         ? readDataCopy(body, this.#dataAt, this.#code)
         : readData(body.subarray(this.#dataAt), this.#code)
@@ -169,6 +174,25 @@ export class WireMessage implements Message {
     if (this.needsCheck(limit)) this.#decodeChecked(limit)
     else void this.data
     return this
+  }
+
+  /**
+   * Like `decodeWithin` and `detach`, for a frame from a link. Returns true if the message no longer refers to the
+   * frame. Raw bytes that have their buffer to themselves keep it, and so does a signed message until `detach`.
+   */
+  decodeFrame(limit: DecodeLimit): boolean {
+    const body = this.#body
+    const keepsBuffer = this.#code === DataCode.bytes && this.proven === undefined && fillsBuffer(body)
+    if (keepsBuffer) this.#data = body.subarray(this.#dataAt)
+    this.isPrivate = true
+    this.decodeWithin(limit)
+    if (this.#isSigned) return false
+    this.detach()
+    return !keepsBuffer
+  }
+
+  get #isSigned(): boolean {
+    return this.proven !== undefined && (this.proven.protection & Protection.signed) !== 0
   }
 
   #decodeChecked(limit: DecodeLimit): void {
@@ -299,7 +323,7 @@ export class WireMessage implements Message {
     }
     void this.data
     // A signature covers the original encoding, so keep it.
-    if (this.proven !== undefined && (this.proven.protection & Protection.signed) !== 0) {
+    if (this.#isSigned) {
       this.#body = new Uint8Array(this.#body)
     } else if (this.compressed && inflatedLength(this.#body.subarray(this.#dataAt)) > HELD_RATIO * this.#body.length) {
       this.#body = new Uint8Array(this.#body)
@@ -354,6 +378,11 @@ export class WireMessage implements Message {
   [Symbol.for('nodejs.util.inspect.custom')](): Message {
     return this.toJSON()
   }
+}
+
+function fillsBuffer(body: Uint8Array): boolean {
+  const { byteOffset, length } = body
+  return length > MAX_POOLED_BYTES && byteOffset <= MAX_FRAMING_BYTES && byteOffset + length === body.buffer.byteLength
 }
 
 const ATTRIBUTES = [

@@ -2,7 +2,8 @@
 
 import { MeshError } from '../errors.ts'
 
-export type OnFrame = (kind: number, body: Uint8Array) => void
+/** Returns true if nothing refers to the memory of `body` any more. */
+export type OnFrame = (kind: number, body: Uint8Array) => unknown
 
 /** Chunks beyond this count are merged, up to the size below. */
 const MAX_SMALL_CHUNKS = 64
@@ -18,12 +19,14 @@ export class FrameReader {
   readonly #spent: (part: Uint8Array) => void
   #parts: Uint8Array[] = []
   #held = 0
+  /** The chunk that ends with the first part, if nothing else refers to it. */
+  #firstChunk: Uint8Array | undefined
   /** The chunks that have arrived during a pause. Undefined unless paused. */
   #unread: Uint8Array[] | undefined
 
   /**
    * @param maxFrame maximum size of a frame's kind and body, in bytes
-   * @param spent called with each chunk that has been copied and is no longer needed
+   * @param spent called with each chunk and each joined frame that is no longer needed
    */
   constructor(maxFrame: number, onFrame: OnFrame, spent: (part: Uint8Array) => void = () => {}) {
     this.#maxFrame = maxFrame
@@ -69,12 +72,10 @@ export class FrameReader {
   #parse(bytes: Uint8Array): void {
     // Each frame needs a view, and a Uint8Array view costs a third of a Buffer view.
     const chunk = plain(bytes)
-    let at = 0
-    if (this.#held > 0) {
-      at = this.#complete(chunk)
-      if (at < 0) return
-    }
     const { length } = chunk
+    let at = this.#held > 0 ? this.#complete(chunk) : 0
+    if (at < 0) return
+    let isSpent = true
     while (at < length) {
       if (this.#unread !== undefined) {
         this.#unread.push(chunk.subarray(at))
@@ -84,9 +85,12 @@ export class FrameReader {
       if (frame === 0 || this.#bodyAt + frame > length) break
       const start = this.#bodyAt
       at = start + frame
-      this.#onFrame(chunk[start]!, chunk.subarray(start + 1, at))
+      if (this.#onFrame(chunk[start]!, chunk.subarray(start + 1, at)) !== true) isSpent = false
     }
-    if (at < length) this.#hold(at === 0 ? chunk : chunk.subarray(at))
+    if (at < length) {
+      this.#hold(at === 0 ? chunk : chunk.subarray(at))
+      if (isSpent && at > 0) this.#firstChunk = chunk
+    } else if (isSpent) this.#spent(chunk)
   }
 
   /** Offset just after the most recently parsed length prefix. */
@@ -130,12 +134,13 @@ export class FrameReader {
       return -1
     }
     const bodyAt = this.#bodyAt
-    this.#parts.push(chunk.subarray(0, need))
-    const whole = plain(Buffer.concat(this.#parts, bodyAt + frame))
+    const whole = plain(Buffer.concat([...this.#parts, chunk.subarray(0, need)], bodyAt + frame))
     this.#parts.forEach(this.#spent)
+    if (this.#firstChunk !== undefined) this.#spent(this.#firstChunk)
     this.#parts = []
+    this.#firstChunk = undefined
     this.#held = 0
-    this.#onFrame(whole[bodyAt]!, whole.subarray(bodyAt + 1))
+    if (this.#onFrame(whole[bodyAt]!, whole.subarray(bodyAt + 1)) === true) this.#spent(whole)
     return need
   }
 

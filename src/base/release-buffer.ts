@@ -1,7 +1,7 @@
 /** Frees large buffers eagerly to reduce garbage collection during bulk transfers. */
 
-/** Smaller buffers are not worth the call. */
-const MIN_BYTES = 8_192
+/** Smaller buffers are not worth the call, and may be part of a pool. */
+const MIN_BYTES = 4_097
 /** The size of the Yamux header that precedes a frame's data in a decrypted Noise message. */
 const HEADER_BYTES = 12
 

@@ -111,16 +111,16 @@ export class LinkReceiver {
     while (this.#reader.paused && !this.#link.closed) this.#resume()
   }
 
-  #frame(kind: number, body: Uint8Array): void {
+  #frame(kind: number, body: Uint8Array): boolean {
     const link = this.#link
-    if (link.closed) return
+    if (link.closed) return false
     // Reset per frame, because chunks on a busy stream rarely end at a frame boundary.
     this.unfinishedSince = -1
     if (!link.greeted && kind !== Kind.hello)
       throw new MeshError('ERR_PROTOCOL', 'The first frame on a link must be a hello')
     if (kind < FIRST_PROTOCOL_KIND) {
       this.#control(kind, body)
-      return
+      return kind === Kind.credit
     }
     if (kind >= COUNTED) {
       if (!this.credit.receive(body.length))
@@ -134,9 +134,10 @@ export class LinkReceiver {
     }
     const { length } = body
     const burst = this.#burst
-    this.#handler.frame(link, kind & ~COUNTED, body)
+    const isSpent = this.#handler.frame(link, kind & ~COUNTED, body) === true
     // A frame that expands holds many small messages, which leave enough garbage of their own.
     paceCollector(length - (this.#burst - burst))
+    return isSpent
   }
 
   /** Throws `ERR_LIMIT` if the peer exceeds its quota of uncounted frames. */

@@ -101,10 +101,11 @@ export interface LinkHandler {
   /** Frame kinds that must use credit. Receiving one without the counted bit resets the stream. */
   readonly counted?: ReadonlySet<number>
   /**
-   * `body` is valid only during the call. Throw `ERR_PROTOCOL` or `ERR_MALFORMED` to reset the stream and count a
-   * violation. Return a counted frame's credit with `link.consumed`.
+   * `body` is a view of a receive buffer. Return true if no view of it was kept, so that the buffer is freed at once.
+   * Throw `ERR_PROTOCOL` or `ERR_MALFORMED` to reset the stream and count a violation. Return a counted frame's credit
+   * with `link.consumed`.
    */
-  frame(link: Link, kind: number, body: Uint8Array): void
+  frame(link: Link, kind: number, body: Uint8Array): unknown
   opened?(link: Link): void
   closed?(link: Link, error?: Error): void
   /** Supports agent-to-agent secure links. */

@@ -77,6 +77,7 @@ export class ClientCall implements Due, HasId, Answered {
   }
 
   resolve(message: WireMessage): void {
+    this.#draft.release()
     this.#asker.replied(message.answers(this))
   }
 

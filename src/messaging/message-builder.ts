@@ -3,12 +3,14 @@
 import type { OutgoingStamp } from '../../protocols/causality/messages.ts'
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { cloneData } from '../../protocols/envelope/clone.ts'
+import { copyFrom } from '../../protocols/envelope/copy.ts'
 import { encodeData } from '../../protocols/envelope/data.ts'
 import { formatId, type IdSource } from '../../protocols/envelope/id.ts'
 import { isoTime, msOf } from '../../protocols/envelope/iso-time.ts'
 import { isBytes } from '../../protocols/envelope/kinds.ts'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { nextSpan } from '../../protocols/envelope/message-trace.ts'
+import { packTransient } from '../../protocols/envelope/messagepack.ts'
 import { DataCode, type Extra, type Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { compressionOf, isCompressed, readData } from '../../protocols/envelope/read-data.ts'
 import { checkEncodedReadable, checkReadable } from '../../protocols/envelope/reader-support.ts'
@@ -16,6 +18,7 @@ import { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import type { Choice } from '../base/core/choice.ts'
+import { releaseBuffer } from '../base/release-buffer.ts'
 import type { StreamLink } from '../links/link.ts'
 import { MIN_COMPRESS_BYTES } from '../selection/core/compression.ts'
 import { SendContext } from '../telemetry/types.ts'
@@ -58,6 +61,7 @@ export class Draft implements Outgoing {
   data: Uint8Array = EMPTY
   /** Bytes of the data before it was compressed. */
   size = 0
+  #owned: Uint8Array | undefined
 
   constructor(attributes: AttributeSet) {
     this.attributes = attributes
@@ -66,6 +70,16 @@ export class Draft implements Outgoing {
   /** Rebuilds a draft from a stored message. */
   static of(message: Outgoing): Draft {
     return Object.assign(new Draft(message.attributes), { size: message.data.length }, message)
+  }
+
+  /** Replaces the data with a private copy. */
+  own(): void {
+    this.data = this.#owned = copyFrom(this.data, 0)
+  }
+
+  /** Frees that copy, once the message will not be read or sent again. */
+  release(): void {
+    if (this.#owned !== undefined) releaseBuffer(this.#owned)
   }
 
   /** The caller-supplied or generated id, as a string. */
@@ -110,7 +124,7 @@ export class MessageBuilder {
     const draft = this.#scratch
     this.stamp(draft, attributes, overrides)
     const writing = this.#formats.for(link.reader)
-    this.encode(draft, data, formatOf(writing, attributes))
+    this.encodeTransient(draft, data, formatOf(writing, attributes))
     if (writing.outdated) checkEncodedReadable(draft, link.peer)
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, link.peer, writing)
     return draft
@@ -140,6 +154,21 @@ export class MessageBuilder {
 
   /** Defaults to the format that most peers use. `fit` converts it if necessary. */
   encode(draft: Draft, data: unknown, format: LinkFormat = formatOf(this.#formats.usual, draft.attributes)): void {
+    this.#encode(draft, data, format, false)
+  }
+
+  /** Like `encode`, but the draft's data must be written or copied before the next message is encoded. */
+  encodeTransient(draft: Draft, data: unknown, format = formatOf(this.#formats.usual, draft.attributes)): void {
+    this.#encode(draft, data, format, format === 'messagepack')
+  }
+
+  /** Like `encode`, but large data gets a buffer of its own, which `draft.release` frees. Raw bytes are not copied. */
+  encodeOwned(draft: Draft, data: unknown): void {
+    this.encodeTransient(draft, data)
+    if (draft.code === DataCode.messagepack) draft.own()
+  }
+
+  #encode(draft: Draft, data: unknown, format: LinkFormat, isTransient: boolean): void {
     if (data === undefined) {
       draft.code = DataCode.none
       draft.data = EMPTY
@@ -148,7 +177,7 @@ export class MessageBuilder {
       draft.data = data
     } else {
       draft.code = DataCode[format]
-      draft.data = encodeData(data, format)
+      draft.data = isTransient ? packTransient(data) : encodeData(data, format)
     }
     draft.size = draft.data.length
     this.#bound(draft.size)
@@ -178,7 +207,7 @@ export class MessageBuilder {
 
   /** The encoded size in bytes. */
   sizeOf(data: unknown): number {
-    this.encode(this.#scratch, data)
+    this.encodeTransient(this.#scratch, data)
     return this.#scratch.data.length
   }
 

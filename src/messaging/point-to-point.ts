@@ -168,18 +168,14 @@ export class PointToPoint implements LinkHandler {
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
 
-  frame(given: Link, kind: number, body: Uint8Array): void {
+  frame(given: Link, kind: number, body: Uint8Array): boolean {
     const link = given as StreamLink
     switch (kind) {
       case Kind.message:
-        this.#untracked(link, body)
-        break
+        return this.#untracked(link, body)
       case Kind.tracked:
-        this.#tracked(link, body)
-        break
       case Kind.numbered:
-        this.#numbered(link, body)
-        break
+        return this.#tracked(link, body, kind === Kind.numbered)
       case Kind.ack:
         this.#acknowledged(link, body, acknowledged)
         break
@@ -215,6 +211,8 @@ export class PointToPoint implements LinkHandler {
       default:
         throw new MeshError('ERR_PROTOCOL', `unknown frame of kind ${kind}`)
     }
+    // An error's details may contain bytes.
+    return kind !== Kind.nak
   }
 
   opened(link: Link): void {
@@ -251,20 +249,25 @@ export class PointToPoint implements LinkHandler {
     return state !== undefined && (state.sent.size > 0 || state.open > 0)
   }
 
-  #untracked(link: StreamLink, body: Uint8Array): void {
+  #untracked(link: StreamLink, body: Uint8Array): boolean {
     // Decode now, so that malformed data resets the stream. A refused message is ordered and settled like any other.
-    const message = link.decoder.read(body).decodeWithin(this.#options.limit)
+    const message = link.decoder.read(body)
+    const isSpent = message.decodeFrame(this.#options.limit)
     this.#arrived(link, new RemoteInbound(link, undefined, message, -1, 1, body.length), this.#onward)
+    return isSpent
   }
 
-  #tracked(link: StreamLink, body: Uint8Array): void {
+  #tracked(link: StreamLink, body: Uint8Array, isNumbered: boolean): boolean {
     const state = this.#stateOf(link)
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
-    const message = link.decoder.read(body, cursor.position).decodeWithin(this.#options.limit)
+    const position = isNumbered ? readProducerSequence(cursor) : undefined
+    const message = link.decoder.read(body, cursor.position)
+    const isSpent = message.decodeFrame(this.#options.limit)
     const sequence = this.#opened(state, message)
-    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length)
-    this.#arrived(link, inbound, this.#onward)
+    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length, position)
+    this.#arrived(link, inbound, isNumbered ? this.#onwardNumbered : this.#onward)
+    return isSpent
   }
 
   /** Delivers the message just decoded, or passes it to causal ordering if it has a stamp. */
@@ -275,17 +278,6 @@ export class PointToPoint implements LinkHandler {
       inbound.onward = onward
       this.#options.order.arrive(decoder.stamp, link, inbound, inbound.bytes)
     }
-  }
-
-  #numbered(link: StreamLink, body: Uint8Array): void {
-    const state = this.#stateOf(link)
-    const cursor = this.#cursor.open(body)
-    const attempt = cursor.varint()
-    const position = readProducerSequence(cursor)
-    const message = link.decoder.read(body, cursor.position).decodeWithin(this.#options.limit)
-    const sequence = this.#opened(state, message)
-    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length, position)
-    this.#arrived(link, inbound, this.#onwardNumbered)
   }
 
   #opened(state: LinkState, message: WireMessage): number {

@@ -148,21 +148,18 @@ export class RequestResponse implements LinkHandler {
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
 
-  frame(given: Link, kind: number, body: Uint8Array): void {
+  frame(given: Link, kind: number, body: Uint8Array): boolean {
     const link = given as StreamLink
     const calls = this.#callsOf(link)
     const outbound = link.direction === 'outbound'
     switch (kind) {
       case Kind.request:
         if (outbound) throw new MeshError('ERR_PROTOCOL', 'The peer sent a request on a stream that this node opened.')
-        this.#request(link, calls, body)
-        break
+        return this.#request(link, calls, body)
       case Kind.reply:
-        this.#reply(link, calls, body)
-        break
+        return this.#reply(link, calls, body)
       case Kind.part:
-        this.#part(link, calls, body)
-        break
+        return this.#part(link, calls, body)
       case Kind.fail: {
         const { call, error } = decodeFail(body)
         this.#end(calls, call, fromAnswerShape(error))
@@ -203,6 +200,8 @@ export class RequestResponse implements LinkHandler {
       default:
         throw new MeshError('ERR_PROTOCOL', `unknown frame of kind ${kind}`)
     }
+    // An error's details may contain bytes.
+    return kind !== Kind.fail
   }
 
   opened(link: Link): void {
@@ -231,14 +230,16 @@ export class RequestResponse implements LinkHandler {
 
   // ---- server ------------------------------------------------------------------------------------------------------
 
-  #request(link: StreamLink, calls: Calls, body: Uint8Array): void {
+  #request(link: StreamLink, calls: Calls, body: Uint8Array): boolean {
     const cursor = this.#cursor.open(body)
     const id = cursor.varint()
     const timeout = cursor.varint()
     const flags = cursor.byte()
     const message = link.decoder.read(body, cursor.position)
     checkNewCall(calls, id)
-    const reservation = this.#decodeRequest(message)
+    // Short data needs no share of the budget.
+    const reservation = message.needsCheck(this.#budget) ? new DecodeReservation(this.#budget) : undefined
+    const isSpent = decodeRequest(message, reservation, this.#budget)
     const due = timeout === 0 ? Number.POSITIVE_INFINITY : this.#clock.monotonic() + timeout
     const call = new ServedRemoteCall(
       link,
@@ -259,18 +260,7 @@ export class RequestResponse implements LinkHandler {
     if (timeout !== 0) this.#timerQueue.add(call)
     this.#serve(call)
     if (!call.finished && !calls.reporting) this.#scheduleReport(link, calls)
-  }
-
-  /** Returns the request's share of the budget, unless its data is too short to need one. */
-  #decodeRequest(message: WireMessage): DecodeReservation | undefined {
-    const reservation = message.needsCheck(this.#budget) ? new DecodeReservation(this.#budget) : undefined
-    try {
-      message.decodeWithin(reservation ?? this.#budget).detach()
-      return reservation
-    } catch (error) {
-      reservation?.release()
-      throw error
-    }
+    return isSpent
   }
 
   #resumed(link: StreamLink, calls: Calls, { call: id, ticket, parts, bytes }: Resume): void {
@@ -307,34 +297,37 @@ export class RequestResponse implements LinkHandler {
 
   // ---- client ------------------------------------------------------------------------------------------------------
 
-  #reply(link: StreamLink, calls: Calls, body: Uint8Array): void {
+  #reply(link: StreamLink, calls: Calls, body: Uint8Array): boolean {
     const cursor = this.#cursor.open(body)
     const call = calls.client.get(cursor.varint())
     const message = link.decoder.read(body, cursor.position)
     link.consumed(body.length)
-    if (call === undefined) return
+    if (call === undefined) return true
     // Malformed data throws before the call is settled, so that the closing link fails it.
-    const { refusal } = message.decodeWithin(this.#budget)
-    if (!this.#settle(call)) return
-    if (refusal !== undefined) call.reject(refusal)
+    const isSpent = message.decodeFrame(this.#budget)
+    if (!this.#settle(call)) return true
+    if (message.refusal !== undefined) call.reject(message.refusal)
     else if (call.reader !== undefined)
       call.reader.fail(new MeshError('ERR_PROTOCOL', 'Expected a stream, but the peer sent a single reply.'))
-    else call.resolve(message.detach())
+    else call.resolve(isSpent ? message : message.detach())
+    return isSpent
   }
 
-  #part(link: StreamLink, calls: Calls, body: Uint8Array): void {
+  #part(link: StreamLink, calls: Calls, body: Uint8Array): boolean {
     const cursor = this.#cursor.open(body)
     const id = cursor.varint()
     // Decode even if the call is gone, because the decoder's state depends on every header.
     const message = link.decoder.read(body, cursor.position)
     link.consumed(body.length)
     const call = link.direction === 'outbound' ? calls.client.get(id) : calls.server.get(id)
-    if (call?.reader === undefined) return
+    if (call?.reader === undefined) return true
     if (call instanceof ClientCall) message.answers(call)
-    const { refusal } = message.decodeWithin(this.#budget)
+    const isSpent = message.decodeFrame(this.#budget)
+    const { refusal } = message
     if (refusal === undefined) call.reader.push(message, body.length)
     else if (call instanceof ClientCall) this.cancel(call, refusal)
     else call.reader.fail(refusal)
+    return isSpent
   }
 
   /** Every earlier part has arrived. If the better link does not open, the call continues where it is. */
@@ -406,6 +399,22 @@ export class RequestResponse implements LinkHandler {
     if (call instanceof ServedRemoteCall)
       call.cancel(new MeshError('ERR_TIMEOUT', 'the deadline of the call has passed'))
     else this.cancel(call, new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
+  }
+}
+
+/** Returns true if the message no longer refers to its frame. */
+function decodeRequest(
+  message: WireMessage,
+  reservation: DecodeReservation | undefined,
+  budget: DecodeBudget
+): boolean {
+  try {
+    const isSpent = message.decodeFrame(reservation ?? budget)
+    if (!isSpent) message.detach()
+    return isSpent
+  } catch (error) {
+    reservation?.release()
+    throw error
   }
 }
 

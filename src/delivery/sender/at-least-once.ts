@@ -1,6 +1,5 @@
 /** The fast send path for at-least-once messages without durability, a key, an id or deduplication. */
 
-import { copyFrom } from '../../../protocols/envelope/copy.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import { SettledReceipt } from '../../messaging/receipt.ts'
@@ -50,8 +49,8 @@ export class AtLeastOnce implements AttemptRunnerOwner<PlainSend> {
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
     // Encode now, because the caller may modify the data later.
-    messageBuilder.encode(draft, data)
-    if (draft.data === data) draft.data = copyFrom(draft.data, 0)
+    messageBuilder.encodeOwned(draft, data)
+    if (draft.data === data) draft.own()
     const expires = overrides?.ttl === undefined ? Number.POSITIVE_INFINITY : links.turn.monotonic + overrides.ttl
     const send = new PlainSend(template, draft, overrides?.constraints, expires)
     this.runner.add(send)
@@ -85,6 +84,7 @@ export class AtLeastOnce implements AttemptRunnerOwner<PlainSend> {
     if (!this.runner.acknowledged(attempt)) return
     const { send, peer, way } = attempt
     send.receipt.resolve(new SettledReceipt(send.draft!, 'delivered', send.attempts, peer, this.#components.sent, way))
+    send.draft!.release()
     this.#notifyIdle()
   }
 

@@ -69,7 +69,7 @@ export class AtMostOnce {
     const outside = foreign.at(peer)
     if (outside !== undefined) checkWithin(template, peer)
     if (peer === self || outside !== undefined) return this.#postLocally(outside?.deliver, peer, draft, data, overrides)
-    messageBuilder.encode(draft, data)
+    messageBuilder.encodeTransient(draft, data)
     if (goesByDatagram(this.#components, peer, draft, ordered)) {
       datagrams!.post(peer, draft)
       return Promise.resolve(new SettledReceipt(draft, 'sent', 1, peer, sent, 'datagram'))

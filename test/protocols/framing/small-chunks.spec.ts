@@ -32,3 +32,31 @@ describe('a frame received in tiny chunks', () => {
     )
   })
 })
+
+describe('the buffers of a frame reader', () => {
+  it('are all reported as spent, except those of frames that the listener keeps', () => {
+    const frames = fc.array(fc.record({ length: fc.nat(300), keeps: fc.boolean() }), { minLength: 1, maxLength: 12 })
+    fc.assert(
+      fc.property(frames, fc.integer({ min: 4, max: 500 }), fc.boolean(), (plan, size, mayKeep) => {
+        const bodies = plan.map(({ length }, i) => new Uint8Array(length).fill(i + 1))
+        const bytes = Buffer.concat(bodies.map(frame))
+        const received: Uint8Array[] = []
+        const onFrame = (_: number, body: Uint8Array) => {
+          const keeps = mayKeep && plan[received.length]!.keeps
+          received.push(keeps ? body : body.slice())
+          return !keeps
+        }
+        const reader = new FrameReader(1 << 20, onFrame, (spent) => spent.fill(0xff))
+        const chunks: Uint8Array[] = []
+        for (let at = 0; at < bytes.length; at += size) {
+          chunks.push(new Uint8Array(bytes.subarray(at, at + size)))
+          reader.push(chunks.at(-1)!)
+        }
+        assert.deepEqual(received, bodies)
+        // Smaller chunks may be merged while a frame is incomplete.
+        if (!mayKeep && size > 303) assert.ok(chunks.every((chunk) => chunk.every((byte) => byte === 0xff)))
+      }),
+      { numRuns: 200 }
+    )
+  })
+})
