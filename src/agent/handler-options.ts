@@ -11,9 +11,15 @@ export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
   throw invalidOption('delivery', "'exactly-once' or omitted. Other guarantees are chosen by the sender")
 }
 
+/** Throws `ERR_CONFIG`. */
+export function borrows({ borrow = false }: HandlerOptions): boolean {
+  if (typeof borrow === 'boolean') return borrow
+  throw invalidOption('borrow', 'true or false')
+}
+
 /** Returns the handler's concurrency, and rejects unknown handler options. */
 export function concurrencyOf(options: HandlerOptions, fallback: number): number {
-  const { concurrency = fallback, delivery: _, maxDuration: __, ...unknown } = options
+  const { concurrency = fallback, delivery: _, maxDuration: __, borrow: ___, ...unknown } = options
   const [key] = Object.keys(unknown)
   if (key !== undefined) throw new MeshError('ERR_CONFIG', `A handler has no option "${key}".`, { details: { key } })
   if (!Number.isInteger(concurrency) || concurrency < 1) {

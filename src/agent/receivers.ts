@@ -15,9 +15,10 @@ import type { Inbound } from '../messaging/inbound.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../messaging/trace-context.ts'
 import type { OperationStats } from '../telemetry/core/operation-stats.ts'
 import { CANCELLED } from './active-handlers.ts'
+import { borrow } from './borrow.ts'
 import { ReceiveContext, type ReceiveHost } from './context.ts'
 import { type ExactlyOnceHost, exactlyOnce } from './exactly-once.ts'
-import { concurrencyOf, isExactlyOnce, maxDurationOf } from './handler-options.ts'
+import { borrows, concurrencyOf, isExactlyOnce, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
 import { isReturnable } from './job.ts'
 import { Mailbox, type MailboxHost } from './mailbox.ts'
@@ -32,6 +33,8 @@ export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost,
   readonly recorder?: HandlerRecorder | undefined
 }
 
+const ignore = (): void => {}
+
 /** Starts messages in arrival order, urgent ones first. At most `concurrency` run at once, and at most one per key. */
 export class ReceiverQueue extends HandlerQueue<Inbound> {
   readonly takesCalls = false
@@ -44,6 +47,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   /** Messages that hold their key and wait for a slot. They start first. */
   readonly #next: Inbound[] = []
   readonly #exactlyOnce: boolean
+  readonly #borrows: boolean
   readonly #stats: OperationStats
   #asynchronous: boolean
   /** Handlers that have committed and released their slot, but have not returned. */
@@ -69,6 +73,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.#handler = host.recorder?.wrap(checked) ?? checked
     this.#asynchronous = isAsynchronous(run)
     this.#maxDuration = maxDurationOf(options)
+    this.#borrows = borrows(options)
     this.#host = host
     this.#stats = host.work.messages
     const plan = mailboxOf(options, host.limits)
@@ -255,6 +260,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     const context = new ReceiveContext(inbound, this.#host)
     // At-most-once messages are never paused, because a full queue would drop them.
     const calledAt = inbound.lease === undefined ? -1 : this.beforeCall()
+    const free = this.#borrows ? borrow(inbound) : undefined
     let later: Promise<unknown> | undefined
     try {
       later = this.scope.runInAsyncScope(this.#call, this, context)
@@ -266,10 +272,13 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#stats.end(began)
       context.ack()
       if (ms > 0 || context.failed) this.#remember(context, ms)
+      // The report of a failure includes the message.
+      if (context.handled) free?.()
       return true
     }
     this.#asynchronous = true
     this.#follow(context, later, key, began, calledAt < 0 ? this.#host.clock.monotonic() : calledAt, ended)
+    if (free !== undefined) later.then(() => context.handled && free(), ignore)
     return false
   }
 

@@ -16,8 +16,9 @@ import type { ServedCall } from '../messaging/served-call.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../messaging/trace-context.ts'
 import type { OperationStats } from '../telemetry/core/operation-stats.ts'
 import type { ActiveCall } from './active-handlers.ts'
+import { borrow } from './borrow.ts'
 import { CallContext, type ContextHost } from './context.ts'
-import { concurrencyOf, maxDurationOf } from './handler-options.ts'
+import { borrows, concurrencyOf, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
 import { INTERRUPTED } from './job.ts'
 import type { HandlerRecorder } from './recorder.ts'
@@ -73,6 +74,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #handler: RequestHandler
   readonly #maxDuration: number | undefined
   readonly #defaultConcurrency: boolean
+  readonly #borrows: boolean
   readonly #host: ResponderHost
   readonly #stats: OperationStats
   readonly #queue: UrgencyQueue<Waiting, BoundedQueue<Waiting>>
@@ -90,6 +92,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     this.#handler = host.recorder?.wrap(checked) ?? checked
     this.#asynchronous = isAsynchronous(handler)
     this.#maxDuration = maxDurationOf(options)
+    this.#borrows = borrows(options)
     this.#defaultConcurrency = options.concurrency === undefined
     this.#host = host
     this.#stats = host.work.requests
@@ -218,6 +221,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const { call } = run
     const began = this.#stats.begin()
     const calledAt = this.beforeCall()
+    const free = this.#borrows ? borrow(call) : undefined
     let work: PromiseLike<void> | undefined
     try {
       const result = this.#handler(call.message, new CallContext(call, this.#host))
@@ -228,6 +232,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
         if (streamOf(result) !== undefined) this.#asynchronous = true
         work = this.#respond(run, result)
       }
+      // The reply may contain the borrowed bytes, and the report of a failure does.
+      if (free !== undefined) work = work === undefined ? void free() : work.then(free)
     } catch (error) {
       this.#fail(call, error)
     }

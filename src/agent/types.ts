@@ -183,6 +183,12 @@ export interface HandlerOptions extends MailboxOptions {
    * `ERR_TIMEOUT`. The default of 30 minutes does not apply to streams, or where the sender set a timeout of its own.
    */
   maxDuration?: number | undefined
+  /**
+   * Declares that the handler uses the bytes and typed arrays in `message.data` only until it returns. The node then
+   * frees large ones at once, which leaves them empty, and the garbage collector has much less work. A reply may contain
+   * them. Default false.
+   */
+  borrow?: boolean | undefined
 }
 
 /**

@@ -21,15 +21,15 @@ function bulk(name: string, bytes: number, messages: number): Case {
 }
 
 /** Compares control request latency on a connection saturated with bulk data and on an idle one. */
-function control(name: string, bytes: number): Case {
+function control(name: string, bytes: number, reuses = false): Case {
   const ask = (bytes: number) => job({ contender: 'ours', pattern: 'control', messages: 1_000, bytes })
   return {
     name,
     unit: 'µs p99',
     measure: measurePair,
     value: p99,
-    ours: ask(bytes),
-    against: [{ name: 'idle', job: ask(0), atMost: 5 }]
+    ours: { ...ask(bytes), reuses },
+    against: [{ name: 'idle', job: ask(0), atMost: 2 }]
   }
 }
 
@@ -48,4 +48,5 @@ export const stockBulk = variant('stock-packages', {})
 export const bulk64KiB = bulk('bulk-64KiB', 64 * KIB, 3_000)
 export const bulk1MiB = bulk('bulk-1MiB', MIB, 200)
 export const control64KiB = control('control-64KiB', 64 * KIB)
+export const controlBorrowed = control('control-borrowed', 64 * KIB, true)
 export const control1MiB = control('control-1MiB', MIB)

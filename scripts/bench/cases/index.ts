@@ -3,7 +3,15 @@
 import { acknowledged } from './acknowledged.ts'
 import { authority } from './authority.ts'
 import { batching, lone } from './batching.ts'
-import { bulk1MiB, bulk64KiB, control1MiB, control64KiB, privateNetworkBulk, stockBulk } from './bulk.ts'
+import {
+  bulk1MiB,
+  bulk64KiB,
+  control1MiB,
+  control64KiB,
+  controlBorrowed,
+  privateNetworkBulk,
+  stockBulk
+} from './bulk.ts'
 import { causal } from './causal.ts'
 import { causalTurns } from './causal-turns.ts'
 import { consensus } from './consensus.ts'
@@ -51,6 +59,7 @@ export const cases: readonly Case[] = [
   privateNetworkBulk,
   stockBulk,
   control64KiB,
+  controlBorrowed,
   control1MiB,
   ...longLink,
   quicOneWay,

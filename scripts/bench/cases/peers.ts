@@ -35,7 +35,19 @@ function loneRequest(name: string, warmUp: number, atMost: number): Case {
   }
 }
 
-const bulk = (contender: string) => timed(contender, 'one-way', { bytes: BULK_BYTES, warmUp: 200 })
+/** ZeroMQ sends a large buffer later and without a copy, so its sender cannot reuse one. */
+function bulk(name: string, reuses: boolean, atLeast: number): Case {
+  const send = (contender: string) => timed(contender, 'one-way', { bytes: BULK_BYTES, warmUp: 200 })
+  return {
+    ...sideBySide,
+    name,
+    unit: 'MB/s',
+    value: (measurement) => (rate(measurement) * BULK_BYTES) / 1e6,
+    ours: { ...send('application'), reuses },
+    against: [{ job: send('zeromq'), atLeast }]
+  }
+}
+
 const pipelined = (contender: string, pattern: Pattern) => timed(contender, pattern, { inFlight: IN_FLIGHT })
 /** A disk's first writes are its fastest, so these runs are longer. */
 const durable = (contender: string) =>
@@ -53,14 +65,8 @@ export const peerCases: readonly Case[] = [
   },
   loneRequest('peer-lone-warm', 6, 0.95),
   loneRequest('peer-lone-cold', 1, 1.2),
-  {
-    ...sideBySide,
-    name: 'peer-bulk',
-    unit: 'MB/s',
-    value: (measurement) => (rate(measurement) * BULK_BYTES) / 1e6,
-    ours: bulk('application'),
-    against: [{ job: bulk('zeromq'), atLeast: 1 }]
-  },
+  bulk('peer-bulk', false, 0.7),
+  bulk('peer-borrowed', true, 1),
   {
     ...startup,
     name: 'peer-startup-time',

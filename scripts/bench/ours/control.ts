@@ -19,7 +19,7 @@ export function control(agent: Agent, job: Job, tally: Tally): Sender['run'] {
   const payload = payloads(BYTES)
   return async (messages, latency) => {
     const bulk = new AbortController()
-    const filling = job.bytes === 0 ? undefined : fill(agent, job.bytes, bulk.signal).catch((e) => bulk.abort(e))
+    const filling = job.bytes === 0 ? undefined : fill(agent, job, bulk.signal).catch((e) => bulk.abort(e))
     for (let i = 0; i < messages; i++) {
       const data = payload()
       const at = performance.now()
@@ -34,8 +34,8 @@ export function control(agent: Agent, job: Job, tally: Tally): Sender['run'] {
   }
 }
 
-async function fill(agent: Agent, bytes: number, signal: AbortSignal): Promise<void> {
-  const payload = payloads(bytes)
+async function fill(agent: Agent, { bytes, reuses }: Job, signal: AbortSignal): Promise<void> {
+  const payload = payloads(bytes, reuses)
   const gate = new ConcurrencyLimit(Math.max(4, OUTSTANDING / bytes))
   while (!signal.aborted) {
     gate.pass(

@@ -75,8 +75,9 @@ async function receive(
     await receiveOnce(node, job, (message) => void read(message, tally))
     return { address, close }
   }
+  const receiver = job.pattern === 'control' ? () => {} : (message: Message) => void read(message, tally)
   await node.agent('sink', {
-    receive: job.pattern === 'control' ? () => {} : (message: Message) => void read(message, tally),
+    receive: job.reuses ? [receiver, { borrow: true }] : receiver,
     handle: { [ECHO]: (message: Message) => read(message, tally), ...store(tally) }
   })
   if (job.size === 1) return { address, close }

@@ -31,6 +31,7 @@ export const SIDE_BY_SIDE: Tables = {
     ['peer-publish/nats', 'Publications to one subscriber', NATS],
     ...against('agent-fan-out', 'Publications to 8 subscribers', { nats: NATS, zeromq: ZEROMQ }),
     ['peer-bulk/zeromq', '64 KiB messages', ZEROMQ],
+    ['peer-borrowed/zeromq', '64 KiB messages, with a reused buffer and `borrow`', ZEROMQ],
     ...against('peer-startup-time', 'Time to import and start a node', LIBP2P),
     ...against('peer-startup-memory', 'Memory of a started node', LIBP2P)
   ],
@@ -63,6 +64,7 @@ export const BOUNDS: Tables = {
     ['pool-makespan/shared-queue', 'Uneven jobs in a pool', 'One queue in memory'],
     ['long-stream/tcp', 'A reply stream on a long link', 'Plain TCP'],
     ['control-64KiB/idle', 'A control request during bulk traffic', 'An idle link'],
+    ['control-borrowed/idle', 'The same, with a reused buffer and `borrow`', 'An idle link'],
     ['http1-requests/bare-http1', 'JSON requests through the HTTP gateway', 'A bare `node:http` server'],
     ['mcp-tool-calls/mcp-sdk', 'Tool calls through the MCP bridge and one hop', "The SDK's own server"]
   ],

@@ -18,9 +18,9 @@ export interface Payload<T = unknown> {
 /** Bytes summed at each end of a payload. Summing all of them would measure the checksum. */
 const SAMPLE = 256
 
-function bytes(size: number): Payload<Uint8Array> {
+function bytes(size: number, reuses = false): Payload<Uint8Array> {
   return {
-    make: payloads(size),
+    make: payloads(size, reuses),
     sum(data) {
       if (data.length > SAMPLE) return data.length + crc32(data.subarray(0, SAMPLE)) + crc32(data.subarray(-SAMPLE))
       return data.length + data[0]! + (data[1]! << 8) + (data[2]! << 16) + data[data.length - 1]!
@@ -94,5 +94,5 @@ function numberArrays(): Payload<number[]> {
 const PAYLOADS = { bytes, stamped, chat: chats, embedding: embeddings, 'number-array': numberArrays }
 
 export function payloadOf(job: Job): Payload {
-  return PAYLOADS[job.payload ?? 'bytes'](job.bytes)
+  return PAYLOADS[job.payload ?? 'bytes'](job.bytes, job.reuses)
 }

@@ -1,0 +1,30 @@
+/** Frees the binary data of a message once a handler with the `borrow` option has finished with it. */
+
+import { MAX_POOLED_BYTES } from '../../protocols/envelope/copy.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { Job } from './job.ts'
+
+/**
+ * Returns the function that frees the job's large arrays, which leaves them empty. Call this before the handler runs,
+ * because the handler may add arrays of its own to the data.
+ */
+export function borrow({ message, job }: Job): (() => void) | undefined {
+  const { isPrivate, byteLength, compressed } = message as WireMessage
+  // The worker of a replicated job may use the message again after the handler has returned.
+  if (!isPrivate || job !== undefined || (byteLength <= MAX_POOLED_BYTES && !compressed)) return undefined
+  const buffers: ArrayBuffer[] = []
+  collectBuffers(message.data, buffers)
+  return () => {
+    // The handler may have transferred a buffer to a worker thread.
+    for (const buffer of buffers) if (!buffer.detached) buffer.transfer(0)
+  }
+}
+
+function collectBuffers(value: unknown, buffers: ArrayBuffer[]): void {
+  if (typeof value !== 'object' || value === null) return
+  if (ArrayBuffer.isView(value)) {
+    // An array from a pool is never more than half of it.
+    const isOwn = value.byteLength > MAX_POOLED_BYTES && 2 * value.byteLength > value.buffer.byteLength
+    if (isOwn) buffers.push(value.buffer as ArrayBuffer)
+  } else for (const item of Array.isArray(value) ? value : Object.values(value)) collectBuffers(item, buffers)
+}
