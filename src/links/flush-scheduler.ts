@@ -5,6 +5,12 @@ import { releaseSlab } from './slab-pool.ts'
 /** Schedules a microtask without the AsyncResource that `queueMicrotask` creates for each one. */
 const SETTLED = Promise.resolve()
 
+/**
+ * A burst to an idle receiver is flushed after this many messages or requests. If a sender's whole window left as
+ * one batch, the two nodes would take turns instead of working in parallel.
+ */
+export const EARLY_FLUSH_MESSAGES = 128
+
 export interface Flushable {
   flush(): void
 }

@@ -23,7 +23,7 @@ import { MAX_WINDOW_MESSAGES } from '../base/core/adaptive-window.ts'
 import { BoundedSet } from '../base/core/bounded-map.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
-import type { FlushScheduler } from '../links/flush-scheduler.ts'
+import { EARLY_FLUSH_MESSAGES, type FlushScheduler } from '../links/flush-scheduler.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import { AckDeadlines } from './ack-deadlines.ts'
@@ -54,12 +54,6 @@ export interface PointToPointOptions {
   /** A sender has cancelled a message that may be queued or running here. */
   cancelled?: () => void
 }
-
-/**
- * A burst to an idle receiver is flushed after this many messages. If a sender's whole window left as one batch, the
- * two nodes would take turns instead of working in parallel.
- */
-const EARLY_FLUSH_MESSAGES = 128
 
 export class PointToPoint implements LinkHandler {
   readonly protocol = PROTOCOL

@@ -24,6 +24,7 @@ import type { Random } from '../base/core/machine.ts'
 import { type DecodeBudget, DecodeReservation } from '../base/decode-budget.ts'
 import type { Clock } from '../base/ports.ts'
 import { TimerQueue } from '../base/timer-queue.ts'
+import { EARLY_FLUSH_MESSAGES } from '../links/flush-scheduler.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import { CallMoves } from './call-moves.ts'
@@ -108,6 +109,7 @@ export class RequestResponse implements LinkHandler {
       (options.streamed ? RequestFlag.streamed : 0) |
       (bulkLink === undefined ? 0 : RequestFlag.movable)
     link.end(link.encoder.write(link.buffer, at, message), true)
+    if (calls.client.size === EARLY_FLUSH_MESSAGES - 1) link.flush()
     // The write may have closed the link, and the call would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
 

@@ -221,6 +221,19 @@ describe('the batch options', () => {
     })
   }
 
+  it('split a burst of requests, so that the receiver starts on the first 128', async () => {
+    await using link = await distant()
+    const batches: number[] = []
+    let calls = 0
+    const count = (): void => {
+      if (calls++ === 0) queueMicrotask(() => batches.push(calls) && (calls = 0))
+    }
+    await link.mesh.run(link.far.agent('counter', { handle: { '*': count } }))
+    await link.mesh.sleep(1_000)
+    await link.mesh.run(Promise.all(Array.from({ length: 200 }, () => link.caller.request('counter', 0))))
+    assert.deepEqual(batches, [128, 72])
+  })
+
   it('send a batch at batchMessages or batchBytes', async () => {
     assert.equal(await lone({ limits: { batchWait: 300, batchMessages: 5 } }, 5), 1)
     assert.equal(await lone({ limits: { batchWait: 300, batchBytes: '1KiB' } }, 1, randomBytes(1_100)), 1)
