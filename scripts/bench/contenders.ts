@@ -34,8 +34,6 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   observed: async () => (await import('./ours/observed.ts')).observed,
   'observed-before': async () => (await import('./ours/observed.ts')).observedBefore,
   unobserved: async () => (await import('./ours/observed.ts')).unobserved,
-  release: async () => (await import('./ours/release.ts')).release,
-  'release-jobs': async () => (await import('./ours/release.ts')).releaseJobs,
   signed: async () => (await import('./ours/pair.ts')).ours,
   authenticated: async () => (await import('./ours/pair.ts')).ours,
   encrypted: async () => (await import('./ours/pair.ts')).ours,

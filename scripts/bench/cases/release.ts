@@ -1,25 +1,19 @@
-import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Measurement, Pattern } from '../harness/types.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
-import { type Case, job, rate } from './types.ts'
-
-function measure(asked: Job): Promise<Measurement> {
-  // Installs the release, if necessary, before the child processes and their deadlines start.
-  releaseRoot(LATEST_RELEASE)
-  return measurePair({ ...asked, used: false })
-}
+import { type Case, job, latestRelease, rate } from './types.ts'
 
 function againstRelease(pattern: Pattern, messages: number, inFlight: number): Case {
   const ours = job({ contender: 'ours', pattern, messages, inFlight, warmUp: messages / 2 })
+  const unit = pattern === 'requests' ? 'requests/s' : 'messages/s'
   return {
     name: `release-${pattern}`,
-    unit: pattern === 'requests' ? 'requests/s' : 'messages/s',
-    measure,
+    unit,
+    measure: measurePair,
     value: rate,
     ours,
-    against: [{ job: { ...ours, contender: 'release' }, atLeast: 0.95 }]
+    against: [latestRelease({ ours, unit })]
   }
 }
 
@@ -47,11 +41,11 @@ const startup: Case = {
 const replicated: Case = {
   name: 'release-replicated',
   unit: 'jobs/s',
-  measure,
+  measure: measurePair,
   value: rate,
   ours: replicatedJobs.ours,
   kind: 'ours one-way',
-  against: [{ job: { ...replicatedJobs.ours, contender: 'release-jobs' }, atLeast: 0.95 }]
+  against: [latestRelease(replicatedJobs)]
 }
 
 /** Regression check: the same benchmark code drives the working tree and the latest release in alternation. */

@@ -44,6 +44,12 @@ export interface Case {
   against: ComparedWith[]
 }
 
+/** The same job on the latest release, which may be ahead by at most 5 %. */
+export function latestRelease({ ours, unit }: Pick<Case, 'ours' | 'unit'>): ComparedWith {
+  const aim = unit.endsWith('/s') ? { atLeast: 0.95 } : { atMost: 1.05 }
+  return { name: 'release', job: { ...ours, released: true }, ...aim }
+}
+
 /** For a figure that has neither a baseline nor a target. */
 export const ALONE: ComparedWith = { name: 'alone', limit: Number.NaN }
 

@@ -57,7 +57,7 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
     warmUp: share(job.warmUp),
     ...(seconds && { seconds: { warmUp: seconds.warmUp / divisor, measured: seconds.measured / divisor } }),
     size: Math.min(job.size, maxSize),
-    used
+    used: used && !job.released
   }
 }
 

@@ -20,7 +20,7 @@ interface Phase {
 export async function measurePair(job: Job, deadline?: number): Promise<Measurement> {
   using lossy = job.loss === undefined ? undefined : new LossyLoopback(job.loss)
   const begin = () =>
-    lossy ? new Forked<Calls>(CHILD, undefined, lossy.whereabouts) : acquireProcess<Calls>(CHILD, job.used, deadline)
+    lossy ? new Forked<Calls>(CHILD, undefined, lossy.whereabouts) : acquireProcess<Calls>(CHILD, job, deadline)
   const [receiver, sender] = [begin(), begin()]
   let again = false
   try {

@@ -1,10 +1,17 @@
+import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
 import { Forked } from './process.ts'
+import type { Job } from './types.ts'
 
 /** Idle child processes that can be reused, by entry point. They exit with the parent. */
 const idle = new Map<string, Forked<unknown>[]>()
 
-/** Returns a new process, or an idle one from earlier measurements if `used` is true. */
-export function acquireProcess<Calls>(entry: URL, used = false, deadline?: number): Forked<Calls> {
+/** Returns a new process, or an idle one from earlier measurements if the job allows that. */
+export function acquireProcess<Calls>(entry: URL, { used, released }: Job, deadline?: number): Forked<Calls> {
+  if (released) {
+    // Installs the release, if necessary, before a deadline starts. The child's own children inherit its arguments.
+    releaseRoot(LATEST_RELEASE)
+    return new Forked<Calls>(entry, deadline, { execArgv: ['--import', import.meta.resolve('./use-release.ts')] })
+  }
   const known = used ? idle.get(entry.href)?.pop() : undefined
   known?.hold(true)
   return (known as Forked<Calls> | undefined) ?? new Forked<Calls>(entry, deadline)

@@ -13,12 +13,13 @@ export class Forked<Calls> {
   readonly #child: ChildProcess
   readonly #deadline: number
 
-  /** `deadline` is the timeout per call, in ms. `where` defaults to the current network namespace. */
-  constructor(entry: URL, deadline = DEADLINE, where?: NetworkLocation) {
+  /** `deadline` is the timeout per call, in ms. `where` defaults to this process's command line. */
+  constructor(entry: URL, deadline = DEADLINE, where?: Partial<NetworkLocation>) {
     this.#deadline = deadline
     this.#child = fork(entry, {
       serialization: 'advanced',
-      ...(where && { execPath: where.execPath, execArgv: [...where.execArgv] }),
+      execPath: where?.execPath ?? process.execPath,
+      ...(where?.execArgv && { execArgv: [...where.execArgv] }),
       stdio: ['ignore', 'inherit', 'inherit', 'ipc']
     })
     this.#child.setMaxListeners(0)

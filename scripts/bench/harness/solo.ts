@@ -9,7 +9,7 @@ const CHILD = new URL('./solo-child.ts', import.meta.url)
 
 /** Runs one job within a single process, with a deadline in ms. */
 export async function measureSolo(job: Job, deadline?: number): Promise<Measurement> {
-  const child = acquireProcess<SoloCalls>(CHILD, job.used, deadline)
+  const child = acquireProcess<SoloCalls>(CHILD, job, deadline)
   let again = false
   try {
     const measurement = await child.calls.measure(job)

@@ -57,6 +57,8 @@ export interface Job {
   /** The implementation under test: a baseline, `ours`, or a named configuration of the mesh. */
   contender: string
   pattern: Pattern
+  /** The latest release runs in place of the working tree. */
+  released?: boolean
   /** The sender reuses one buffer, and the handler borrows its bytes. */
   reuses?: boolean
   /** Messages sent before the clock starts, so that every contender is compiled and connected. */

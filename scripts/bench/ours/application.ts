@@ -46,7 +46,7 @@ async function start(job: Job, options: NodeOptions): Promise<{ node: Node; clos
 async function serve(node: Node, job: Job, tally: Tally): Promise<void> {
   const count = counter(job, tally)
   const sink = await node.agent('sink', {
-    receive: [({ data }: Message) => void count(data), { borrow: job.reuses }],
+    receive: [({ data }: Message) => void count(data), job.reuses ? { borrow: true } : {}],
     handle: { '*': ({ data }: Message) => count(data), tokens: ({ data }: Message) => generate(data as number, tally) }
   })
   if (job.pattern === 'gossip-map') {

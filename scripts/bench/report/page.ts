@@ -1,11 +1,11 @@
 /** Renders benchmark results into the marked regions of docs/speed.md and the README. */
-import type { Case } from '../cases/types.ts'
+import { type Case, latestRelease } from '../cases/types.ts'
 import { nameOf, type Row } from '../harness/compare.ts'
 import { figure, TO_MICROSECONDS } from '../harness/table.ts'
 import { markdown, rounded, withRegions } from './markdown.ts'
 import type { Results } from './results.ts'
 import { caseOf, standings } from './standings.ts'
-import { ALL_ROWS, BOUNDS, COSTS, FIGURES, SIDE_BY_SIDE, type TableRow } from './tables.ts'
+import { ALL_ROWS, BOUNDS, COSTS, FIGURES, RELEASE, SIDE_BY_SIDE, type TableRow } from './tables.ts'
 
 /** The columns of a kind of table, after the case's name and what it measures. */
 interface Layout {
@@ -26,13 +26,14 @@ const BOUND_LAYOUT: Layout = {
   ]
 }
 const COST_LAYOUT: Layout = { head: ['Compared with', 'Ratio'], cells: (row, baseline) => [baseline, ratioOf(row)] }
+const RELEASE_LAYOUT: Layout = { head: ['Ratio'], cells: (row) => [ratioOf(row)] }
 const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)] }
 
 /** The cases that the page shows, each with only the baselines that it shows. */
 export function tabledCases(cases: readonly Case[]): Case[] {
   const ids = new Set(ALL_ROWS.map(([id]) => id))
   return cases.flatMap((it) => {
-    const against = it.against.filter((baseline) => ids.has(`${it.name}/${nameOf(baseline)}`))
+    const against = [...it.against, latestRelease(it)].filter((baseline) => ids.has(`${it.name}/${nameOf(baseline)}`))
     return against.length === 0 ? [] : [{ ...it, against }]
   })
 }
@@ -47,6 +48,7 @@ export function renderPage(page: string, results: Results): string {
     [SIDE_BY_SIDE, SIDE_BY_SIDE_LAYOUT],
     [BOUNDS, BOUND_LAYOUT],
     [COSTS, COST_LAYOUT],
+    [RELEASE, RELEASE_LAYOUT],
     [FIGURES, FIGURE_LAYOUT]
   ] as const) {
     for (const [name, table] of Object.entries(tables)) regions[name] = renderTable(table, layout, results)

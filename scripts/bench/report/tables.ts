@@ -83,6 +83,22 @@ export const COSTS: Tables = {
   ]
 }
 
+const AGAINST_RELEASE = [
+  ...['peer-one-way', 'peer-durable', 'peer-requests', 'peer-lone-warm', 'peer-publish'],
+  ...['agent-fan-out', 'agent-tokens', 'agent-map-60k', 'replicated-jobs', 'replicated-topics'],
+  ...['consensus-etcd', 'consensus-lone-etcd', 'consensus-reads-etcd']
+]
+
+/** The working tree against the latest release, in the same run. */
+export const RELEASE: Tables = {
+  release: AGAINST_RELEASE.map((name) => {
+    const [, measured] = Object.values(SIDE_BY_SIDE)
+      .flat()
+      .find(([id]) => id.startsWith(`${name}/`))!
+    return [`${name}/release`, measured, '']
+  })
+}
+
 /** Figures without a baseline. */
 export const FIGURES: Tables = {
   recovery: [
@@ -94,7 +110,13 @@ export const FIGURES: Tables = {
   ]
 }
 
-export const ALL_ROWS: readonly TableRow[] = Object.values({ ...SIDE_BY_SIDE, ...BOUNDS, ...COSTS, ...FIGURES }).flat()
+export const ALL_ROWS: readonly TableRow[] = Object.values({
+  ...SIDE_BY_SIDE,
+  ...BOUNDS,
+  ...COSTS,
+  ...RELEASE,
+  ...FIGURES
+}).flat()
 
 /** The documented run divides the operations of these long cases. */
 export const DIVISORS: Readonly<Record<string, number>> = {

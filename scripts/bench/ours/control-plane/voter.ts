@@ -1,10 +1,7 @@
 /** Entry point of a forked process that runs one member of the control plane. */
-import type * as Mesh from '../../../../src/index.ts'
-import type { Node, NodeOptions } from '../../../../src/index.ts'
+import { createNode, type Node, type NodeOptions } from '../../../../src/index.ts'
 import { saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
-
-const { createNode }: typeof Mesh = await import(process.env['BENCH_VOTER_SOURCE'] ?? '../../../../src/index.ts')
 
 export interface VoterCalls {
   /** Resolves once the modules are loaded. */

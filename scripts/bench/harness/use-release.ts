@@ -1,0 +1,15 @@
+/** Preloaded into the processes of a `released` job. It resolves the working tree's modules to the latest release's. */
+import { registerHooks } from 'node:module'
+import { pathToFileURL } from 'node:url'
+import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
+
+const current = new URL('../../../', import.meta.url).href
+const released = `${pathToFileURL(releaseRoot(LATEST_RELEASE))}/`
+
+registerHooks({
+  resolve(specifier, context, next) {
+    const resolved = next(specifier, context)
+    const isSource = ['src/', 'protocols/'].some((folder) => resolved.url.startsWith(current + folder))
+    return isSource ? { ...resolved, url: released + resolved.url.slice(current.length) } : resolved
+  }
+})
