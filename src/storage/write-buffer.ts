@@ -4,16 +4,20 @@ interface Keyed {
 
 /** The changes of one group commit. They are indexed when they are first read, because most groups are never read. */
 class GroupChanges<T extends Keyed> {
-  readonly #unindexed: T[] = []
+  readonly #all: T[] = []
+  #indexed = 0
   #byKey: Map<string, T> | undefined
 
   add(change: T): void {
-    this.#unindexed.push(change)
+    this.#all.push(change)
   }
 
   get byKey(): Map<string, T> {
     const byKey = (this.#byKey ??= new Map())
-    if (this.#unindexed.length > 0) for (const change of this.#unindexed.splice(0)) byKey.set(change.key, change)
+    while (this.#indexed < this.#all.length) {
+      const change = this.#all[this.#indexed++]!
+      byKey.set(change.key, change)
+    }
     return byKey
   }
 }

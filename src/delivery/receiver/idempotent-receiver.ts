@@ -178,7 +178,8 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     changes: readonly Change[]
   ): Promise<MeshError | undefined> {
     try {
-      const records = taken.flatMap(([producer, deliveries]) => producer.changes(deliveries))
+      const records: Change[] = []
+      for (const [producer, deliveries] of taken) records.push(...producer.changes(deliveries))
       const all = [...changes, ...records]
       if (all.length === 0) return undefined
       const stored = this.store.write(all)
