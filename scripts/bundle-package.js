@@ -1,50 +1,144 @@
-// Bundles src/ and protocols/ into dist/, because Node.js spends more time resolving and linking a thousand modules
-// than running them. It is plain JavaScript, because scripts/prepare.js runs it on the user's version of Node.js.
+// Bundles src/, protocols/ and most libraries into dist/, because Node.js spends more time resolving and linking two
+// thousand modules than running them. It is plain JavaScript, because scripts/prepare.js runs it on the user's version of
+// Node.js. docs/development.md explains which libraries stay external.
 //
-// Each module is in exactly one chunk, so all entry points share its classes and state. Dependencies stay external, and
-// dynamic imports stay lazy. Names are kept, and `node --enable-source-maps` shows the original files in stack traces.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, isAbsolute, relative } from 'node:path'
+// Each module is in exactly one chunk, so all entry points share its classes and state. Dynamic imports stay lazy. Names
+// are kept, and `node --enable-source-maps` shows the original files in stack traces.
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { dirname, relative, resolve } from 'node:path'
+import { transform } from 'esbuild'
 import { build } from 'rolldown'
+import { bundleDashboard, FOLDER as DASHBOARD } from './bundle-dashboard.js'
+import { packageFolderOf, recordBundled } from './bundled-packages.js'
+import { startupChunkOf } from './startup-chunks.js'
 
 const PROTOCOLS = readdirSync('protocols').map((name) => `protocols/${name}/index`)
 const ENTRIES = ['src/index', 'src/testing/index', 'src/cli/main', ...PROTOCOLS].filter((it) => existsSync(`${it}.ts`))
-/** Helpers that the compiler inserts for newer syntax. They are not a dependency of the package. */
-const HELPERS = '@oxc-project/runtime/'
-/** Every node loads these. Without a common chunk, their many entry points would split them into dozens. */
-const COMMON_PROTOCOLS = /^protocols\/(?!distributed-erlang\/|http2\/|errors\.ts)/
+const { dependencies, optionalDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+/** These are installed for their types or for the application, and have no state or classes to share with it. */
+const ALSO_BUNDLED = ['valibot', 'it-pipe']
+const EXTERNAL = Object.keys({ ...dependencies, ...optionalDependencies }).filter(
+  (name) => !ALSO_BUNDLED.includes(name)
+)
+/** Stands in for `createRequire()`, whose calls an application's bundler cannot follow. */
+const LOADER = resolve('require.cjs')
 
 const pathOf = (id) => relative('.', id).replaceAll('\\', '/')
+const required = new Set()
+const inputs = new Set()
+
+/** Keeps the package's own dependencies external. A library that needs another version, or CommonJS, gets a bundled copy. */
+const externals = {
+  name: 'externals',
+  async resolveId(id, importer, options) {
+    if (id === LOADER) return { id, external: 'relative' }
+    const name = EXTERNAL.find((name) => id === name || id.startsWith(`${name}/`))
+    if (name === undefined || options.kind === 'require-call') return null
+    const found = await this.resolve(id, importer, options)
+    const isNested = found !== null && /node_modules.*node_modules/.test(pathOf(found.id))
+    return isNested ? found : { id, external: true }
+  },
+  generateBundle(_, files) {
+    for (const { modules = {} } of Object.values(files)) {
+      for (const [id, { renderedLength }] of Object.entries(modules)) if (renderedLength > 0) inputs.add(id)
+    }
+  }
+}
+
+/** Leaves no `require` in the chunks. An application's ES module bundle has none, and a CommonJS one has no URL for it. */
+const withoutRequire = {
+  name: 'without-require',
+  transform(code, id) {
+    if (!/\brequire\b|createRequire/.test(code) || id.endsWith('.json')) return null
+    const isOwn = packageFolderOf(id) === undefined
+    let result = code.replace(/(?<![\w.$'"])require\((['"])([\w:/]+)\1\)/g, (call, _, name) =>
+      isBuiltin(name) ? `globalThis.process.getBuiltinModule('${name}')` : call
+    )
+    if (isOwn ? code.includes('createRequire(import.meta.url)') : pathOf(id).endsWith('msgpackr/node-index.js')) {
+      for (const [, name] of code.matchAll(/(?:\brequire|import\.meta\.url\))\(['"]([^'"]+)['"]\)/g)) required.add(name)
+      result = result.replaceAll('createRequire(import.meta.url)', '__load')
+      if (!isOwn) result = result.replace(/\brequire\b/g, '__load')
+      result += `\nimport __load from ${JSON.stringify(LOADER)}`
+    }
+    // Every line stays where it was, so the source map is still valid.
+    return { code: result, map: null }
+  }
+}
+
+/**
+ * A process keeps the text of its modules, so white space costs memory. Lines stay short, because Node.js prints the line
+ * of an uncaught error. The output is ASCII, because one character outside Latin-1 doubles the size of a string in V8.
+ */
+const compact = {
+  name: 'compact',
+  renderChunk: (code) =>
+    transform(code, { minifyWhitespace: true, lineLimit: 160, legalComments: 'eof', sourcemap: true })
+}
+
+const options = {
+  platform: 'node',
+  transform: { target: 'node22.15' },
+  checks: { eval: false },
+  preserveEntrySignatures: 'allow-extension',
+  plugins: [externals, withoutRequire, compact]
+}
+const output = {
+  dir: 'dist',
+  comments: { legal: true, annotation: false, jsdoc: false },
+  minify: false,
+  keepNames: true,
+  polyfillRequire: false,
+  sourcemap: true,
+  sourcemapExcludeSources: true
+}
 
 await build({
+  ...options,
   input: Object.fromEntries(ENTRIES.map((path) => [path, `./${path}.ts`])),
-  platform: 'node',
-  external: (id) => !id.startsWith('.') && !isAbsolute(id) && !id.includes(HELPERS),
-  transform: { target: 'node22.15' },
   output: {
-    dir: 'dist',
+    ...output,
     chunkFileNames: chunkPath,
-    codeSplitting: { groups: [{ name: 'protocols', test: (id) => COMMON_PROTOCOLS.test(pathOf(id)) }] },
-    comments: false,
-    // One character outside Latin-1 makes V8 store the whole file with two bytes per character.
-    minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
-    keepNames: true,
-    minifyInternalExports: false,
-    sourcemap: true,
-    sourcemapExcludeSources: true
+    codeSplitting: { includeDependenciesRecursively: false, groups: [{ name: startupChunkOf, debugName: 'startup' }] },
+    minifyInternalExports: false
   }
 })
+const loaders = await Promise.all([...required].sort().map(async (name) => `  '${name}': ${await loaderOf(name)}`))
+writeFileSync(
+  'dist/require.cjs',
+  `const loaders = {\n${loaders.join(',\n')}\n}\nmodule.exports = (name) => loaders[name]()\n`
+)
+
+// The package has no sources of libraries, so their maps would only add to its size.
+for (const file of readdirSync('dist/libraries')) if (file.endsWith('.map')) rmSync(`dist/libraries/${file}`)
+
+const dashboard = await bundleDashboard()
+mkdirSync(`dist/${DASHBOARD}`, { recursive: true })
+for (const [name, contents] of dashboard.files) writeFileSync(`dist/${DASHBOARD}/${name}`, contents)
+recordBundled([...inputs, ...dashboard.inputs])
+
+/** Returns the source of a function that loads a library synchronously. */
+async function loaderOf(name) {
+  if (name === 'phoenix-mesh/package.json') return "() => require('../package.json')"
+  // The `try` tells an application's bundler that the package may be missing.
+  if (EXTERNAL.includes(name)) return `() => { try { return require('${name}') } catch (error) { throw error } }`
+  const file = `libraries/${name.match(/\w+/g).join('-')}.cjs`
+  await build({ ...options, input: name, output: { ...output, format: 'cjs', entryFileNames: file } })
+  return `() => require('./${file}')`
+}
 
 /** Names a chunk after its only module, or after the deepest folder that holds all of its modules. */
-function chunkPath({ moduleIds }) {
+function chunkPath({ name, moduleIds }) {
   const paths = moduleIds.filter((id) => id.endsWith('.ts')).map(pathOf)
+  if (name.startsWith('startup')) return 'src/[name].js'
+  if (paths.length === 0) return 'libraries/[name].js'
   // A module that locates files relative to itself must stay in its folder.
   const anchor =
     paths.length === 1
       ? paths[0]
       : paths.find((path) => /new URL\(.*import\.meta\.url/.test(readFileSync(path, 'utf8')))
   if (anchor !== undefined) return anchor.replace(/\.ts$/, '.js')
-  let folder = dirname(paths[0] ?? '')
+  let folder = dirname(paths[0])
   while (folder !== '.' && !paths.every((path) => path.startsWith(`${folder}/`))) folder = dirname(folder)
   return `${folder === '.' ? 'src' : folder}/bundle.js`
 }

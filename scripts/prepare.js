@@ -11,6 +11,6 @@ if (!isProductionInstall || existsSync('node_modules/typescript')) {
   // Files from an earlier build must not end up in the package.
   rmSync('dist', { recursive: true, force: true })
   execSync('tsc -p tsconfig.build.json --noCheck --emitDeclarationOnly', { stdio: 'inherit' })
+  execSync('node scripts/trim-declarations.js', { stdio: 'inherit' })
   execSync('node scripts/bundle-package.js', { stdio: 'inherit' })
-  execSync('node scripts/bundle-dashboard.js', { stdio: 'inherit' })
 }

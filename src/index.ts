@@ -289,9 +289,8 @@ export type {
   PublishResult as Evidence
 } from './messaging/types.ts'
 export type { MisbehaviourLimits } from './network/core/misbehaviour-tracker.ts'
-export type { AdmissionLimits } from './network/core/options.ts'
+export type { AdmissionLimits, RelayConfig } from './network/core/options.ts'
 export type { Libp2pModules } from './network/modules.ts'
-export type { RelayConfig } from './network/relay.ts'
 export type { ConnectionConfig, ConnectionOptions } from './node/config/connections.ts'
 export type { ObservabilityConfig } from './node/config/observability.ts'
 export type { SecurityConfig, SecurityOptions } from './node/config/security.ts'

@@ -10,6 +10,7 @@ import type { TurnJobs } from '../jobs/turns.ts'
 import type { Node } from '../node/node.ts'
 import { systemClock } from '../system/clock.ts'
 import type { Operations } from '../system/control/types.ts'
+import { loadFeature } from '../system/optional-features.ts'
 import { parseParameters } from './parameters.ts'
 
 const serve = v.object({ expose: exposeSchema })
@@ -22,8 +23,8 @@ export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promi
     /** Yields the session's id, and then the lines for the client. */
     mcpServe: async function* (params, signal) {
       const { expose } = parseParameters(serve, params)
-      const { StdioSession } = await import('../gateways/mcp/stdio-session.ts')
-      const { GatewayTasks } = await import('../gateways/mcp/tasks/gateway-tasks.ts')
+      const { StdioSession } = await loadFeature('MCP', import('../gateways/mcp/stdio-session.ts'))
+      const { GatewayTasks } = await loadFeature('MCP', import('../gateways/mcp/tasks/gateway-tasks.ts'))
       const { limits, mcp } = node.config
       const settings = { clock: systemClock, maxBytes: limits.messageBytes, limit: limits }
       const caller = await sender(signal)

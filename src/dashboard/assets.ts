@@ -29,7 +29,7 @@ export async function loadAssets(): Promise<Map<string, Asset>> {
 async function bundleSource(): Promise<Map<string, Uint8Array>> {
   try {
     const { bundleDashboard } = await import(new URL('../../scripts/bundle-dashboard.js', import.meta.url).href)
-    return await bundleDashboard()
+    return (await bundleDashboard()).files
   } catch (cause) {
     const message = `The dashboard cannot be bundled from source: ${(cause as Error).message}. Run npm ci in the clone.`
     throw new MeshError('ERR_UNSUPPORTED', message, { cause })

@@ -10,11 +10,13 @@ import { KAD_PROTOCOL } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Network } from '../base/ports.ts'
 import { systemClock } from '../system/clock.ts'
+import { loadFeature } from '../system/optional-features.ts'
 import { withAddressTimeout } from './address-timeout.ts'
 import { CertificateAdmission } from './admission.ts'
 import { GossipBroadcast, gossip } from './broadcast.ts'
 import { connectionLayers, type Implementation } from './connection-layers.ts'
 import { KademliaRouting } from './content-routing.ts'
+import type { RelayConfig } from './core/options.ts'
 import { type DetourComponents, DetourConnector } from './detour.ts'
 import { DiscoveryDialer } from './discovery-dialer.ts'
 import { ConnectionGate, type ConnectionGateOptions } from './gate/connection-gate.ts'
@@ -33,7 +35,7 @@ import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
 import { completeLifecyclePhases } from './patches/shutdown.ts'
-import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
+import { defaultRelay, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
 import { rankOf, transportOf } from './transports.ts'
 
@@ -190,7 +192,8 @@ async function loadProtector(key: string) {
 
 /** Imported on demand, because the package loads a native binary that some systems cannot run. */
 async function loadQuic(limits: HostLimits): Promise<TransportFactory> {
-  const { quicTransport } = await import('./quic/transport.ts').catch((cause: unknown) => {
+  const { quicTransport } = await loadFeature('QUIC', import('./quic/transport.ts')).catch((cause: unknown) => {
+    if (cause instanceof MeshError) throw cause
     const message =
       `transports.quic needs the native binary of @chainsafe/libp2p-quic, which cannot be loaded on this ${process.platform}-${process.arch} system. ` +
       'Install with optional dependencies, or use TCP.'

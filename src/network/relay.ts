@@ -7,19 +7,9 @@ import {
 } from '@libp2p/circuit-relay-v2'
 import type { ConnectionGater, Libp2pEvents, PeerId, TopologyFilter, Transport } from '@libp2p/interface'
 import { isLoopback } from '@libp2p/utils'
+import type { RelayConfig } from './core/options.ts'
 import type { HostLimits } from './limits.ts'
 import { discardLateReservations } from './patches/late-reservations.ts'
-
-export interface RelayConfig {
-  readonly server: boolean
-  /** PeerIds that may reserve a slot. Default: any peer. */
-  readonly peers?: readonly string[] | undefined
-  readonly reservations: number
-  /** Data limit per relayed connection. Default: none. */
-  readonly connectionBytes?: number | undefined
-  /** Duration limit per relayed connection, in ms. Default: none. */
-  readonly connectionTime?: number | undefined
-}
 
 export const defaultRelay: RelayConfig = {
   server: true,

@@ -1,4 +1,5 @@
 import { setAmbientContext } from '../messaging/trace-context.ts'
+import { loadFeature } from '../system/optional-features.ts'
 import type { TracingEnvironment } from '../telemetry/environment.ts'
 import type { ExportingTracer } from '../telemetry/types.ts'
 import type { NodeConfig } from './config/config.ts'
@@ -11,7 +12,7 @@ export async function openTracer(
   environment: TracingEnvironment = {}
 ): Promise<ExportingTracer | undefined> {
   if (tracing === undefined || environment.disabled) return undefined
-  const { OpenTelemetryTracer } = await import('../telemetry/tracer.ts')
+  const { OpenTelemetryTracer } = await loadFeature('OpenTelemetry', import('../telemetry/tracer.ts'))
   const { openExporter } = await import('../telemetry/exporter.ts')
   const { peer } = network.host
   const tracer = new OpenTelemetryTracer({

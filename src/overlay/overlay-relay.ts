@@ -6,8 +6,8 @@ import { type DetourRequest, decodeRequest, encodeRequest } from '../../protocol
 import { ANSWER, DETOUR, MAX_RELAYS, SOUGHT } from '../../protocols/detour/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Channel, Clock, Host, RandomSource, WaitOptions } from '../base/ports.ts'
+import type { RelayConfig } from '../network/core/options.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
-import type { RelayConfig } from '../network/relay.ts'
 
 /** The number of neighbours tried, one after another. */
 const TRIES = 3

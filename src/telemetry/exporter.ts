@@ -1,6 +1,7 @@
 /** Opens the span exporter: a user-supplied one, or one of OpenTelemetry's OTLP exporters. */
 
 import type { SpanExporter } from '@opentelemetry/sdk-trace'
+import { loadFeature } from '../system/optional-features.ts'
 import type { OtlpProtocol } from './environment.ts'
 
 export interface OpenExporter {
@@ -9,7 +10,9 @@ export interface OpenExporter {
   readonly close: () => Promise<void>
 }
 
-const PACKAGES = {
+type OtlpPackage = { OTLPTraceExporter: new (options: { url?: string }) => SpanExporter }
+
+const PACKAGES: Record<OtlpProtocol, () => Promise<OtlpPackage>> = {
   'http/json': () => import('@opentelemetry/exporter-trace-otlp-http'),
   'http/protobuf': () => import('@opentelemetry/exporter-trace-otlp-proto'),
   grpc: () => import('@opentelemetry/exporter-trace-otlp-grpc')
@@ -24,7 +27,7 @@ export async function openExporter(
   protocol: OtlpProtocol = 'http/json'
 ): Promise<OpenExporter> {
   if (typeof given !== 'string' && !(given instanceof URL)) return { exporter: given, close: async () => {} }
-  const { OTLPTraceExporter } = await PACKAGES[protocol]()
+  const { OTLPTraceExporter } = await loadFeature('OpenTelemetry', PACKAGES[protocol]())
   const url = given instanceof URL ? given.href : tracesAt(given)
   const exporter = new OTLPTraceExporter(protocol === 'grpc' ? {} : { url })
   return { exporter, close: () => exporter.shutdown() }

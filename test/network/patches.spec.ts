@@ -13,7 +13,8 @@ const read = (path: string): string => readFileSync(new URL(`../../${path}`, imp
 
 describe('libp2p patches', () => {
   it('apply to packages that are pinned to the installed version', () => {
-    const { dependencies } = JSON.parse(read('package.json'))
+    const manifest = JSON.parse(read('package.json'))
+    const dependencies = { ...manifest.dependencies, ...manifest.devDependencies }
     const names = read('src/network/patches/README.md').match(/(?<=`)(libp2p|@[\w/-]+)(?=`)/g)
     assert.ok(names)
     for (const name of names)

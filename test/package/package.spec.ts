@@ -1,13 +1,20 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, globSync } from 'node:fs'
+import { existsSync, globSync, readdirSync, statSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { gunzipSync } from 'node:zlib'
+import { build } from 'esbuild'
+import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
+import { application, mixedMesh, optionalFeatures, ownModules, ownTracing, readme } from './programs.ts'
 import { followTutorial } from './tutorial.ts'
 
 const run = promisify(execFile)
@@ -28,6 +35,7 @@ const OLDEST_NODE = '22.15.0'
 
 /** Uses each lazily loaded library, and prints those that were loaded too early. Node.js 22 has no `using`. */
 const features = `
+import { readFileSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 const loaded = []
 const files = new Set()
@@ -38,7 +46,12 @@ registerHooks({
 const { createNode } = await import('phoenix-mesh')
 const first = await createNode({ dataDir: './features' })
 const optional = /^(@hpke|@peculiar|@opentelemetry|prom-client|tar|yaml|pino|hdr-|@libp2p.pnet|@libp2p.yamux|sodium-native|@a2a|@modelcontext|node:http)/
-console.log(loaded.includes('libp2p'), loaded.filter((name) => optional.test(name)))
+// The source maps name the packages in each chunk. Only lazily loaded libraries have chunks without a map.
+const chunks = [...files].filter((url) => /phoenix-mesh.dist.*js$/.test(url) && !/require.cjs|runtime|index.js/.test(url))
+for (const { sources } of chunks.map((url) => JSON.parse(readFileSync(new URL(url + '.map'))))) {
+  loaded.push(...sources.map((path) => path.split('node_modules/').at(-1)))
+}
+console.log(loaded.includes('libp2p/dist/src/libp2p.js'), loaded.filter((name) => optional.test(name)))
 const count = (pattern) => [...files].filter((url) => pattern.test(url)).length
 console.log(count(/node_modules.phoenix-mesh.dist/) < 100, count(/uint8arrays.dist.src.alloc/) < 5)
 await first.agent('echo', { handle: { echo: ({ data }) => data } })
@@ -127,9 +140,9 @@ async function commitCopy(repository: string): Promise<void> {
     'examples',
     'LICENSE',
     ...globSync('*.md', { cwd: root }),
-    'scripts/prepare.js',
-    'scripts/bundle-package.js',
-    'scripts/bundle-dashboard.js',
+    ...globSync('scripts/*.js', { cwd: root }),
+    'scripts/bundled',
+    'scripts/pack-core.ts',
     'tsconfig.json',
     'tsconfig.build.json',
     'package-lock.json',
@@ -138,7 +151,9 @@ async function commitCopy(repository: string): Promise<void> {
     await cp(join(root, name), join(repository, name), { recursive: true })
   }
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-  const used = ['typescript', '@types/node', 'rolldown', 'esbuild', 'preact', 'uplot', 'd3-hierarchy']
+  const { dependencies } = JSON.parse(await readFile(join(root, 'scripts/bundled/package.json'), 'utf8'))
+  const tools = ['typescript', '@types/node', 'rolldown', 'esbuild', 'preact', 'uplot', 'd3-hierarchy']
+  const used = [...tools, ...Object.keys(dependencies)]
   manifest.devDependencies = Object.fromEntries(used.map((name) => [name, manifest.devDependencies[name]]))
   await writeFile(join(repository, 'package.json'), JSON.stringify(manifest))
   const git = (...args: string[]) => run('git', args, { cwd: repository })
@@ -147,14 +162,51 @@ async function commitCopy(repository: string): Promise<void> {
   await git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'test', '--no-gpg-sign')
 }
 
+/** Runs a program in a folder, and returns its output. */
+async function runIn(cwd: string, file: string, ...args: string[]): Promise<string> {
+  const { stdout } = await run(file, args, { cwd, env, timeout: 300_000 })
+  return stdout.trim()
+}
+
+const install = (cwd: string, ...args: string[]) =>
+  runIn(cwd, 'npm', 'install', '--prefer-offline', '--no-audit', ...args)
+
+/** The size of a project's packages as `du -sm` gives it on a file system with blocks of 4 KiB. */
+function installedMiB(project: string): number {
+  const entries = readdirSync(join(project, 'node_modules'), { recursive: true, withFileTypes: true })
+  const sizes = entries.map((entry) => (entry.isFile() ? statSync(join(entry.parentPath, entry.name)).size : 1))
+  return Math.ceil(sizes.reduce((blocks, size) => blocks + Math.ceil(size / 4_096), 0) / 256)
+}
+
+async function checkTypes(project: string, file: string): Promise<void> {
+  const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
+  const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types')]
+  const strict = ['--strict', '--exactOptionalPropertyTypes', '--module', 'nodenext', '--target', 'es2024']
+  const lib = ['--lib', 'es2024,esnext.disposable,dom']
+  assert.equal(await runIn(project, process.execPath, compiler, '--noEmit', ...strict, ...lib, ...types, file), '')
+}
+
+/** Bundles `application.js` in each format, and runs it in a folder without `node_modules`. */
+async function checkBundles(project: string): Promise<void> {
+  for (const [format, minify] of [
+    ['esm', false],
+    ['esm', true],
+    ['cjs', false],
+    ['cjs', true]
+  ] as const) {
+    await using folder = await temporaryFolder()
+    const outfile = join(folder.path, format === 'esm' ? 'main.mjs' : 'main.cjs')
+    const entryPoints = [join(project, 'application.js')]
+    await build({ entryPoints, outfile, bundle: true, platform: 'node', format, minify, logLevel: 'silent' })
+    assert.equal(await runIn(folder.path, process.execPath, outfile), 'secret\nitem\ntrue true\ntrue RoutingError')
+  }
+}
+
 needs('git').describe('the packed package in an empty project [slow]', function () {
   this.timeout(600_000)
   let project: string
 
-  async function inProject(file: string, ...args: string[]): Promise<string> {
-    const { stdout } = await run(file, args, { cwd: project, env, timeout: 300_000 })
-    return stdout.trim()
-  }
+  const inProject = (file: string, ...args: string[]) => runIn(project, file, ...args)
   const oldestNode = () => join(project, 'oldest', 'node_modules', '.bin', 'node')
   const installed = (path = '') => join(project, 'node_modules', 'phoenix-mesh', path)
   const shipped = (pattern: string) => globSync(pattern, { cwd: installed(), exclude: ['node_modules'] })
@@ -196,7 +248,12 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       'simulation.js': simulation,
       'subpaths.js': subpaths,
       'bundled.js': bundled,
-      'typed.ts': typed
+      'typed.ts': typed,
+      'readme.js': readme,
+      'application.js': application,
+      'own-modules.ts': ownModules,
+      'own-tracing.js': ownTracing,
+      'mixed-mesh.js': mixedMesh
     }
     for (const [name, text] of Object.entries({ ...files, ...more })) await writeFile(join(project, name), text)
     await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', `./${tarball}`)
@@ -205,6 +262,50 @@ needs('git').describe('the packed package in an empty project [slow]', function 
   })
 
   after(() => rm(project, { recursive: true, force: true }))
+
+  it('takes at most 150 MB', () => {
+    const size = installedMiB(project)
+    console.log(`phoenix-mesh: ${size} MB installed`)
+    assert.ok(size <= 150, `${size} MB`)
+  })
+
+  it("runs the README's program", async () => {
+    assert.equal(await node('readme.js'), 'hello world')
+  })
+
+  it("runs in an application's esbuild bundle", () => checkBundles(project))
+
+  it("shares the application's OpenTelemetry context", async () => {
+    assert.equal(await node('own-tracing.js'), 'true')
+  })
+
+  it('shows the version of each bundled package to npm audit, and ships its license', async () => {
+    let audited: Record<string, string[]> = {}
+    await using registry = createServer(async (request, response) => {
+      if (request.method === 'POST') audited = JSON.parse(String(gunzipSync(await buffer(request))))
+      response.setHeader('content-type', 'application/json').end('{}')
+    }).listen(0, '127.0.0.1')
+    await once(registry, 'listening')
+    const url = `http://127.0.0.1:${(registry.address() as AddressInfo).port}`
+    await inProject('npm', 'audit', '--registry', url, '--noproxy', '127.0.0.1', '--no-update-notifier')
+    await inProject('npm', 'ls', '--all')
+
+    const maps = await Promise.all(shipped('dist/**/*.map').map((file) => readFile(installed(file), 'utf8')))
+    const mapped = maps
+      .join()
+      .match(/(node_modules\/(@[^/]+\/)?[^/]+\/)+/g)!
+      .map((path) => path.slice(0, -1))
+    const unmapped = ['preact', 'uplot', 'd3-hierarchy', 'pino', 'undici'].map((name) => `node_modules/${name}`)
+    const notices = await readFile(installed('dist/THIRD-PARTY-LICENSES.txt'), 'utf8')
+    assert.ok(mapped.includes('node_modules/libp2p'))
+    for (const folder of new Set([...mapped, ...unmapped])) {
+      const { name, version } = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8'))
+      assert.ok(audited[name]?.includes(version), `${folder} is not audited`)
+      assert.ok(notices.includes(`\n${name} ${version}\n`), `${folder} has no notice`)
+    }
+    for (const text of ['Permission is hereby granted', 'TERMS AND CONDITIONS FOR USE'])
+      assert.ok(notices.includes(text))
+  })
 
   it('runs a program of five lines', async () => {
     assert.equal(await node('five-lines.js'), 'hello world')
@@ -306,11 +407,88 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     assert.equal(await inProject(process.execPath, 'subpaths.js', ...names), '')
   })
 
-  it('provides types that compile in strict mode', async () => {
-    const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-    const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types')]
-    const strict = ['--strict', '--exactOptionalPropertyTypes', '--module', 'nodenext', '--target', 'es2024']
-    const lib = ['--lib', 'es2024,esnext.disposable,dom']
-    assert.equal(await inProject(process.execPath, compiler, '--noEmit', ...strict, ...lib, ...types, 'typed.ts'), '')
+  it('provides types that compile in strict mode', () => checkTypes(project, 'typed.ts'))
+
+  it("works with the application's own libp2p transport and service", async () => {
+    await install(project, '@libp2p/websockets@10', '@libp2p/ping@3')
+    await checkTypes(project, 'own-modules.ts')
+    assert.equal(await node('own-modules.ts'), 'ws\ntrue true true\n1,2\ntrue\nNoValidAddressesError\ntrue')
+  })
+
+  describe('and the core package in another', () => {
+    let core: string
+    const inCore = (...args: string[]) => runIn(core, process.execPath, ...args)
+    const PHOENIX = join('node_modules', '.bin', 'phoenix')
+    const phoenix = (...args: string[]) => inCore(PHOENIX, ...args)
+
+    before(async () => {
+      // Not inside the first project, whose packages Node.js would find.
+      core = await mkdtemp(join(tmpdir(), 'phoenix-mesh-core-'))
+      const clone = join(project, 'repository')
+      await install(clone, '--ignore-scripts')
+      await runIn(clone, 'npm', 'run', 'pack:core', '--', '--pack-destination', core)
+      const [tarball] = await readdir(core)
+      const programs = {
+        'readme.js': readme,
+        'application.js': application,
+        'optional.js': optionalFeatures,
+        'typed.ts': typed
+      }
+      for (const [name, text] of Object.entries(programs)) {
+        await writeFile(join(core, name), text.replaceAll("'phoenix-mesh", "'phoenix-mesh-core"))
+      }
+      await writeFile(join(core, 'package.json'), '{ "private": true, "type": "module" }')
+      await install(core, `./${tarball}`)
+    })
+
+    after(() => rm(core, { recursive: true, force: true }))
+
+    it('takes at most 80 MB', () => {
+      const size = installedMiB(core)
+      console.log(`phoenix-mesh-core: ${size} MB installed`)
+      assert.ok(size <= 80, `${size} MB`)
+    })
+
+    it("runs the README's program", async () => {
+      assert.equal(await inCore('readme.js'), 'hello world')
+    })
+
+    it("runs in an application's esbuild bundle", () => checkBundles(core))
+
+    it('provides types that compile in strict mode', () => checkTypes(core, 'typed.ts'))
+
+    it('names the missing packages in the CLI', async () => {
+      const failure = { code: 1, stderr: /MCP needs .* npm install @modelcontextprotocol\/client@\d/ }
+      await assert.rejects(phoenix('mcp', 'host', 'files', '--', process.execPath, '--version'), failure)
+      const host = spawn(process.execPath, [PHOENIX, 'start', '--json'], {
+        cwd: core,
+        env,
+        stdio: ['ignore', 'pipe', 'ignore']
+      })
+      const ended = once(host, 'exit')
+      try {
+        await Promise.race([once(host.stdout, 'data'), ended])
+        await assert.rejects(phoenix('mcp', 'serve', '--expose', '*'), failure)
+      } finally {
+        host.kill()
+        await ended
+      }
+    })
+
+    it('names the packages of each missing feature, and joins a mesh of full nodes once they are installed', async () => {
+      const errors = (await inCore('optional.js')).split('\n')
+      const named = errors.map(
+        (line) => /^ERR_UNSUPPORTED (\w+) needs .*: npm install (.+)$/.exec(line) ?? assert.fail(line)
+      )
+      assert.deepEqual(
+        named.map(([, feature]) => feature),
+        ['MCP', 'A2A', 'QUIC', 'OpenTelemetry']
+      )
+      for (const [index, [, , packages]] of named.entries()) {
+        await install(core, ...packages!.split(' '))
+        assert.deepEqual((await inCore('optional.js')).split('\n'), errors.fill('ok', 0, index + 1))
+      }
+      assert.equal(await inProject(process.execPath, 'mixed-mesh.js', core), 'core full\ncore full')
+    })
   })
 })

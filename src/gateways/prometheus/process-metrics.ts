@@ -7,9 +7,19 @@
  * which is why its version is pinned.
  */
 
-import { createRequire } from 'node:module'
 import { constants, monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks'
 import { Gauge, Histogram, Registry } from 'prom-client'
+import heapSizeAndUsed from 'prom-client/lib/metrics/heapSizeAndUsed.js'
+import heapSpacesSizeAndUsed from 'prom-client/lib/metrics/heapSpacesSizeAndUsed.js'
+import osMemoryHeap from 'prom-client/lib/metrics/osMemoryHeap.js'
+import processCpuTotal from 'prom-client/lib/metrics/processCpuTotal.js'
+import processHandles from 'prom-client/lib/metrics/processHandles.js'
+import processMaxFileDescriptors from 'prom-client/lib/metrics/processMaxFileDescriptors.js'
+import processOpenFileDescriptors from 'prom-client/lib/metrics/processOpenFileDescriptors.js'
+import processRequests from 'prom-client/lib/metrics/processRequests.js'
+import processResources from 'prom-client/lib/metrics/processResources.js'
+import processStartTime from 'prom-client/lib/metrics/processStartTime.js'
+import version from 'prom-client/lib/metrics/version.js'
 
 export interface ProcessMetrics {
   read(): ReturnType<Registry['getMetricsAsJSON']>
@@ -17,18 +27,18 @@ export interface ProcessMetrics {
   release(): void
 }
 
-const PASSIVE_COLLECTORS = [
-  'processCpuTotal',
-  'processStartTime',
-  'osMemoryHeap',
-  'processOpenFileDescriptors',
-  'processMaxFileDescriptors',
-  'processResources',
-  'processHandles',
-  'processRequests',
-  'heapSizeAndUsed',
-  'heapSpacesSizeAndUsed',
-  'version'
+const PASSIVE_COLLECTORS: ((registry: Registry) => void)[] = [
+  processCpuTotal,
+  processStartTime,
+  osMemoryHeap,
+  processOpenFileDescriptors,
+  processMaxFileDescriptors,
+  processResources,
+  processHandles,
+  processRequests,
+  heapSizeAndUsed,
+  heapSpacesSizeAndUsed,
+  version
 ]
 /** The resolution and the buckets are prom-client's, so that common dashboards read the values correctly. */
 const LOOP_RESOLUTION_MS = 10
@@ -42,7 +52,7 @@ const GC_KINDS: Readonly<Record<number, string>> = {
 
 const registry = new Registry()
 const registers = [registry]
-for (const name of PASSIVE_COLLECTORS) createRequire(import.meta.url)(`prom-client/lib/metrics/${name}.js`)(registry)
+for (const register of PASSIVE_COLLECTORS) register(registry)
 
 const loopDelay = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS })
 const loopStatistics = [

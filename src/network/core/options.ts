@@ -18,3 +18,14 @@ export interface AdmissionLimits {
 export const ADMISSION_DEFAULTS: AdmissionLimits = { perPeer: 8, perSubnet: 256, handshakes: 128, perSecond: 10 }
 
 export const OPEN_GATE: GateRules = { deny: [], unlimited: ['127.0.0.0/8', '::1'] }
+
+export interface RelayConfig {
+  readonly server: boolean
+  /** PeerIds that may reserve a slot. Default: any peer. */
+  readonly peers?: readonly string[] | undefined
+  readonly reservations: number
+  /** Data limit per relayed connection. Default: none. */
+  readonly connectionBytes?: number | undefined
+  /** Duration limit per relayed connection, in ms. Default: none. */
+  readonly connectionTime?: number | undefined
+}
