@@ -103,10 +103,12 @@ export class HeaderDecoder {
       const length = cursor.varint()
       if (length === 0 || length > MAX_ID_BYTES)
         throw new MeshError('ERR_MALFORMED', `invalid message id length: ${length} bytes`)
-      const text = cursor.take(length)
+      const from = cursor.skip(length)
+      const text: string = Buffer.prototype.utf8Slice.call(body, from, from + length)
       // Replacement characters would map different ids to the same string.
-      if (!isUtf8(text)) throw new MeshError('ERR_MALFORMED', 'the message id is not valid UTF-8')
-      id = Buffer.from(text).toString('utf8')
+      if (text.includes('\ufffd') && !isUtf8(body.subarray(from, from + length)))
+        throw new MeshError('ERR_MALFORMED', 'the message id is not valid UTF-8')
+      id = text
     }
     let time = this.#ms
     if ((flags & Flag.time) !== 0) {

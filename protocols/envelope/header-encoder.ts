@@ -7,7 +7,7 @@ import * as layout from './header-layout.ts'
 import { isoTime, msOf } from './iso-time.ts'
 import type { Extra, Outgoing } from './outgoing.ts'
 import { packTraceparent } from './trace.ts'
-import { MAX_VARINT, writeSigned, writeVarint } from './varint.ts'
+import { MAX_VARINT, writeSigned, writeText, writeVarint } from './varint.ts'
 
 /** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
 const { Flag, FORMAT_SHIFT, LAST_FLAGGED, MAX_EXTRA_BYTES, MAX_ID_BYTES, TRACE_BYTES } = layout
@@ -135,9 +135,7 @@ export class HeaderEncoder {
       this.#counter = message.counter
     } else {
       flags |= Flag.literalId
-      const length = Buffer.byteLength(message.id)
-      at = writeVarint(out, at, length)
-      at += out.write(message.id, at, length, 'utf8')
+      at = writeText(out, at, message.id)
     }
 
     if (message.time !== undefined) {
