@@ -85,4 +85,14 @@ describe('the store on a disk', () => {
     assert.deepEqual(await lives.run(lives.store.get('key/7')), new Uint8Array(Buffer.from('value 7')))
     await lives.close()
   })
+
+  it('lets go of a written value whose key was never read, so that its buffer can be reused', async () => {
+    const lives = new RestartableStore(1)
+    await lives.open()
+    const value = Uint8Array.of(1, 2, 3)
+    await lives.run(lives.store.write([{ key: 'key', value }]))
+    value.fill(0)
+    assert.deepEqual(await lives.run(lives.store.get('key')), Uint8Array.of(1, 2, 3))
+    await lives.close()
+  })
 })
