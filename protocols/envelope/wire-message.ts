@@ -178,7 +178,7 @@ export class WireMessage implements Message {
 
   /**
    * Like `decodeWithin` and `detach`, for a frame from a link. Returns true if the message no longer refers to the
-   * frame. Raw bytes that have their buffer to themselves keep it, and so does a signed message until `detach`.
+   * frame. Raw bytes that have their buffer to themselves keep it. So does a signed or compressed message, until `detach`.
    */
   decodeFrame(limit: DecodeLimit): boolean {
     const body = this.#body
@@ -186,7 +186,7 @@ export class WireMessage implements Message {
     if (keepsBuffer) this.#data = body.subarray(this.#dataAt)
     this.isPrivate = true
     this.decodeWithin(limit)
-    if (this.#isSigned) return false
+    if (this.#isSigned || this.compressed) return false
     this.detach()
     return !keepsBuffer
   }
@@ -325,7 +325,7 @@ export class WireMessage implements Message {
     // A signature covers the original encoding, so keep it.
     if (this.#isSigned) {
       this.#body = new Uint8Array(this.#body)
-    } else if (this.compressed && inflatedLength(this.#body.subarray(this.#dataAt)) > HELD_RATIO * this.#body.length) {
+    } else if (this.#expandsWhenInflated) {
       this.#body = new Uint8Array(this.#body)
       this.#data = UNREAD
     } else if (this.#traceAt >= 0 && this.#body.length > TRACE_BYTES) {
@@ -335,6 +335,13 @@ export class WireMessage implements Message {
       this.#body = EMPTY
     }
     return this
+  }
+
+  /** False once `detach` has released the encoded data. */
+  get #expandsWhenInflated(): boolean {
+    const { length } = this.#body
+    if (!this.compressed || length <= this.#dataAt) return false
+    return inflatedLength(this.#body.subarray(this.#dataAt)) > HELD_RATIO * length
   }
 
   /** Releases the data once it is stored elsewhere. */
