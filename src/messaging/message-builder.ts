@@ -162,10 +162,10 @@ export class MessageBuilder {
     this.#encode(draft, data, format, format === 'messagepack')
   }
 
-  /** Like `encode`, but large data gets a buffer of its own, which `draft.release` frees. Raw bytes are not copied. */
+  /** Like `encode`, but it copies raw bytes too, and `draft.release` frees the result. */
   encodeOwned(draft: Draft, data: unknown): void {
     this.encodeTransient(draft, data)
-    if (draft.code === DataCode.messagepack) draft.own()
+    if (draft.code === DataCode.messagepack || draft.code === DataCode.bytes) draft.own()
   }
 
   #encode(draft: Draft, data: unknown, format: LinkFormat, isTransient: boolean): void {

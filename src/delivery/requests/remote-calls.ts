@@ -24,13 +24,12 @@ export class RemoteCalls {
     const source = streamOf(data)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, options.overrides)
+    // A worker may return the request, and the caller may have modified its data by then.
     messageBuilder.encodeOwned(draft, source === undefined ? data : undefined)
     const lone = source === undefined && !stream
     if (lone && isRealTime(paths, peer, draft) && datagrams?.takes(peer, draft)) {
       return datagrams.request(peer, draft, asker, deadline, sent.asked(draft, peer, 'datagram'))
     }
-    // Only idempotent requests need a private copy, because they can be resent after transmission.
-    if (options.idempotent && draft.data === data) draft.own()
     const lane = source === undefined ? laneFor(template.lane, draft.data) : laneOfStream(template.lane)
     const forBulk = paths.transport(peer, 'bulk')
     // High priority keeps its lane, but a streamed body needs the transport for bulk data.

@@ -27,7 +27,6 @@ interface Drainable {
 export class AtMostOnce {
   readonly #components: SendingComponents
   readonly #timeout: number
-  readonly #scratch = new Draft({ source: '-', type: '-' })
   readonly #local: LocalWindow
 
   /** `timeout` is the default wait for capacity, in ms. `localMessages` limits messages in flight to local agents. */
@@ -64,7 +63,7 @@ export class AtMostOnce {
     const ordered = template.ordering === 'causal'
     const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.whenWritable() : undefined)
     if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, deadlines)
-    const draft = this.#scratch
+    const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
     const outside = foreign.at(peer)
     if (outside !== undefined) checkWithin(template, peer)
