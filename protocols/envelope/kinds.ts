@@ -123,10 +123,11 @@ function* flatten(map: Map<unknown, unknown>): Iterable<unknown> {
   }
 }
 
-/** Accepts Uint8Array and Buffer, which arrives as a Uint8Array. */
+/** Accepts Uint8Array and Buffer, which arrives as a Uint8Array. Rejects a freed one, which would pass for empty. */
 export function isBytes(value: object): value is Uint8Array {
   const prototype = Object.getPrototypeOf(value)
-  return (prototype === Uint8Array.prototype || prototype === Buffer.prototype) && ArrayBuffer.isView(value)
+  if (prototype !== Uint8Array.prototype && prototype !== Buffer.prototype) return false
+  return ArrayBuffer.isView(value) && (value.byteLength > 0 || !(value.buffer as ArrayBuffer).detached)
 }
 
 /**
@@ -194,6 +195,8 @@ function describe(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `a ${typeof value}`
   if (Array.isArray(value) && Object.getPrototypeOf(value) === Array.prototype) return 'an array with holes'
   if (Object.prototype.toString.call(value) === '[object Date]') return 'an invalid Date'
+  if (ArrayBuffer.isView(value) && (value.buffer as ArrayBuffer).detached)
+    return 'an array that was freed or transferred (use slice() to keep borrowed bytes)'
   const name = (value as { constructor?: { name?: unknown } }).constructor?.name
   if ([Object.prototype, null].includes(Object.getPrototypeOf(value))) return 'a key with a lone surrogate'
   return `an instance of ${typeof name === 'string' && name !== '' ? name : 'a class'}`

@@ -1,5 +1,6 @@
 /** Frees the binary data of a message once a handler with the `borrow` option has finished with it. */
 
+import threads from 'node:worker_threads'
 import { MAX_POOLED_BYTES } from '../../protocols/envelope/copy.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import type { Job } from './job.ts'
@@ -11,11 +12,12 @@ import type { Job } from './job.ts'
 export function borrow({ message, job }: Job): (() => void) | undefined {
   const { isPrivate, byteLength, compressed } = message as WireMessage
   // The worker of a replicated job may use the message again after the handler has returned.
-  if (!isPrivate || job !== undefined || (byteLength <= MAX_POOLED_BYTES && !compressed)) return undefined
+  if (!isPrivate || job !== undefined) return undefined
+  if (byteLength <= MAX_POOLED_BYTES && !compressed) return undefined
   const buffers: ArrayBuffer[] = []
   collectBuffers(message.data, buffers)
   return () => {
-    // The handler may have transferred a buffer to a worker thread.
+    // The handler may have transferred a buffer, and several arrays may share one.
     for (const buffer of buffers) if (!buffer.detached) buffer.transfer(0)
   }
 }
@@ -23,8 +25,11 @@ export function borrow({ message, job }: Job): (() => void) | undefined {
 function collectBuffers(value: unknown, buffers: ArrayBuffer[]): void {
   if (typeof value !== 'object' || value === null) return
   if (ArrayBuffer.isView(value)) {
-    // An array from a pool is never more than half of it.
-    const isOwn = value.byteLength > MAX_POOLED_BYTES && 2 * value.byteLength > value.buffer.byteLength
-    if (isOwn) buffers.push(value.buffer as ArrayBuffer)
-  } else for (const item of Array.isArray(value) ? value : Object.values(value)) collectBuffers(item, buffers)
+    // Every pool is marked as untransferable. Any other buffer holds only the data of this message.
+    const buffer = value.buffer as ArrayBuffer
+    if (buffer.byteLength > MAX_POOLED_BYTES && !threads.isMarkedAsUntransferable(buffer)) buffers.push(buffer)
+    return
+  }
+  const items = Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value)
+  for (const item of items) collectBuffers(item, buffers)
 }

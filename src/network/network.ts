@@ -196,7 +196,7 @@ async function loadQuic(limits: HostLimits): Promise<TransportFactory> {
     if (cause instanceof MeshError) throw cause
     const message =
       `transports.quic needs the native binary of @chainsafe/libp2p-quic, which cannot be loaded on this ${process.platform}-${process.arch} system. ` +
-      'Install with optional dependencies, or use TCP.'
+      'Install with optional dependencies and keep phoenix-mesh out of your bundle, or use TCP.'
     throw new MeshError('ERR_CONFIG', message, { cause, details: { key: 'transports.quic' } })
   })
   return quicTransport(limits)

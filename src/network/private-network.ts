@@ -31,7 +31,7 @@ export async function protectorOf(textOrFile: string): Promise<() => ConnectionP
     return () => ({ protect: async (connection) => new ProtectedConnection(connection, cipherFor) })
   } catch (cause) {
     process.emitWarning(
-      `privateNetwork uses a slower cipher, because sodium-native cannot be loaded on this ${process.platform}-${process.arch} system. Install with optional dependencies.`,
+      `privateNetwork uses a slower cipher, because sodium-native cannot be loaded on this ${process.platform}-${process.arch} system. Install with optional dependencies, and keep phoenix-mesh out of your bundle.`,
       { detail: String(cause).split('\n')[0] }
     )
     const { preSharedKey } = await import('@libp2p/pnet')

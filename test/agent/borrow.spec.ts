@@ -98,6 +98,65 @@ describe('a handler that borrows its bytes', () => {
     })
   })
 
+  it('may pass them to requests that it does not await, even if the worker returns those', async () => {
+    await withMesh({ nodes: 2 }, async (mesh) => {
+      const seen: unknown[] = []
+      const replies: Promise<unknown>[] = []
+      const { open, passed } = gate()
+      const work = async ({ data }: Message) => {
+        seen.push(data)
+        await passed
+      }
+      const source = await mesh.run(mesh.nodes[1]!.agent('source', { handle: { work: [work, { concurrency: 1 }] } }))
+      const relay = await mesh.run(mesh.nodes[0]!.agent('relay'))
+      relay.receive(({ data }) => void replies.push(relay.request('source', data, { type: 'work' })), { borrow: true })
+      await mesh.advance(100)
+      const files = Array.from({ length: 60 }, () => noise(300_000))
+      await mesh.run(Promise.all(files.map((file) => source.send('relay', file))))
+      await mesh.advance(2_000)
+      open()
+      await mesh.run(Promise.all(replies))
+      assert.deepEqual(seen, files)
+    })
+  })
+
+  it('gets an error if it sends them after they were freed', async () => {
+    await withMesh({ nodes: 2 }, async (mesh) => {
+      let kept: unknown
+      const sink = await mesh.run(mesh.nodes[0]!.agent('sink'))
+      sink.receive(({ data }) => void (kept = data), { borrow: true })
+      const source = await mesh.run(mesh.nodes[1]!.agent('source', { receive: () => {} }))
+      await mesh.run(source.send('sink', noise(70_000)))
+      for (const data of [kept, { kept }]) {
+        for (const target of ['source', 'sink'])
+          await assert.rejects(async () => mesh.run(sink.send(target, data)), {
+            code: 'ERR_UNREPRESENTABLE',
+            message: /freed.*slice/
+          })
+      }
+    })
+  })
+
+  for (const [name, wrap] of Object.entries({
+    'in a Map': (a: Uint8Array, b: Uint8Array) => new Map(Object.entries({ a, b })),
+    'beside a Date': (a: Uint8Array, b: Uint8Array) => [a, b, new Date(0)],
+    'in a compressed message': (a: Uint8Array, b: Uint8Array) => [a, b, 'a'.repeat(200_000)]
+  })) {
+    it(`has several arrays freed ${name}`, async () => {
+      await withMesh({ nodes: 2 }, async (mesh) => {
+        let kept: Uint8Array[] = []
+        const keep = ({ data }: Message) => void (kept = [...(data as Uint8Array[]).values()].slice(0, 2))
+        await mesh.run(mesh.nodes[0]!.agent('sink', { receive: [keep, { borrow: true }] }))
+        const source = await mesh.run(mesh.nodes[1]!.agent('source'))
+        await mesh.run(source.send('sink', wrap(noise(40_000), noise(40_001).reverse())))
+        assert.deepEqual(
+          kept.map(({ length }) => length),
+          [0, 0]
+        )
+      })
+    })
+  }
+
   it('is refused unless the option is a boolean', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const agent = await mesh.run(mesh.nodes[0]!.agent('sink'))
