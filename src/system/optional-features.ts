@@ -19,19 +19,23 @@ export const OPTIONAL_FEATURES = {
   ]
 } as const
 
+export type OptionalFeature = keyof typeof OPTIONAL_FEATURES
+
+/** The arguments of the `npm install` that adds the feature. */
+export function packagesFor(feature: OptionalFeature): string[] {
+  const { dependencies, peerDependencies } = createRequire(import.meta.url)('phoenix-mesh/package.json')
+  const ranges: Record<string, string> = { ...dependencies, ...peerDependencies }
+  return OPTIONAL_FEATURES[feature].map((name) => `${name}@${ranges[name]}`)
+}
+
 /** Awaits the import of a feature's module. Rejects with `ERR_UNSUPPORTED` if one of its packages is not installed. */
-export async function loadFeature<Module>(
-  feature: keyof typeof OPTIONAL_FEATURES,
-  loading: Promise<Module>
-): Promise<Module> {
+export async function loadFeature<Module>(feature: OptionalFeature, loading: Promise<Module>): Promise<Module> {
   try {
     return await loading
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw cause
-    const { dependencies, peerDependencies } = createRequire(import.meta.url)('phoenix-mesh/package.json')
-    const ranges: Record<string, string> = { ...dependencies, ...peerDependencies }
-    const packages = OPTIONAL_FEATURES[feature].map((name) => `${name}@${ranges[name]}`)
-    const message = `${feature} needs packages that are not installed. Add them and restart: npm install ${packages.join(' ')}`
+    const packages = packagesFor(feature)
+    const message = `${feature} needs packages that are not installed. Keep phoenix-mesh out of any bundle, add them and restart: npm install ${packages.join(' ')}`
     throw new MeshError('ERR_UNSUPPORTED', message, { cause, details: { packages } })
   }
 }

@@ -457,6 +457,15 @@ needs('git').describe('the packed package in an empty project [slow]', function 
 
     it('provides types that compile in strict mode', () => checkTypes(core, 'typed.ts'))
 
+    it('reports the missing packages of a configuration in phoenix doctor', async () => {
+      await writeFile(
+        join(core, 'features.yaml'),
+        'transports: { quic: true }\na2a: { agents: { x: "http://127.0.0.1:9/" } }'
+      )
+      const stdout = /failure +packages: .*A2A, QUIC.*\n.*npm install @a2a-js\/sdk@.* @chainsafe\/libp2p-quic@/
+      await assert.rejects(phoenix('doctor', '--config', 'features.yaml'), { code: 1, stdout })
+    })
+
     it('names the missing packages in the CLI', async () => {
       const failure = { code: 1, stderr: /MCP needs .* npm install @modelcontextprotocol\/client@\d/ }
       await assert.rejects(phoenix('mcp', 'host', 'files', '--', process.execPath, '--version'), failure)
