@@ -30,20 +30,23 @@ export function licensesOf(packages) {
 
 /**
  * `npm audit` reports only on packages in a project's tree. The tarball therefore has one bundled dependency, which holds
- * a manifest without code for each bundled package. In a clone it is a link to scripts/bundled, which is replaced here.
+ * a manifest without code for each bundled package. package.json declares it as an alias of a small bundled package, because
+ * Yarn ignores bundled dependencies and must find something to install. This replaces the folder that npm has installed.
  */
 export function recordBundled(paths) {
   const packages = packagesOf(paths)
   writeFileSync('dist/THIRD-PARTY-LICENSES.txt', `${PREFACE}\n\n${licensesOf(packages)}`)
   const root = join('node_modules', NAME)
+  const alias = JSON.parse(readFileSync('package.json')).dependencies[NAME]
+  const [, name, version] = /^npm:(.+)@(.+)$/.exec(alias)
   rmSync(root, { recursive: true, force: true })
   const dependencies = {}
   for (const { name, version, license } of packages) {
-    const alias = name in dependencies ? `${name}-${version}` : name
-    dependencies[alias] = alias === name ? version : `npm:${name}@${version}`
-    writeManifest(join(root, 'node_modules', alias), { name, version, license })
+    const key = name in dependencies ? `${name}-${version}` : name
+    dependencies[key] = key === name ? version : `npm:${name}@${version}`
+    writeManifest(join(root, 'node_modules', key), { name, version, license })
   }
-  writeManifest(root, { name: NAME, version: '0.0.0', license: 'MIT', dependencies })
+  writeManifest(root, { name, version, license: 'MIT', dependencies })
 }
 
 function writeManifest(folder, manifest) {

@@ -34,7 +34,7 @@ function hideOptionalImports(file: string): void {
 }
 
 function coreManifest(): object {
-  const { scripts, devDependencies, dependencies, ...manifest } = JSON.parse(
+  const { scripts, workspaces, devDependencies, dependencies, ...manifest } = JSON.parse(
     readFileSync(join(ROOT, 'package.json'), 'utf8')
   )
   const optional: string[] = Object.values(OPTIONAL_FEATURES).flat()
