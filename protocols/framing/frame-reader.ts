@@ -2,8 +2,8 @@
 
 import { MeshError } from '../errors.ts'
 
-/** Returns true if nothing refers to the memory of `body` any more. */
-export type OnFrame = (kind: number, body: Uint8Array) => unknown
+/** May return true to report that nothing refers to the memory of `body` any more. */
+export type OnFrame = (kind: number, body: Uint8Array) => void
 
 /** Chunks beyond this count are merged, up to the size below. */
 const MAX_SMALL_CHUNKS = 64
@@ -15,7 +15,7 @@ const MAX_MERGED_BYTES = 65_536
  */
 export class FrameReader {
   readonly #maxFrame: number
-  readonly #onFrame: OnFrame
+  readonly #onFrame: (kind: number, body: Uint8Array) => unknown
   readonly #spent: (part: Uint8Array) => void
   #parts: Uint8Array[] = []
   #held = 0
