@@ -26,8 +26,11 @@ export interface StreamSetup {
 
 /** Each client connects to the server that leads its part, which saves a hop. */
 export async function consumeStream(setup: StreamSetup): Promise<Receiver> {
-  const servers = await startNatsCluster(setup)
-  const leaders = await createStream(servers[0]!.port, setup)
+  const { servers, leaders } = await startCluster(setup).catch((error: unknown) => {
+    // A cluster occasionally starts without its third member. Nothing has been measured yet.
+    console.error(`JetStream did not form a cluster, so another one is started: ${error}`)
+    return startCluster(setup)
+  })
   const connection = await connectNats(addressOf(leaders.consumer))
   const consumer = await jetstream(connection, { timeout: 30_000 }).consumers.get(STREAM, CONSUMER)
   const messages = await consumer.consume(setup.consume)
@@ -45,6 +48,16 @@ export async function consumeStream(setup: StreamSetup): Promise<Receiver> {
       await connection.close()
       for (const { stop } of servers) stop()
     }
+  }
+}
+
+async function startCluster(setup: StreamSetup) {
+  const servers = await startNatsCluster(setup)
+  try {
+    return { servers, leaders: await createStream(servers[0]!.port, setup) }
+  } catch (error) {
+    for (const { stop } of servers) stop()
+    throw error
   }
 }
 
