@@ -30,8 +30,10 @@ export function licensesOf(packages) {
 
 /**
  * `npm audit` reports only on packages in a project's tree. The tarball therefore has one bundled dependency, which holds
- * a manifest without code for each bundled package. package.json declares it as an alias of a small bundled package, because
- * Yarn ignores bundled dependencies and must find something to install. This replaces the folder that npm has installed.
+ * a manifest without code for each bundled package.
+ *
+ * Yarn ignores bundled dependencies and installs them from the registry. package.json therefore declares this one as an
+ * alias of a small real package, whose folder this function replaces.
  */
 export function recordBundled(paths) {
   const packages = packagesOf(paths)

@@ -61,7 +61,7 @@ export class Draft implements Outgoing {
   data: Uint8Array = EMPTY
   /** Bytes of the data before it was compressed. */
   size = 0
-  #owned: Uint8Array | undefined
+  #copy: Uint8Array | undefined
 
   constructor(attributes: AttributeSet) {
     this.attributes = attributes
@@ -73,13 +73,13 @@ export class Draft implements Outgoing {
   }
 
   /** Replaces the data with a private copy. */
-  own(): void {
-    this.data = this.#owned = copyFrom(this.data, 0)
+  copyData(): void {
+    this.data = this.#copy = copyFrom(this.data, 0)
   }
 
   /** Frees that copy, once the message will not be read or sent again. */
   release(): void {
-    if (this.#owned !== undefined) releaseBuffer(this.#owned)
+    if (this.#copy !== undefined) releaseBuffer(this.#copy)
   }
 
   /** The caller-supplied or generated id, as a string. */
@@ -165,7 +165,7 @@ export class MessageBuilder {
   /** Like `encode`, but it copies raw bytes too, and `draft.release` frees the result. */
   encodeOwned(draft: Draft, data: unknown): void {
     this.encodeTransient(draft, data)
-    if (draft.code === DataCode.messagepack || draft.code === DataCode.bytes) draft.own()
+    if (draft.code === DataCode.messagepack || draft.code === DataCode.bytes) draft.copyData()
   }
 
   #encode(draft: Draft, data: unknown, format: LinkFormat, isTransient: boolean): void {

@@ -27,7 +27,7 @@ export interface StreamSetup {
 /** Each client connects to the server that leads its part, which saves a hop. */
 export async function consumeStream(setup: StreamSetup): Promise<Receiver> {
   const { servers, leaders } = await startCluster(setup).catch((error: unknown) => {
-    // A cluster occasionally starts without its third member. Nothing has been measured yet.
+    // A new cluster can keep answering "no suitable peers". Nothing has been measured yet.
     console.error(`JetStream did not form a cluster, so another one is started: ${error}`)
     return startCluster(setup)
   })
