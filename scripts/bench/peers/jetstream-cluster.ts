@@ -7,6 +7,7 @@ import {
   StorageType,
   type StreamConfig
 } from '@nats-io/jetstream'
+import type { RunningBroker } from '../baselines/broker.ts'
 import { startNatsCluster } from '../baselines/nats-cluster.ts'
 import { poll } from '../harness/poll.ts'
 import type { Receiver } from '../harness/types.ts'
@@ -15,6 +16,8 @@ import { connectNats } from './nats-server.ts'
 /** The name of the stream, and its only subject. */
 export const STREAM = 'bench'
 const CONSUMER = 'reader'
+const CLUSTER_ATTEMPTS = 10
+const ELECTION_TIMEOUT_MS = 15_000
 
 export interface StreamSetup {
   /** Whether the servers sync before they acknowledge. */
@@ -26,11 +29,7 @@ export interface StreamSetup {
 
 /** Each client connects to the server that leads its part, which saves a hop. */
 export async function consumeStream(setup: StreamSetup): Promise<Receiver> {
-  const { servers, leaders } = await startCluster(setup).catch((error: unknown) => {
-    // A new cluster can keep answering "no suitable peers". Nothing has been measured yet.
-    console.error(`JetStream did not form a cluster, so another one is started: ${error}`)
-    return startCluster(setup)
-  })
+  const { servers, leaders } = await startCluster(setup)
   const connection = await connectNats(addressOf(leaders.consumer))
   const consumer = await jetstream(connection, { timeout: 30_000 }).consumers.get(STREAM, CONSUMER)
   const messages = await consumer.consume(setup.consume)
@@ -51,13 +50,22 @@ export async function consumeStream(setup: StreamSetup): Promise<Receiver> {
   }
 }
 
-async function startCluster(setup: StreamSetup) {
+/**
+ * Some new clusters keep answering "no suitable peers", apparently when they elect a leader before all routes are up.
+ * Such a cluster is replaced before anything is measured.
+ */
+async function startCluster(
+  setup: StreamSetup,
+  attempt = 1
+): Promise<{ servers: RunningBroker[]; leaders: { stream: number; consumer: number } }> {
   const servers = await startNatsCluster(setup)
   try {
     return { servers, leaders: await createStream(servers[0]!.port, setup) }
   } catch (error) {
     for (const { stop } of servers) stop()
-    throw error
+    if (attempt === CLUSTER_ATTEMPTS) throw error
+    console.error(`JetStream did not form a cluster, so another one is started: ${error}`)
+    return startCluster(setup, attempt + 1)
   }
 }
 
@@ -71,7 +79,9 @@ async function createStream(port: number, setup: StreamSetup): Promise<{ stream:
   const leaderOf = async (what: string, add: () => Promise<{ cluster?: { leader?: string } }>): Promise<number> => {
     let failure: unknown
     const check = async () => (await add().catch((error) => void (failure = error)))?.cluster?.leader
-    const name = await poll(what, check, { interval: 100 }).catch((error) => Promise.reject(failure ?? error))
+    const name = await poll(what, check, { interval: 100, timeout: ELECTION_TIMEOUT_MS }).catch((error) =>
+      Promise.reject(failure ?? error)
+    )
     return Number(name)
   }
   const stream = await leaderOf("the stream's leader", () =>
