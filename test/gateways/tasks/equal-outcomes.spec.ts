@@ -73,6 +73,15 @@ async function work({ wish, id }: Cell, signal: AbortSignal): Promise<string> {
   return 'done'
 }
 
+/** The answer to a cancellation may arrive after the outcome of its call, so `outcomeOf` waits for both. */
+const cancellations = new Map<string, Promise<unknown>>()
+
+function cancelOnAbort({ id }: Cell, signal: AbortSignal, cancel: () => unknown): void {
+  const start = () => cancellations.set(id, Promise.resolve(cancel()))
+  if (signal.aborted) start()
+  else signal.addEventListener('abort', start)
+}
+
 const handle = ({ data }: Message, { signal }: Context): Promise<string> => work(data as Cell, signal)
 
 function post(url: string, body?: unknown, more: RequestInit = {}): Promise<Response> {
@@ -160,8 +169,7 @@ async function mcpCaller(scope: Scope, gateway: Node, asTask: boolean): Promise<
     let outcome: Payload
     if (asTask) {
       const id = await start(tool.name, args)
-      signal.addEventListener('abort', () => void tasks.cancelTask(id))
-      if (signal.aborted) await tasks.cancelTask(id)
+      cancelOnAbort(cell, signal, async () => assert.equal((await tasks.cancelTask(id)).status, 'cancelled'))
       outcome = await result(id)
     } else outcome = await client.callTool({ name: tool.name, arguments: args }, undefined, { signal })
     const { text } = outcome.content[0]
@@ -180,14 +188,14 @@ async function callersOf(scope: Scope, { local, replicated }: Gateways): Promise
     stream: async (name, cell, signal) =>
       (await collect(agent.stream(name, cell, { type, signal }))).map(({ data }) => data),
     send: async (name, cell, signal) => {
-      signal.addEventListener('abort', () => void agent.cancel(cell.id))
+      cancelOnAbort(cell, signal, () => agent.cancel(cell.id))
       await agent.send(name, cell, { ...message, id: cell.id }).catch((error) => {
         throw error.code === 'ERR_MAX_RETRIES' ? error.cause : error
       })
       return []
     },
     'replicated job': async (name, cell, signal) => {
-      signal.addEventListener('abort', () => void local.jobs.cancel(name, cell.id))
+      cancelOnAbort(cell, signal, () => local.jobs.cancel(name, cell.id))
       await agent.send(name, cell, { ...message, id: cell.id, durable: 'replicated' })
       const result = await local.jobs.result(name, cell.id)
       const updates = await collect(local.jobs.watch(name, cell.id))
@@ -229,6 +237,7 @@ async function outcomeOf(caller: Caller, handler: Handler, wish: Wish): Promise<
   }
   abort.abort()
   await ended
+  await cancellations.get(cell.id)
   await until(`the abort of the ${handler} handler`, () => signals.get(cell.id)!.aborted)
   return 'aborted'
 }
