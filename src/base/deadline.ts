@@ -57,6 +57,10 @@ function race<T>(
   return result
 }
 
+export function sleep(clock: Pick<Clock, 'after'>, ms: number): Promise<void> {
+  return new Promise((resolve) => void clock.after(ms, resolve))
+}
+
 export function aborted(signal: Cancellable): MeshError {
   return new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.', { cause: signal.reason })
 }

@@ -1,7 +1,6 @@
 /** Starts, drains and stops a node's services in dependency order. */
 
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
-import { withDeadline } from '../base/deadline.ts'
 import { CallChannel } from '../consensus/paged/call-channel.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
@@ -13,8 +12,6 @@ import type { Node } from './node.ts'
 import { ReadinessTracker } from './readiness.ts'
 import type { Services } from './services.ts'
 
-/** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */
-const WITHDRAW_TIMEOUT_MS = 1_000
 /** How long a stopping node waits for the rest of the messages that have begun to arrive. */
 const ARRIVAL_TIMEOUT_MS = 500
 const IDLE_POLL_MS = 5
@@ -127,7 +124,7 @@ export class Lifecycle {
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
     void services.pubsub.drained()
     await Promise.allSettled([
-      withDeadline(services.agents.withdrawAll(), services.clock, { timeout: WITHDRAW_TIMEOUT_MS }),
+      services.agents.withdrawAll(),
       services.delivery.scheduler.drain(),
       services.gossip.drained(),
       ...(services.platform.gateways ?? []).map((gateway) => gateway.drain?.())

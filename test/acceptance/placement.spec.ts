@@ -36,7 +36,8 @@ describe('the default control plane', () => {
     assert.equal(peer, String(b.peerId))
     const hosts = await c.placement.hosts()
     assert.deepEqual(hosts.map((host) => host.peer).toSorted(), voters.toSorted())
-    await Promise.all(nodes.map((node) => node.stop()))
+    // The standbys stop first, so the agent stays where it is.
+    for (const node of [a, c, b]) await node.stop()
 
     const again = await start(undefined, 0)
     await using _a = again

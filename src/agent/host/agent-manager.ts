@@ -90,6 +90,9 @@ export interface AgentManagerComponents {
   recorder?: ((agent: string) => HandlerRecorder) | undefined
 }
 
+/** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */
+const WITHDRAW_TIMEOUT_MS = 1_000
+
 interface Hosted extends LocalAgent {
   /** The name of the consensus group that holds its delivery log. */
   readonly coordinated: string | undefined
@@ -287,18 +290,46 @@ export class AgentManager {
 
   /**
    * Begins a drain: returns unstarted jobs and withdraws the agents from the mesh. They stay registered here, because
-   * running handlers may still call them. Resolves when the peers know.
+   * running handlers may still call them. A placed agent first moves to a standby. Resolves when the peers know.
    */
   async withdrawAll(): Promise<void> {
-    const { registry, membership, directory } = this.#components
+    const all = [...this.#local.values()]
+    const placed = all.filter((local) => local.placed !== undefined)
+    await Promise.all([
+      this.#leave(all.filter((local) => local.placed === undefined)),
+      ...placed.map(async (local, index) => {
+        await local.placed!.leave(() => this.#standby(local.name, index))
+        await this.#leave([local])
+      })
+    ])
+  }
+
+  async #leave(agents: readonly Hosted[]): Promise<void> {
+    const { membership, directory, clock } = this.#components
     let version: number | undefined
-    for (const { name, instance, inbox } of registry) {
+    for (const { name, instance, inbox, placed } of agents) {
       inbox.leave()
       this.#unlist(instance, inbox)
       directory.withdraw(name)
       version = membership.delete(agentKey(name, instance))
+      if (placed === undefined) continue
+      // The messages that could not be returned run here.
+      inbox.resume()
+      version = membership.delete(candidateKey(name))
     }
-    if (version !== undefined) await membership.announced(version)
+    if (version === undefined) return
+    await withDeadline(membership.announced(version), clock, { timeout: WITHDRAW_TIMEOUT_MS }).catch(() => {})
+  }
+
+  /**
+   * The standby for this node's `index`-th placed agent. The newest comes first, because a rolling deployment is about
+   * to stop the older ones.
+   */
+  #standby(name: string, index: number): string | undefined {
+    const standbys = [...this.#components.membership.members()]
+      .filter(({ state, record }) => state === 'alive' && this.mayHave(name, record.peer))
+      .sort((a, b) => b.record.incarnation - a.record.incarnation)
+    return standbys[index % standbys.length]?.record.peer
   }
 
   /** Closes all agents. Peers already know that the node is leaving. */

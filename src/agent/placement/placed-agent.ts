@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Inbox } from '../../agent/inbox.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import { MEMBERS, type PlacementRecord, recordOf } from '../../consensus/placement-record.ts'
@@ -36,6 +37,8 @@ const TAKEOVER_DELAY_MS = 2_000
 const HANDOVER_TIMEOUT_MS = 5_000
 /** The timeout of one call to the consensus group. */
 const GROUP_TIMEOUT_MS = 5_000
+/** How long a stopping node waits for the group, and for the standby to become active. It covers an election. */
+const LEAVE_TIMEOUT_MS = 2_000
 
 /**
  * To move an agent, the old node stops starting messages, waits for running handlers and commits the move. It returns
@@ -44,7 +47,7 @@ const GROUP_TIMEOUT_MS = 5_000
  * Exactly-once effects rely on delivery locks and state versions, not on this hand-over. Even while both nodes consider
  * themselves active, only one can commit a given message.
  *
- * Invariant: until `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads `#record` before
+ * Invariant: until `leave` or `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads `#record` before
  * each step.
  */
 export class PlacedAgent {
@@ -71,6 +74,39 @@ export class PlacedAgent {
     return this.#known.promise
   }
 
+  /**
+   * The node is draining, so the agent stops following its placement. If it is active here, it moves to the peer that
+   * `nextStandby` returns. Without a standby or a majority it stays, and the failover reassigns it later.
+   */
+  async leave(nextStandby: () => string | undefined): Promise<void> {
+    const { name, self, client, inbox, mayHave, isUp } = this.#components
+    const propose = (command: object): Promise<unknown> =>
+      client.propose(MEMBERS, command, { timeout: LEAVE_TIMEOUT_MS })
+    const requested = this.#record?.to
+    this.#ending.abort()
+    this.#wake?.()
+    if (!this.#active) return
+    let from = self
+    let to = requested !== undefined && mayHave(requested) ? requested : nextStandby()
+    try {
+      // A standby that stops at the same time withdraws its offer and never activates, so the next one is tried.
+      for (; to !== undefined; to = nextStandby()) {
+        const standby = to
+        await propose({ moving: name, from, to })
+        inbox.hold()
+        await this.#waitWhile(() => inbox.receiving > 0 && mayHave(standby), DRAIN_TIMEOUT_MS)
+        if (!mayHave(to)) continue
+        await propose({ move: name, from, to })
+        from = to
+        await this.#waitWhile(() => !isUp(standby) && mayHave(standby), LEAVE_TIMEOUT_MS)
+        if (mayHave(to)) return
+      }
+    } catch (error) {
+      // The group has no quorum, or another proposal won.
+      if (!(error instanceof MeshError)) throw error
+    }
+  }
+
   close(): void {
     this.#ending.abort()
     this.#wake?.()
@@ -92,7 +128,7 @@ export class PlacedAgent {
         this.#onRecord(recordOf(known))
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
-        if (!this.#closed) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
+        if (!this.#closed) await sleep(clock, RETRY_MS)
       }
     }
   }
@@ -164,7 +200,7 @@ export class PlacedAgent {
   }
 
   async #handOver(record: PlacementRecord): Promise<void> {
-    const { name, self: from, client, clock, inbox, isUp } = this.#components
+    const { name, self: from, client, inbox, isUp } = this.#components
     const to = record.to!
     if (!this.#components.mayHave(to)) {
       await client.propose(MEMBERS, { moving: name, from, to: from }, { timeout: GROUP_TIMEOUT_MS })
@@ -172,14 +208,10 @@ export class PlacedAgent {
       return
     }
     inbox.hold()
-    const end = clock.monotonic() + DRAIN_TIMEOUT_MS
-    while (inbox.receiving > 0 && clock.monotonic() < end && this.#record === record && !this.#closed) {
-      await this.#pause(POLL_MS)
-    }
+    await this.#waitWhile(() => inbox.receiving > 0 && this.#record === record && !this.#closed, DRAIN_TIMEOUT_MS)
     if (this.#record !== record || this.#closed) return
     await client.propose(MEMBERS, { move: name, from, to }, { timeout: GROUP_TIMEOUT_MS })
-    const found = clock.monotonic() + HANDOVER_TIMEOUT_MS
-    while (!isUp(to) && clock.monotonic() < found && !this.#closed) await this.#pause(POLL_MS)
+    await this.#waitWhile(() => !isUp(to) && !this.#closed, HANDOVER_TIMEOUT_MS)
     this.#deactivate()
     await this.#changedFrom(record)
   }
@@ -204,6 +236,13 @@ export class PlacedAgent {
   /** Waits for the watch to report the change that was just committed. */
   async #changedFrom(record: PlacementRecord): Promise<void> {
     if (this.#record === record && !this.#closed) await this.#pause(GROUP_TIMEOUT_MS)
+  }
+
+  /** Polls until the condition is false, or for at most `timeout` ms. */
+  async #waitWhile(condition: () => boolean, timeout: number): Promise<void> {
+    const { clock, client } = this.#components
+    const end = clock.monotonic() + timeout
+    while (condition() && clock.monotonic() < end && !client.closed) await sleep(clock, POLL_MS)
   }
 
   /** Sleeps for `ms`, or until a new record arrives. */

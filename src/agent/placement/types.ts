@@ -25,8 +25,8 @@ export interface RecordedHost {
 
 /**
  * Chooses which node runs an agent, among those that registered it with `placed`. Placements are stored in a consensus
- * group, so all nodes agree on them and they survive the loss of a minority. The control plane reassigns a node's
- * agents 10 s after it has recorded the node's departure.
+ * group, so all nodes agree on them and they survive the loss of a minority. A node that stops gracefully moves its
+ * agents to standbys. Otherwise the control plane reassigns them 10 s after it has recorded the node's departure.
  *
  * Calls reject with `ERR_NO_CONSENSUS` if there is no group, and time out with `ERR_NO_QUORUM` if it has no quorum.
  *

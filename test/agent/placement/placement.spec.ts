@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Agent, NodeEvent, Receiver } from '../../../src/index.ts'
+import type { Agent, Node, NodeEvent, Receiver } from '../../../src/index.ts'
 import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/index.ts'
 
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
@@ -226,7 +226,7 @@ describe('placement', () => {
   it('survives a restart of its node, and waits if there is no candidate [slow]', async () => {
     const { mesh, ledgers, placement } = await fixture()
     await using _ = mesh
-    await mesh.nodes[3]!.stop()
+    await mesh.nodes[3]!.stop({ drain: false })
     await mesh.advance(8_000)
     const back = await mesh.restart(3)
     await back.agent('ledger', { receive: book, placed: true })
@@ -294,6 +294,121 @@ describe('placement', () => {
     await lone.advance(100)
     assert.equal(node!.agents('ledger').length, 1)
   })
+})
+
+describe('a graceful stop of the host of a placed agent', () => {
+  /** Resolves with the virtual time that the stop took, in ms. */
+  async function timedStop(mesh: Mesh, host: number): Promise<number> {
+    let ms = 0
+    let isStopped = false
+    void mesh.nodes[host]!.stop().then(() => (isStopped = true))
+    for (; !isStopped; ms += 10) await mesh.advance(10)
+    return ms
+  }
+
+  it('hands the agent to a standby at once', async () => {
+    const { mesh, placement, sender } = await fixture()
+    await using _ = mesh
+    const events = record(mesh.nodes.slice(0, 3).map((node) => node.events()))
+    assert((await timedStop(mesh, 3)) < 500)
+    assert.equal((await sender.send('ledger', 0, EXACTLY_ONCE)).peer, peer(mesh, 4))
+    assert.equal((await placement.of('ledger'))?.peer, peer(mesh, 4))
+    await mesh.advance(2_000)
+    assert(!events.some(({ kind }) => kind === 'placement-orphaned'))
+  })
+
+  it('lets a running handler finish before the standby starts the queued messages', async () => {
+    const log: string[] = []
+    const { mesh, sender } = await fixture((host, mesh) => async ({ data }) => {
+      log.push(`${data} starts on ${host}`)
+      await mesh.sleep(3_000)
+      log.push(`${data} ends`)
+    })
+    await using _ = mesh
+    const first = sender.send('ledger', 0, EXACTLY_ONCE)
+    while (log.length === 0) await mesh.advance(1)
+    const stopped = mesh.nodes[3]!.stop()
+    await mesh.advance(500)
+    await Promise.all([first, sender.send('ledger', 1, EXACTLY_ONCE), stopped])
+    assert.deepEqual(log, ['0 starts on 3', '0 ends', '1 starts on 4', '1 ends'])
+  })
+
+  it('does not wait if there is no standby', async () => {
+    const { mesh, ledgers, placement } = await fixture()
+    await using _ = mesh
+    await ledgers[4]!.close()
+    assert((await timedStop(mesh, 3)) < 200)
+    assert.equal((await placement.of('ledger'))?.peer, peer(mesh, 3))
+  })
+
+  it('gives up without a majority, before the timeout of the stop', async () => {
+    const { mesh } = await fixture()
+    await using _ = mesh
+    for (const voter of [0, 1]) mesh.crash(voter)
+    assert((await timedStop(mesh, 3)) < 4_000)
+  })
+
+  for (const lag of [0, 1, 2, 4, 8, 16]) {
+    it(`passes over a standby that stops ${lag} ms later`, async () => {
+      const { mesh, placement } = await fixture()
+      await using _ = mesh
+      await mesh.nodes[2]!.agent('ledger', { receive: book, placed: true })
+      // The newest standby is the first choice.
+      await mesh.nodes[4]!.stop()
+      await (await mesh.restart(4)).agent('ledger', { receive: book, placed: true })
+      await mesh.advance(1_000)
+      const stopped = mesh.nodes[3]!.stop()
+      await mesh.advance(lag)
+      await Promise.all([stopped, mesh.nodes[4]!.stop()])
+      assert.equal((await placement.of('ledger'))?.peer, peer(mesh, 2))
+      assert.deepEqual(found(mesh), [peer(mesh, 2)])
+    })
+  }
+
+  for (const seed of [1, 2, 3]) {
+    it(`fails no call and loses no message in a rolling deployment: seed ${seed}`, async () => {
+      await using mesh = await createMesh({ nodes: 6, seed, controlPlane: { voters: [0, 1, 2] } })
+      const plain = new Set<unknown>()
+      const host = (node: Node): Promise<Agent> =>
+        node.agent('ledger', {
+          placed: true,
+          receive: async (message, ctx) => {
+            await mesh.sleep(15)
+            if (message.type === 'plain') plain.add(message.data)
+            else await book(message, ctx)
+          },
+          handle: { echo: ({ data }) => mesh.sleep(30).then(() => data) }
+        })
+      for (const i of [3, 4]) await host(mesh.nodes[i]!)
+      await mesh.nodes[5]!.placement.place('ledger', peer(mesh, 3))
+      const sender = await mesh.nodes[5]!.agent('sender')
+      const calls: Promise<unknown>[] = []
+      let count = 0
+      let isDeployed = false
+      const load = (async () => {
+        for (; !isDeployed; count++) {
+          calls.push(
+            sender.send('ledger', count, EXACTLY_ONCE),
+            sender.send('ledger', count, { type: 'plain' }),
+            sender.request('ledger', count, { type: 'echo' })
+          )
+          await mesh.sleep(50)
+        }
+      })()
+      let ledger: Agent | undefined
+      for (const i of [3, 4, 3, 4]) {
+        await mesh.advance(333)
+        assert((await timedStop(mesh, i)) < 1_000)
+        ledger = await host(await mesh.restart(i))
+      }
+      isDeployed = true
+      await mesh.run(load)
+      await Promise.all(calls)
+      await mesh.advance(500)
+      assert.deepEqual(await booked(ledger!), onceEach(count))
+      assert.equal(plain.size, count)
+    })
+  }
 })
 
 describe("the control plane's member registry", () => {
