@@ -1,4 +1,5 @@
 import { MeshError } from '../../protocols/errors.ts'
+import { SOCKET_CLOSED, UNKNOWN_OPERATION } from '../system/control/types.ts'
 
 /** A connection to the control operations of a node. See `src/cli/dashboard-operations.ts`. */
 export interface Connection extends AsyncDisposable {
@@ -45,14 +46,12 @@ export class Backend implements Connection {
   /** Forgets a closed connection, and returns the error to report. */
   #failed(connection: Promise<Connection>, error: unknown): unknown {
     if (!(error instanceof MeshError)) return error
-    if (error.code === 'ERR_UNSUPPORTED' && error.message.includes('has no operation')) {
+    if (error.details?.reason === UNKNOWN_OPERATION) {
       const message =
         'The node runs a release without the dashboard or this view. Upgrade and restart it, or use --bootstrap.'
       return new MeshError('ERR_UNSUPPORTED', message, { cause: error })
     }
-    if (error.code === 'ERR_LINK_CLOSED' && error.message.includes('control socket')) {
-      if (this.#connection === connection) this.#connection = undefined
-    }
+    if (error.details?.reason === SOCKET_CLOSED && this.#connection === connection) this.#connection = undefined
     return error
   }
 

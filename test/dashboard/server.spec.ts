@@ -102,7 +102,7 @@ describe('the dashboard server', () => {
 
   it('tells the page if the node is too old', async () => {
     const refuse = () => {
-      throw new MeshError('ERR_UNSUPPORTED', 'this node has no operation dashboardWatch')
+      throw new MeshError('ERR_UNSUPPORTED', 'no', { details: { reason: 'unknown-operation' } })
     }
     const connection = { call: refuse, stream: refuse, [Symbol.asyncDispose]: async () => {} }
     await using old = await startDashboard({ ...LISTEN, connect: async () => connection })

@@ -9,7 +9,7 @@ import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { LineReader } from './line-reader.ts'
 import { checkEntry, checkOwner } from './ownership.ts'
 import { controlPath, socketAddress } from './path.ts'
-import { type ErrorShape, MAX_LINE, type Request, type Response } from './types.ts'
+import { type ErrorShape, MAX_LINE, type Request, type Response, SOCKET_CLOSED, UNKNOWN_OPERATION } from './types.ts'
 
 /** The socket is paused when a call has more unread items than this. */
 const MAX_UNREAD_ITEMS = 64
@@ -146,11 +146,17 @@ function result(end: { done: unknown } | { error: Error }): unknown {
 /** Rebuilds the node's error, including its details. */
 function rebuilt(shape: ErrorShape): Error {
   const error = new RemoteError(shape)
-  return shape.details === undefined ? error : Object.defineProperty(error, 'details', { value: shape.details })
+  // Earlier releases name this reason only in the message.
+  const isUnknown = shape.code === 'ERR_UNSUPPORTED' && shape.message.startsWith('this node has no operation')
+  const details = shape.details ?? (isUnknown ? { reason: UNKNOWN_OPERATION } : undefined)
+  return details === undefined ? error : Object.defineProperty(error, 'details', { value: details })
 }
 
 function closed(cause?: unknown): MeshError {
-  return new MeshError('ERR_LINK_CLOSED', 'the node closed the control socket', { cause })
+  return new MeshError('ERR_LINK_CLOSED', 'the node closed the control socket', {
+    cause,
+    details: { reason: SOCKET_CLOSED }
+  })
 }
 
 /** Parameters with bigints or bytes use tagged forms under another key, so an older node cannot misread them. */

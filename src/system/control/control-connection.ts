@@ -4,7 +4,15 @@ import { lower } from '../../../protocols/envelope/tags.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
 import { LineReader } from './line-reader.ts'
-import { type ErrorShape, MAX_CALLS, MAX_LINE, type Operations, type Request, type Response } from './types.ts'
+import {
+  type ErrorShape,
+  MAX_CALLS,
+  MAX_LINE,
+  type Operations,
+  type Request,
+  type Response,
+  UNKNOWN_OPERATION
+} from './types.ts'
 
 /** The client writes the id first, so a request can be refused without being parsed. */
 const LEADING_ID = /^\{"id":(\d{1,15}),/
@@ -96,7 +104,10 @@ export class ControlConnection {
     try {
       const operations = await this.#operations()
       const operation = Object.hasOwn(operations, name) ? operations[name] : undefined
-      if (operation === undefined) throw new MeshError('ERR_UNSUPPORTED', `this node has no operation ${name}`)
+      if (operation === undefined) {
+        const details = { reason: UNKNOWN_OPERATION }
+        throw new MeshError('ERR_UNSUPPORTED', `this node has no operation ${name}`, { details })
+      }
       const result = await operation(params, signal)
       if (!isStream(result)) {
         this.#write({ id, done: result ?? null })

@@ -25,6 +25,10 @@ export type Operation = (params: unknown, signal: AbortSignal) => unknown | Prom
 
 export type Operations = Readonly<Record<string, Operation>>
 
+/** Values of `details.reason`. They tell the socket's own errors from an operation's errors with the same code. */
+export const UNKNOWN_OPERATION = 'unknown-operation'
+export const SOCKET_CLOSED = 'control-socket-closed'
+
 /** Line limit in bytes, enough for a 16 MiB message after JSON escaping. */
 export const MAX_LINE = 64 * 2 ** 20
 /** Maximum calls in flight per connection. */
