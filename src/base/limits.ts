@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { BATCH_BYTES, BATCH_FRAMES } from '../../protocols/framing/constants.ts'
+import { flag, MAX_TIMER, whole } from './config-schema.ts'
 import { DEFAULT_WINDOW_BUDGET_BYTES } from './core/adaptive-window.ts'
 import { defaultDecodedBytes } from './decode-budget.ts'
 import type { Duration, Size } from './units.ts'
@@ -191,12 +192,7 @@ export type LimitOptions = {
 }
 
 const MAX_BYTES = 2 ** 31 - 1
-const MAX_TIMER = 2 ** 31 - 1
 
-const whole = (unit: string, min: number, max: number) => {
-  const rule = `must be a whole number of ${unit} from ${min} to ${max}`
-  return v.pipe(v.number(rule), v.integer(rule), v.minValue(min, rule), v.maxValue(max, rule))
-}
 const bytes = (fallback: number, min: number) => v.optional(whole('bytes', min, MAX_BYTES), fallback)
 const ms = (fallback: number) => v.optional(whole('milliseconds', 1, MAX_TIMER), fallback)
 const count = (of: string, fallback: number, min = 1) => v.optional(whole(of, min, 10_000_000), fallback)
@@ -243,7 +239,7 @@ const members = v.strictObject(
     linkQueueBytes: bytes(8 * 2 ** 20, 1_024),
     creditMessages: v.optional(whole('messages', 1, 10_000_000)),
     creditBytes: v.optional(whole('bytes', 65_536, MAX_BYTES)),
-    adaptiveCredit: v.optional(v.boolean('must be true or false')),
+    adaptiveCredit: v.optional(flag),
     windowBudgetBytes: bytes(DEFAULT_WINDOW_BUDGET_BYTES, 0),
     batchBytes: v.optional(whole('bytes', 1_024, BATCH_BYTES), BATCH_BYTES),
     batchMessages: v.optional(whole('messages', 1, BATCH_FRAMES), BATCH_FRAMES),
@@ -260,7 +256,7 @@ const members = v.strictObject(
     directFanout: count('peers', 32, 0),
     requestTimeout: ms(5_000),
     deliveryTimeout: v.optional(whole('milliseconds', 1, MAX_TIMER)),
-    deliveryLease: v.optional(v.boolean('must be true or false')),
+    deliveryLease: v.optional(flag),
     maxCrashes: count('crashes', 3),
     atMostOnceTimeout: ms(1_000),
     resolveTimeout: ms(2_000),

@@ -9,10 +9,10 @@ import type { Failure, SendEvent, TailEvent } from '../dashboard/api.ts'
 import type { MeshObserver } from '../monitoring/types.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../system/control/types.ts'
-import { systemRng } from '../system/random.ts'
 import { dashboardJobOperations } from './dashboard-job-operations.ts'
 import { parseParameters } from './parameters.ts'
 import { previewOf } from './preview.ts'
+import { sampledTrace } from './trace-operations.ts'
 
 const SNAPSHOT_INTERVAL_MS = 1_000
 const MAX_LISTED = 500
@@ -89,8 +89,9 @@ async function* send(
   signal: AbortSignal
 ): AsyncGenerator<SendEvent> {
   const data = json.trim() === '' ? null : parseText(json, 'always')
-  const [id, traceId] = [crypto.randomUUID(), randomHex(16)]
-  const options = { id, type, timeout, signal, trace: { traceparent: `00-${traceId}-${randomHex(8)}-01` } }
+  const id = crypto.randomUUID()
+  const { traceId, trace } = sampledTrace()
+  const options = { id, type, timeout, signal, trace }
   const began = performance.now()
   let error: Failure | undefined
   try {
@@ -136,8 +137,4 @@ async function* tail(agent: Agent, pattern: string, signal: AbortSignal): AsyncG
     const data = previewOf(message.data, 0, MAX_TAIL_CHARS)
     yield { kind: 'message', time, topic, type, source, traceId, data, skipped: filtered + dropped }
   }
-}
-
-function randomHex(bytes: number): string {
-  return Buffer.from(systemRng.bytes(bytes)).toString('hex')
 }

@@ -44,6 +44,11 @@ export function withTarget(command: Command): Command {
     .option('--key <key>', 'equal keys go to the same instance; sends stay in order, requests do not')
 }
 
+/** The examples of a command's help. Each is a command line without `phoenix`. */
+export function examples(...lines: string[]): string {
+  return `\nExample${lines.length > 1 ? 's' : ''}:${lines.map((line) => `\n  $ phoenix ${line}`).join('')}`
+}
+
 export function guarantee(): Option {
   return new Option('--delivery <mode>', 'the delivery guarantee').choices([
     'at-most-once',

@@ -3,6 +3,7 @@
 import * as v from 'valibot'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../system/control/types.ts'
+import { systemRng } from '../system/random.ts'
 import { parseParameters } from './parameters.ts'
 
 const shape = {
@@ -23,4 +24,10 @@ export function traceOperations(node: Node): Operations {
       return await observer.traces.list(query)
     }
   }
+}
+
+/** A new trace, and the `trace` option that makes a call its sampled root. */
+export function sampledTrace(): { traceId: string; trace: { traceparent: string } } {
+  const [traceId, spanId] = [16, 8].map((bytes) => Buffer.from(systemRng.bytes(bytes)).toString('hex'))
+  return { traceId: traceId!, trace: { traceparent: `00-${traceId}-${spanId}-01` } }
 }

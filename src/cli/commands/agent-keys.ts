@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { AgentKey, RevokedKey } from '../../agent/host/keys.ts'
 import type { Cli } from '../cli.ts'
 import { keyIdArgument } from '../key-id-argument.ts'
-import { withData } from '../options.ts'
+import { examples, withData } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession } from '../session.ts'
 
@@ -22,7 +22,7 @@ export function agentKeys(group: Command, cli: Cli): void {
 
   withData(group.command('list').description('List the valid agent keys of a running node'))
     .option('--revoked', 'list all known revocations instead')
-    .addHelpText('after', '\nExamples:\n  $ phoenix keys list\n  $ phoenix keys list --revoked --json')
+    .addHelpText('after', examples('keys list', 'keys list --revoked --json'))
     .action(async (flags: Flags) => {
       const found = await call(flags, flags.revoked ? 'revokedKeys' : 'keys', {})
       const text = flags.revoked ? revokedText(found as RevokedKey[]) : keysText(found as AgentKey[])
@@ -30,14 +30,14 @@ export function agentKeys(group: Command, cli: Cli): void {
     })
   withData(group.command('rotate').description('Give an agent a new key; the old key stays valid until it expires'))
     .argument('<agent>')
-    .addHelpText('after', '\nExample:\n  $ phoenix keys rotate planner')
+    .addHelpText('after', examples('keys rotate planner'))
     .action(async (agent: string, flags: Flags) => {
       const made = (await call(flags, 'rotateKey', { agent })) as AgentKey
       new Output(cli, flags).value(made, `${agent} has a new key: ${made.id}`)
     })
   withData(group.command('revoke').description('Revoke a key, or all agent keys of a host, across the mesh'))
     .addArgument(keyIdArgument('<key or PeerId>'))
-    .addHelpText('after', '\nExample:\n  $ phoenix keys revoke 6pPCcOPM7xcGIXVWF0CnYg')
+    .addHelpText('after', examples('keys revoke 6pPCcOPM7xcGIXVWF0CnYg'))
     .action(async (key: string, flags: Flags) => {
       const revoked = (await call(flags, 'revokeKey', { key })) as RevokedKey
       new Output(cli, flags).value(revoked, `${key} is revoked; the revocation is kept until ${date(revoked.until)}`)

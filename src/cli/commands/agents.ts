@@ -2,7 +2,7 @@
 
 import type { AgentLocation } from '../../routing/route-sync.ts'
 import type { Register } from '../cli.ts'
-import { withSession } from '../options.ts'
+import { examples, withSession } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
@@ -13,7 +13,7 @@ export const agents: Register = (program, cli) => {
       .description('List agents and their hosts')
       .argument('[name]', 'list only agents with this name')
   )
-    .addHelpText('after', '\nExamples:\n  $ phoenix agents\n  $ phoenix agents planner --json')
+    .addHelpText('after', examples('agents', 'agents planner --json'))
     .action(async (name: string | undefined, flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)
       await using session = await openSession(cli, flags)

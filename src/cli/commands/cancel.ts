@@ -3,17 +3,14 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
-import { withData } from '../options.ts'
+import { examples, withData } from '../options.ts'
 import { Output } from '../output.ts'
 import { openRunningSession } from '../session.ts'
 
 export const cancel: Register = (program, cli) => {
   withData(program.command('cancel').description('Cancel a scheduled, queued or running message of phoenix send'))
     .argument('<id>', 'the id that phoenix send printed, or was given with --id')
-    .addHelpText(
-      'after',
-      '\nExamples:\n  $ phoenix send worker report --delay 1h --id report-7\n  $ phoenix cancel report-7'
-    )
+    .addHelpText('after', examples('send worker report --delay 1h --id report-7', 'cancel report-7'))
     .action(async (id: string, flags: { data?: string; json?: boolean }) => {
       await using session = await openRunningSession(cli, flags, 'phoenix cancel')
       const shown = escapeControls(id)

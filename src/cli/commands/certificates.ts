@@ -3,7 +3,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Register } from '../cli.ts'
-import { withJson } from '../options.ts'
+import { examples, withJson } from '../options.ts'
 import { Output } from '../output.ts'
 
 interface Flags {
@@ -23,7 +23,7 @@ export const certificates: Register = (program, cli) => {
     .description('Manage certificates for the roles of nodes and for the gateways')
   withFolder(group.command('create').description('Create a certificate authority; fails if one exists'), DAYS.authority)
     .option('--name <name>', "the authority's common name", 'phoenix')
-    .addHelpText('after', '\nExample:\n  $ phoenix certificates create --folder ./certificates')
+    .addHelpText('after', examples('certificates create --folder ./certificates'))
     .action(async (flags: Flags) => {
       const { AUTHORITY, CertificateAuthority } = await import('../../system/tls/certificate-authority.ts')
       await CertificateAuthority.create(flags.folder, flags.name, flags.days)
@@ -36,7 +36,7 @@ export const certificates: Register = (program, cli) => {
     .option('--roles', 'treat each argument as a role, and issue one certificate for each')
     .addHelpText(
       'after',
-      '\nExamples:\n  $ phoenix certificates issue --roles api worker ledger\n  $ phoenix certificates issue gateway localhost 127.0.0.1'
+      examples('certificates issue --roles api worker ledger', 'certificates issue gateway localhost 127.0.0.1')
     )
     .action(async (first: string, rest: string[], flags: Flags) => {
       const files = flags.roles ? [first, ...rest] : [first]
@@ -52,7 +52,7 @@ export const certificates: Register = (program, cli) => {
     })
   withFolder(group.command('revoke').description('Add a certificate to the revocation list'))
     .argument('<certificate>', 'the certificate file')
-    .addHelpText('after', '\nExample:\n  $ phoenix certificates revoke ./certificates/shop.crt')
+    .addHelpText('after', examples('certificates revoke ./certificates/shop.crt'))
     .action(async (certificate: string, flags: Flags) => {
       const { CertificateAuthority } = await import('../../system/tls/certificate-authority.ts')
       const serial = await (await CertificateAuthority.open(flags.folder)).revoke(certificate)

@@ -1,7 +1,7 @@
 /** `phoenix counters`: prints a node's flow-control counters. */
 
 import type { Register } from '../cli.ts'
-import { withRunningNode } from '../options.ts'
+import { examples, withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession, type SessionFlags } from '../session.ts'
 
@@ -9,7 +9,7 @@ export const counters: Register = (program, cli) => {
   withRunningNode(
     program.command('counters').description('Count messages dropped, refused, spilled, redirected or shed')
   )
-    .addHelpText('after', '\nExamples:\n  $ phoenix counters --data ./data\n  $ phoenix counters --json')
+    .addHelpText('after', examples('counters --data ./data', 'counters --json'))
     .action(async (flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix counters')

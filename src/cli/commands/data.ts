@@ -6,7 +6,7 @@ import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts
 import { FAULTS, REPAIR_ADVICE } from '../../storage/errors.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'
-import { withData } from '../options.ts'
+import { examples, withData } from '../options.ts'
 import { Output } from '../output.ts'
 import { dataOf } from '../settings/data-folder.ts'
 import { withStoppedNode } from '../stopped-node.ts'
@@ -24,7 +24,7 @@ export const data: Register = (program, cli) => {
 
   withData(group.command('backup').description('Write a backup of a running or stopped node'))
     .argument('<file>', 'the archive to create or replace')
-    .addHelpText('after', '\nExample:\n  $ phoenix data backup node.tar.gz --data ./data')
+    .addHelpText('after', examples('data backup node.tar.gz --data ./data'))
     .action(async (file: string, flags: Flags) => {
       const { backupData } = await load()
       const output = new Output(cli, flags)
@@ -37,7 +37,7 @@ export const data: Register = (program, cli) => {
 
   withData(group.command('restore').description('Unpack a backup into an empty data folder'))
     .argument('<file>', 'an archive written by `phoenix data backup`')
-    .addHelpText('after', '\nExample:\n  $ phoenix data restore node.tar.gz --data ./data')
+    .addHelpText('after', examples('data restore node.tar.gz --data ./data'))
     .action(async (file: string, flags: Flags) => {
       const { restoreData } = await load()
       const output = new Output(cli, flags)

@@ -4,7 +4,7 @@ import type { DeadLetter } from '../../delivery/sender/dead-letters.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
-import { withRunningNode } from '../options.ts'
+import { examples, withRunningNode } from '../options.ts'
 import { formatValue, Output, table } from '../output.ts'
 import { openRunningSession, type SessionFlags } from '../session.ts'
 
@@ -17,10 +17,7 @@ export const deadLetters: Register = (program, cli) => {
   const group = program.command('dead-letters').description('Inspect and replay messages that could not be delivered')
   withRunningNode(group.command('list', { isDefault: true }).description('List dead letters, oldest first'))
     .option('--agent <name>', 'list only messages addressed to this agent')
-    .addHelpText(
-      'after',
-      '\nExamples:\n  $ phoenix dead-letters list\n  $ phoenix dead-letters list --agent worker --json'
-    )
+    .addHelpText('after', examples('dead-letters list', 'dead-letters list --agent worker --json'))
     .action(async (flags: Flags) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
@@ -37,7 +34,7 @@ export const deadLetters: Register = (program, cli) => {
       if (!output.json && letters.length === 0) output.value(letters, 'no dead letters')
     })
   withRunningNode(group.command('show').description('Show a dead letter and its data').argument('<id>'))
-    .addHelpText('after', '\nExample:\n  $ phoenix dead-letters show 0190b0a2-…')
+    .addHelpText('after', examples('dead-letters show 0190b0a2-…'))
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
@@ -45,7 +42,7 @@ export const deadLetters: Register = (program, cli) => {
       output.value(letter, formatDeadLetter(letter))
     })
   withRunningNode(group.command('replay').description('Send a dead letter again').argument('<id>'))
-    .addHelpText('after', '\nExample:\n  $ phoenix dead-letters replay 0190b0a2-…')
+    .addHelpText('after', examples('dead-letters replay 0190b0a2-…'))
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')
@@ -53,7 +50,7 @@ export const deadLetters: Register = (program, cli) => {
       output.value(receipt, receipt === null ? `replayed ${id}` : `${receipt.status} ${receipt.id}`)
     })
   withRunningNode(group.command('drop').description('Delete a dead letter').argument('<id>'))
-    .addHelpText('after', '\nExample:\n  $ phoenix dead-letters drop 0190b0a2-…')
+    .addHelpText('after', examples('dead-letters drop 0190b0a2-…'))
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
       await using session = await openRunningSession(cli, flags, 'phoenix dead-letters')

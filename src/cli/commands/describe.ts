@@ -4,7 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { AgentDescription } from '../../contracts/types.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
-import { withSession } from '../options.ts'
+import { examples, withSession } from '../options.ts'
 import { Output } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
@@ -15,7 +15,7 @@ export const describe: Register = (program, cli) => {
       .description("Show an agent's operations and their schemas")
       .argument('<agent>', 'an agent name or pattern')
   )
-    .addHelpText('after', "\nExamples:\n  $ phoenix describe greeter\n  $ phoenix describe 'tools.*' --json")
+    .addHelpText('after', examples('describe greeter', "describe 'tools.*' --json"))
     .action(async (name: string, flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)
       await using session = await openSession(cli, flags)

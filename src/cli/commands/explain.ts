@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { Explanation, PublicationExplanation } from '../../node/explain/types.ts'
 import type { Register } from '../cli.ts'
-import { byteSize, guarantee, priorities, withSession, withTarget } from '../options.ts'
+import { byteSize, examples, guarantee, priorities, withSession, withTarget } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openRunningSession, openSession, type SessionFlags } from '../session.ts'
@@ -40,7 +40,12 @@ export const explain: Register = (program, cli) => {
     .option('--sent <id>', 'explain a message that the node recently sent or published')
     .addHelpText(
       'after',
-      '\nExamples:\n  $ phoenix explain planner\n  $ phoenix explain planner --latency realtime --size 200\n  $ phoenix explain --topic orders.eu.created\n  $ phoenix explain --sent 0197b2f0-…'
+      examples(
+        'explain planner',
+        'explain planner --latency realtime --size 200',
+        'explain --topic orders.eu.created',
+        'explain --sent 0197b2f0-…'
+      )
     )
     .action(async (first: string | undefined, second: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)

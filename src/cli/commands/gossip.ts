@@ -3,7 +3,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Cli, Register } from '../cli.ts'
-import { count, milliseconds, withSession } from '../options.ts'
+import { count, examples, milliseconds, withSession } from '../options.ts'
 import { formatValue, Output, table } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type Session, type SessionFlags } from '../session.ts'
@@ -36,7 +36,7 @@ export const gossip: Register = (program, cli) => {
     .argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
     .option('--ttl <ms>', "the rumour's lifetime (default: 30000)", milliseconds)
     .option('--fanout <nodes>', 'how many peers each node gossips with', count)
-    .addHelpText('after', `\nExamples:\n  $ phoenix gossip spread config.changed '{"limit":40}'`)
+    .addHelpText('after', examples(`gossip spread config.changed '{"limit":40}'`))
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
       const read = await payload(argument, cli.stdin, output)
@@ -50,10 +50,7 @@ export const gossip: Register = (program, cli) => {
   withSession(group.command('listen').description('Print current and new rumours until Ctrl-C'))
     .argument('<pattern>', '* matches one token, a trailing > matches one or more')
     .option('--count <rumours>', 'exit after this many rumours', count)
-    .addHelpText(
-      'after',
-      `\nExamples:\n  $ phoenix gossip listen 'config.*'\n  $ phoenix gossip listen '>' --count 1 --json`
-    )
+    .addHelpText('after', examples("gossip listen 'config.*'", "gossip listen '>' --count 1 --json"))
     .action(async (pattern: string, flags: Flags) => {
       await using session = await openSession(cli, flags)
       const rumours = session.stream('gossipListen', { pattern, count: flags.count }) as AsyncIterable<PrintedRumour>
@@ -71,7 +68,7 @@ export const gossip: Register = (program, cli) => {
     .option('--watch', 'print changes until Ctrl-C')
     .addHelpText(
       'after',
-      '\nExamples:\n  $ phoenix gossip map flags\n  $ phoenix gossip map flags dark-mode true\n  $ phoenix gossip map flags dark-mode --delete'
+      examples('gossip map flags', 'gossip map flags dark-mode true', 'gossip map flags dark-mode --delete')
     )
     .action(async (name: string, key: string | undefined, argument: string | undefined, flags: Flags) => {
       if (flags.delete && (key === undefined || argument !== undefined)) {

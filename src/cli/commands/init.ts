@@ -3,7 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { createFiles } from '../../system/folder.ts'
 import type { Register } from '../cli.ts'
-import { withJson } from '../options.ts'
+import { examples, withJson } from '../options.ts'
 import { Output } from '../output.ts'
 
 const CONFIG = `# Settings for \`phoenix start\`. List them all with \`phoenix start --print-config\`.
@@ -40,7 +40,7 @@ const FILES = { 'phoenix.yaml': CONFIG, 'agents.mjs': AGENTS }
 export const init: Register = (program, cli) => {
   withJson(program.command('init').description('Write a starter phoenix.yaml and agents module'))
     .argument('[folder]', 'where to write them', '.')
-    .addHelpText('after', '\nExample:\n  $ phoenix init && phoenix start')
+    .addHelpText('after', examples('init && phoenix start'))
     .action(async (folder: string, flags: { json?: boolean }) => {
       const files = await writeStarter(folder)
       const lines = [

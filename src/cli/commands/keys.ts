@@ -4,7 +4,7 @@ import { Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Register } from '../cli.ts'
 import type { KeyFormat, KeyInfo } from '../identity.ts'
-import { withData } from '../options.ts'
+import { examples, withData } from '../options.ts'
 import { Output } from '../output.ts'
 import { dataOf } from '../settings/data-folder.ts'
 import { agentKeys } from './agent-keys.ts'
@@ -29,7 +29,7 @@ export const keys: Register = (program, cli) => {
     show(new Output(cli, flags), await showIdentity(...(await folder(flags))))
   })
   withData(group.command('generate').description('Generate an identity; fails if one exists'))
-    .addHelpText('after', '\nExample:\n  $ phoenix keys generate --data ./data')
+    .addHelpText('after', examples('keys generate --data ./data'))
     .action(async (flags: Flags) => {
       const { makeIdentity } = await import('../identity.ts')
       show(new Output(cli, flags), await makeIdentity(...(await folder(flags))))
@@ -37,7 +37,7 @@ export const keys: Register = (program, cli) => {
   withData(group.command('export').description("Export the public key, to verify this node's signatures"))
     .argument('<what>', 'public')
     .addOption(new Option('--format <format>').choices(['pem', 'protobuf']).default('pem'))
-    .addHelpText('after', '\nExample:\n  $ phoenix keys export public > node.pem')
+    .addHelpText('after', examples('keys export public > node.pem'))
     .action(async (what: string, flags: Flags) => {
       if (what !== 'public') {
         throw new MeshError('ERR_USAGE', 'only the public key is exported: phoenix keys export public')

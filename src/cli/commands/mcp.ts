@@ -9,7 +9,7 @@ import { exposeSchema } from '../../gateways/expose.ts'
 import { SESSION_MODES } from '../../gateways/mcp/config.ts'
 import { MAX_LINE } from '../../system/control/types.ts'
 import type { Cli, Register } from '../cli.ts'
-import { collect, withSession } from '../options.ts'
+import { collect, examples, withSession } from '../options.ts'
 import { openSession, type Session, type SessionFlags } from '../session.ts'
 import { type StartFlags, startNode, withStartFlags } from './start.ts'
 
@@ -26,7 +26,7 @@ export const mcp: Register = (program, cli) => {
 
   withSession(group.command('serve').description('Serve agents as MCP tools over stdio'))
     .requiredOption('--expose <pattern>', 'an agent name, or a pattern such as "tools.*"; repeatable', patterns)
-    .addHelpText('after', "\nExamples:\n  $ phoenix mcp serve --data ./data --expose files --expose 'tools.*'")
+    .addHelpText('after', examples("mcp serve --data ./data --expose files --expose 'tools.*'"))
     .action((flags: SessionFlags & { expose: string[] }) => serve(cli, flags))
 
   const host = withStartFlags(group.command('host').description('Run a node that hosts an MCP server as an agent'))
@@ -36,7 +36,7 @@ export const mcp: Register = (program, cli) => {
     .addOption(
       new Option('--sessions <mode>', 'one process for all, or one for each caller or client').choices(SESSION_MODES)
     )
-    .addHelpText('after', '\nExamples:\n  $ phoenix mcp host files -- npx -y @modelcontextprotocol/server-filesystem .')
+    .addHelpText('after', examples('mcp host files -- npx -y @modelcontextprotocol/server-filesystem .'))
     .action(async (name: string, [command, ...args]: string[], flags: StartFlags & HostFlags) => {
       const env = Object.fromEntries((flags.env ?? []).map((text) => variableOf(cli, text)))
       const server = { command, args, env, ...(flags.sessions && { sessions: flags.sessions }) }

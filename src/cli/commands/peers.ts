@@ -2,16 +2,13 @@
 
 import type { Peer } from '../../node/node.ts'
 import type { Register } from '../cli.ts'
-import { withSession } from '../options.ts'
+import { examples, withSession } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
 export const peers: Register = (program, cli) => {
   withSession(program.command('peers').description('List the other nodes in the mesh'))
-    .addHelpText(
-      'after',
-      '\nExamples:\n  $ phoenix peers\n  $ phoenix peers --json --bootstrap /ip4/192.0.2.5/tcp/4001/p2p/12D3KooW…'
-    )
+    .addHelpText('after', examples('peers', 'peers --json --bootstrap /ip4/192.0.2.5/tcp/4001/p2p/12D3KooW…'))
     .action(async (flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)
       await using session = await openSession(cli, flags)

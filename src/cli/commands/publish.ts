@@ -4,7 +4,7 @@ import { Option } from 'commander'
 import type { PublishResult } from '../../messaging/types.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
-import { count, milliseconds, withSession } from '../options.ts'
+import { count, examples, milliseconds, withSession } from '../options.ts'
 import { Output } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type SessionFlags } from '../session.ts'
@@ -33,7 +33,11 @@ export const publish: Register = (program, cli) => {
     .option('--id <id>', 'the id of the message; with --replicated, a repeat within 10 minutes stores nothing')
     .addHelpText(
       'after',
-      `\nExamples:\n  $ phoenix publish orders.eu.created '{"total":120}'\n  $ phoenix publish config.changed @config.json --wait-for 2 --json\n  $ phoenix publish orders.eu.created @order.json --replicated --id order-7`
+      examples(
+        `publish orders.eu.created '{"total":120}'`,
+        'publish config.changed @config.json --wait-for 2 --json',
+        'publish orders.eu.created @order.json --replicated --id order-7'
+      )
     )
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)

@@ -1,12 +1,12 @@
 /** `phoenix request`: sends a request and prints the reply or the stream of replies. */
 
 import type { Trace } from '../../monitoring/types.ts'
-import { systemRng } from '../../system/random.ts'
 import type { Register } from '../cli.ts'
 import { milliseconds, withSession, withTarget } from '../options.ts'
 import { Output } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type Session, type SessionFlags } from '../session.ts'
+import { sampledTrace } from '../trace-operations.ts'
 import { drawTrace } from '../waterfall.ts'
 
 interface Flags extends SessionFlags {
@@ -32,8 +32,7 @@ export const request: Register = (program, cli) => {
       const output = new Output(cli, flags)
       const read = await payload(argument, cli.stdin, output)
       const { type, key, timeout, peer, instance } = flags
-      const traceId = flags.trace ? randomHex(16) : undefined
-      const trace = traceId && { traceparent: `00-${traceId}-${randomHex(8)}-01` }
+      const { traceId, trace } = flags.trace ? sampledTrace() : {}
       await using session = await openSession(cli, flags)
       const data = await read(session)
       const params = { agent, peer, instance, data, options: { type, key, timeout, trace } }
@@ -55,10 +54,6 @@ async function printTrace(session: Session, id: string, output: Output): Promise
   } catch (error) {
     output.error(error)
   }
-}
-
-function randomHex(bytes: number): string {
-  return Buffer.from(systemRng.bytes(bytes)).toString('hex')
 }
 
 const EXAMPLES = `

@@ -4,7 +4,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { OVERFLOW_RULES, OVERFLOW_STRATEGIES } from '../../base/core/overflow.ts'
 import type { Cli, Register } from '../cli.ts'
-import { count, withSession } from '../options.ts'
+import { count, examples, withSession } from '../options.ts'
 import { formatValue, Output } from '../output.ts'
 import { openSession, type Session, type SessionFlags } from '../session.ts'
 
@@ -51,7 +51,13 @@ export const subscribe: Register = (program, cli) => {
     .option('--from <position>', 'now, start, a sequence number, or a time such as 2026-01-31T12:00:00Z', parseFrom)
     .addHelpText(
       'after',
-      `\nExamples:\n  $ phoenix subscribe 'orders.*.created'\n  $ phoenix subscribe 'orders.>' --count 10 --json\n  $ phoenix subscribe 'orders.>' --durable --name audit --from start\n  $ phoenix subscribe 'jobs.>' --queue workers --delivery at-least-once\n  $ phoenix subscribe 'orders.>' --replicated --name audit`
+      examples(
+        "subscribe 'orders.*.created'",
+        "subscribe 'orders.>' --count 10 --json",
+        "subscribe 'orders.>' --durable --name audit --from start",
+        "subscribe 'jobs.>' --queue workers --delivery at-least-once",
+        "subscribe 'orders.>' --replicated --name audit"
+      )
     )
     .action(async (pattern: string, flags: Flags) => {
       await using session = await openSession(cli, flags)

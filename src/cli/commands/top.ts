@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Metric } from '../../telemetry/metric.ts'
 import { type Activity, type AgentActivity, activityBetween } from '../activity.ts'
 import type { Cli, Register } from '../cli.ts'
-import { count, withRunningNode } from '../options.ts'
+import { count, examples, withRunningNode } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openRunningSession, type Session, type SessionFlags } from '../session.ts'
 
@@ -20,7 +20,7 @@ const CLEAR_SCREEN = '\x1b[H\x1b[J'
 export const top: Register = (program, cli) => {
   withRunningNode(program.command('top').description('Show node and agent activity every second until Ctrl-C'))
     .option('--count <times>', 'exit after this many updates', count)
-    .addHelpText('after', '\nExamples:\n  $ phoenix top --data ./data\n  $ phoenix top --count 1 --json')
+    .addHelpText('after', examples('top --data ./data', 'top --count 1 --json'))
     .action(async (flags: Flags) => {
       await using session = await openRunningSession(cli, flags, 'phoenix top')
       try {

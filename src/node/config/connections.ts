@@ -1,5 +1,6 @@
 import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
+import { whole } from '../../base/config-schema.ts'
 import type { GateRules } from '../../base/core/gate-rules.ts'
 import type { MisbehaviourLimits } from '../../network/core/misbehaviour-tracker.ts'
 import { ADMISSION_DEFAULTS, type AdmissionLimits } from '../../network/core/options.ts'
@@ -42,10 +43,7 @@ export type ConnectionConfig = GateRules & AdmissionLimits & Pick<MisbehaviourLi
 const PEER_OR_SUBNET = 'must be a PeerId, an IP address or a subnet such as 10.0.0.0/8 or 2001:db8::/32'
 const ip = v.pipe(v.string(), v.ip())
 
-const count = (of: string, fallback: number) => {
-  const rule = `must be a whole number of ${of} from 1 to 1000000`
-  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(1, rule), v.maxValue(1_000_000, rule)), fallback)
-}
+const count = (of: string, fallback: number) => v.optional(whole(of, 1, 1_000_000), fallback)
 
 function isSubnet(text: string): boolean {
   const [address = '', bits, ...rest] = text.split('/')

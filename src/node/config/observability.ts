@@ -1,4 +1,5 @@
 import * as v from 'valibot'
+import { nonEmpty } from '../../base/config-schema.ts'
 import { hostAndPort, isLoopback, token } from '../../gateways/listener-config.ts'
 import { type TracingOptions, tracing } from './tracing.ts'
 
@@ -18,14 +19,12 @@ export interface ObservabilityOptions {
   tracing?: TracingOptions | undefined
 }
 
-const FILE = 'must be the name of a file'
-
 export const observability = v.pipe(
   v.strictObject(
     {
       listen: v.optional(hostAndPort('127.0.0.1:9464')),
       token: v.optional(token),
-      tokenFile: v.optional(v.pipe(v.string(FILE), v.minLength(1, FILE))),
+      tokenFile: v.optional(nonEmpty('must be the name of a file')),
       tracing: v.optional(tracing)
     },
     'must be an object'

@@ -1,11 +1,9 @@
 /** Validation of the `overlay` option. */
 
 import * as v from 'valibot'
+import { flag, whole } from '../../base/config-schema.ts'
 
-const integer = (min: number, max: number) => {
-  const text = `must be a whole number from ${min} to ${max}`
-  return v.exactOptional(v.pipe(v.number(text), v.integer(text), v.minValue(min, text), v.maxValue(max, text)))
-}
+const integer = (min: number, max: number) => v.exactOptional(whole('', min, max))
 
 const SHAPE =
   "must be 'auto' or an object whose type is 'full-mesh', 'hyparview', 'client-server' or 'tree', with that type's parameters"
@@ -26,7 +24,7 @@ export const overlay = v.union(
       }),
       v.strictObject({
         type: v.literal('client-server'),
-        server: v.exactOptional(v.boolean('must be true or false')),
+        server: v.exactOptional(flag),
         pool: integer(1, 64)
       }),
       v.strictObject({ type: v.literal('tree'), fanout: integer(1, 64), depth: integer(1, 32) })

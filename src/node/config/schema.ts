@@ -3,6 +3,7 @@
 import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { MAX_MEMBERS } from '../../../protocols/raft/constants.ts'
+import { flag, whole } from '../../base/config-schema.ts'
 import { limits } from '../../base/limits.ts'
 import { a2a } from '../../gateways/a2a/config.ts'
 import { mcp } from '../../gateways/mcp/config.ts'
@@ -17,8 +18,6 @@ import { security } from './security.ts'
 import { defaultListen, libp2p, listenable, quic, relay, speaksQuic, transports } from './transports.ts'
 
 const FORMATS = ['messagepack', 'protobuf', 'json', 'erlang-term'] as const
-
-const flag = v.boolean('must be true or false')
 
 const LABEL = 'must be a string of 1 to 128 characters on one line'
 const label = v.optional(
@@ -46,7 +45,6 @@ const formatFor = v.strictObject(
   'must be an object'
 )
 
-const EXPECT = `must be a whole number of voters from 1 to ${MAX_MEMBERS}`
 const REPLACE_AFTER = 'must be a number of milliseconds, at least 1000, or Infinity'
 
 const controlPlane = v.strictObject(
@@ -59,9 +57,7 @@ const controlPlane = v.strictObject(
       ),
       []
     ),
-    expect: v.optional(
-      v.pipe(v.number(EXPECT), v.integer(EXPECT), v.minValue(1, EXPECT), v.maxValue(MAX_MEMBERS, EXPECT))
-    ),
+    expect: v.optional(whole('voters', 1, MAX_MEMBERS)),
     replaceAfter: v.optional(v.pipe(v.number(REPLACE_AFTER), v.minValue(1_000, REPLACE_AFTER)), 600_000)
   },
   'must be an object'

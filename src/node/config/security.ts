@@ -1,5 +1,6 @@
 import * as v from 'valibot'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
+import { flag, nonEmpty } from '../../base/config-schema.ts'
 import { protectionOf } from '../../base/core/protection.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Duration } from '../../base/units.ts'
@@ -57,7 +58,7 @@ const ms = (min: number) => {
 
 const PATTERN = 'must be a pattern such as order.* or order.>'
 const pattern = v.optional(v.pipe(v.string(PATTERN), v.check(isPattern, PATTERN)))
-const protection = v.optional(v.boolean('must be true or false'))
+const protection = v.optional(flag)
 
 const rule = v.pipe(
   v.strictObject(
@@ -68,7 +69,7 @@ const rule = v.pipe(
 )
 
 const PEM = 'must be a PEM string or the path of a PEM file'
-const pem = v.pipe(v.string(PEM), v.minLength(1, PEM))
+const pem = nonEmpty(PEM)
 
 const certificate = v.pipe(
   v.strictObject(
@@ -77,7 +78,7 @@ const certificate = v.pipe(
       key: pem,
       ca: v.optional(pem),
       crl: v.optional(pem),
-      transitional: v.optional(v.boolean('must be true or false'), false)
+      transitional: v.optional(flag, false)
     },
     ({ expected }) => (expected === 'Object' ? 'must be an object with cert and key' : PEM)
   ),

@@ -3,6 +3,7 @@
 import type { PeerDiscovery, Transport } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
+import { flag, MAX_TIMER, whole } from '../../base/config-schema.ts'
 import { erlang } from '../../gateways/erlang/config.ts'
 import { http2 } from '../../gateways/http2/config.ts'
 import { defaultHostLimits } from '../../network/limits.ts'
@@ -11,13 +12,6 @@ import { peer } from './peer.ts'
 const TCP = '/ip4/127.0.0.1/tcp/0'
 const QUIC = '/ip4/127.0.0.1/udp/0/quic-v1'
 const OBJECT = 'must be an object'
-const flag = v.boolean('must be true or false')
-const MAX_TIMER = 2 ** 31 - 1
-
-const whole = (of: string, min: number, max: number) => {
-  const rule = `must be a whole number of ${of} from ${min} to ${max}`
-  return v.pipe(v.number(rule), v.integer(rule), v.minValue(min, rule), v.maxValue(max, rule))
-}
 
 const ENDPOINT = 'must be an IP address and a port such as 127.0.0.1:4002 or [::1]:4002'
 

@@ -11,27 +11,9 @@ import type { ExplainComponents, Explanation } from './types.ts'
 
 /** Implements `node.explain()`, for both dry runs and recently sent messages. */
 export function explainer(services: Services): Node['explain'] {
-  const { router, host, clock, messageBuilder, foreign, links, overlay, paths, datagrams, sent, authority, routeSync } =
-    services
-  const { pubsub, membership, consensus, policy } = services
-  const components: ExplainComponents = {
-    router,
-    host,
-    clock,
-    foreign,
-    messageBuilder,
-    links,
-    overlay,
-    paths,
-    datagrams,
-    authority,
-    routeSync,
-    pubsub,
-    membership,
-    groupFor: consensus.groupFor,
-    hasControlPlane: () => consensus.controlPlane.id !== undefined,
-    policy
-  }
+  const { messageBuilder, sent, consensus } = services
+  const hasControlPlane = (): boolean => consensus.controlPlane.id !== undefined
+  const components: ExplainComponents = { ...services, groupFor: consensus.groupFor, hasControlPlane }
   return (message: Partial<Message>, to?: Target | { topic: string }): Explanation => {
     const { id, data } = message
     if (to !== undefined || id === undefined) {

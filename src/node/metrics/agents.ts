@@ -3,7 +3,7 @@
 import type { AgentRegistry, LocalAgent } from '../../agent/host/registry.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
-import { by, counter, gauge, type Metric, type Sample } from '../../telemetry/metric.ts'
+import { counter, gauge, type Metric, type Sample } from '../../telemetry/metric.ts'
 
 /**
  * Only the first names registered get their own series. Each has nine, so 1,000 names already cost about 0.6 MB and 40
@@ -12,7 +12,7 @@ import { by, counter, gauge, type Metric, type Sample } from '../../telemetry/me
 const MAX_LABELLED_AGENTS = 1_000
 
 export function agentMetrics(registry: AgentRegistry): Metric[] {
-  const named = [...take(registry.groups(), MAX_LABELLED_AGENTS)]
+  const named = Iterator.from(registry.groups()).take(MAX_LABELLED_AGENTS).toArray()
   const each = (of: (tally: OperationStats) => number): Sample[] =>
     named.flatMap(([agent, [first]]) => kinds(first!.inbox.work, agent, of))
   return [
@@ -20,10 +20,7 @@ export function agentMetrics(registry: AgentRegistry): Metric[] {
     gauge(
       'phoenix_agent_pending',
       'Messages and requests that are queued or being handled',
-      by(
-        'agent',
-        named.map(([agent, instances]) => [agent, pending(instances)])
-      )
+      named.map(([agent, instances]) => ({ labels: { agent }, value: pending(instances) }))
     ),
     counter(
       'phoenix_agent_handled_total',
@@ -57,12 +54,4 @@ function kinds({ messages, requests }: AgentStats, agent: string, of: (tally: Op
     { labels: { agent, kind: 'message' }, value: of(messages) },
     { labels: { agent, kind: 'request' }, value: of(requests) }
   ]
-}
-
-function* take<T>(items: Iterable<T>, most: number): Iterable<T> {
-  let left = most
-  for (const item of items) {
-    if (left-- === 0) return
-    yield item
-  }
 }

@@ -1,6 +1,6 @@
 /** Metrics of `security.certificate`. */
 
-import { by, gauge, type Metric } from '../../telemetry/metric.ts'
+import { gauge, type Metric } from '../../telemetry/metric.ts'
 import type { Services } from '../services.ts'
 
 /** Without a certificate, the metrics have no samples. */
@@ -10,10 +10,7 @@ export function certificateMetrics({ roles, host }: Services): Metric[] {
     gauge(
       'phoenix_certificate_expiry_timestamp_seconds',
       "When the node's certificate chain or its first revocation list expires, as Unix time",
-      by(
-        'key',
-        expiries.map(([key, { until }]) => [key, until / 1_000])
-      )
+      expiries.map(([key, { until }]) => ({ labels: { key }, value: until / 1_000 }))
     ),
     gauge(
       'phoenix_uncertified_peers',

@@ -41,41 +41,22 @@ export function consensusMetrics(
   all: readonly [name: string, status: ConsensusStatus][],
   diskUsage?: number
 ): Metric[] {
-  const each = (of: (status: ConsensusStatus) => number): Sample[] =>
-    by(
-      'group',
-      all.map(([name, status]) => [name, of(status)])
-    )
+  const each = (name: string, help: string, of: (status: ConsensusStatus) => number): Metric => {
+    const samples = all.map(([group, status]) => ({ labels: { group }, value: of(status) }))
+    return gauge(name, help, samples)
+  }
   return [
-    gauge(
-      'phoenix_consensus_leader',
-      '1 if this node leads the group',
-      each(({ role }) => Number(role === 'leader'))
+    each('phoenix_consensus_leader', '1 if this node leads the group', ({ role }) => Number(role === 'leader')),
+    each('phoenix_consensus_has_leader', '1 if this node knows the leader of the group', ({ leader }) =>
+      Number(leader !== undefined)
     ),
-    gauge(
-      'phoenix_consensus_has_leader',
-      '1 if this node knows the leader of the group',
-      each(({ leader }) => Number(leader !== undefined))
-    ),
-    gauge(
-      'phoenix_consensus_term',
-      'Current Raft term',
-      each(({ term }) => term)
-    ),
-    gauge(
-      'phoenix_consensus_commit_index',
-      'Highest log index known to be committed',
-      each(({ commit }) => commit)
-    ),
-    gauge(
-      'phoenix_consensus_applied_index',
-      'Highest log index applied on this node',
-      each(({ applied }) => applied)
-    ),
-    gauge(
+    each('phoenix_consensus_term', 'Current Raft term', ({ term }) => term),
+    each('phoenix_consensus_commit_index', 'Highest log index known to be committed', ({ commit }) => commit),
+    each('phoenix_consensus_applied_index', 'Highest log index applied on this node', ({ applied }) => applied),
+    each(
       'phoenix_consensus_lag_entries',
       'Committed entries that the slowest follower lacks; 0 except on the leader',
-      each(({ commit, progress }) => Math.max(0, ...progress.map(({ match }) => commit - match)))
+      ({ commit, progress }) => Math.max(0, ...progress.map(({ match }) => commit - match))
     ),
     gauge(
       'phoenix_consensus_disk_usage_ratio',
@@ -90,10 +71,7 @@ function directionOf({ direction }: { direction: string }): string {
 }
 
 function count<T>(values: readonly T[], label: string, of: (value: T) => number): Sample[] {
-  return by(
-    label,
-    values.map((value) => [String(value), of(value)])
-  )
+  return values.map((value) => ({ labels: { [label]: String(value) }, value: of(value) }))
 }
 
 function tally(names: readonly string[]): Map<string, number> {

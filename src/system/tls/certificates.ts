@@ -18,7 +18,7 @@ export type CertificateEvent =
   | { kind: 'certificate-reloaded'; key: string }
   /** The changed files are invalid. The previous `cert` and `key`, or `ca` and `crl`, stay in use. */
   | { kind: 'certificate-refused'; key: string; message: string }
-  /** Less than a third of the validity period remains. `until` is the expiry in epoch ms. Emitted daily. */
+  /** Less than a third of the validity period remains. `until` is the expiry in Unix time (ms). Emitted daily. */
   | { kind: 'certificate-expiring'; key: string; until: number }
   /** A peer was disconnected or rejected because its certificate is revoked. */
   | { kind: 'certificate-revoked'; key: string; peer: string; serial: string }
@@ -53,7 +53,7 @@ export class TlsCertificates {
   #seen = ''
   #lastFailed = ''
   #reported = ''
-  /** When each option was last warned about, in epoch ms. */
+  /** When each option was last warned about, in Unix time (ms). */
   readonly #warned = new Map<string, number>()
   #timer: Timer | undefined
   #stopped = false

@@ -31,7 +31,7 @@ const ONLY_A_REASON = /^300a0603551d1504030a010[^8]$/
 export interface RevocationList {
   /** The `nameKey` of the authority. */
   readonly issuer: string
-  /** Epoch ms. */
+  /** Unix time in ms. */
   readonly from: number
   readonly until: number
   /** The `serialKey` of each revoked certificate. */

@@ -19,12 +19,12 @@ export class RevocationLists {
     return this.#lists.map(({ flaw }) => flaw)
   }
 
-  /** Issue time of the oldest list, in epoch ms. */
+  /** Issue time of the oldest list, in Unix time (ms). */
   get from(): number {
     return Math.min(...this.#lists.map(({ from }) => from))
   }
 
-  /** Earliest expiry in epoch ms. After it, TLS rejects all certificates of that list's authority. */
+  /** Earliest expiry in Unix time (ms). After it, TLS rejects all certificates of that list's authority. */
   get until(): number {
     return Math.min(...this.#lists.map(({ until }) => until))
   }

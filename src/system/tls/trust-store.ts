@@ -18,7 +18,7 @@ import { certifiedName } from './names.ts'
 import type { RevocationLists } from './revocations.ts'
 import { isSupportedKey, SUPPORTED_KEYS } from './signatures.ts'
 
-/** A validity period in epoch ms. */
+/** A validity period in Unix time (ms). */
 export interface Validity {
   readonly from: number
   readonly until: number
