@@ -191,7 +191,7 @@ export interface Node extends AsyncDisposable {
    */
   counters(): Counters
   /**
-   * Returns the node's [metrics](docs/metrics.md), the same ones that `observability.listen` serves to Prometheus.
+   * Returns the node's [metrics](docs/monitoring.md#metrics), which `observability.listen` serves to Prometheus.
    * Without that option, durations are measured only from the first call until five minutes after the latest call.
    *
    * @example

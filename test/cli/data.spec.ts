@@ -76,7 +76,7 @@ describe('phoenix data [slow]', () => {
   needs('mv').it('backs up a running node and restores it, as the manual says', async () => {
     {
       await using _node = await nodeWithBacklog()
-      assert.equal((await follow('Back up')).code, 0)
+      assert.equal((await follow('Back up and restore')).code, 0)
       assert.equal((await follow('Verify and repair')).code, 0)
       for (const command of ['data repair', 'consensus recover config --yes']) {
         const { code, stderr } = await phoenix(command)
@@ -85,7 +85,7 @@ describe('phoenix data [slow]', () => {
       }
     }
     assert.match((await phoenix('data restore node.tar.gz')).stderr, /not empty/)
-    assert.equal((await follow('Restore')).code, 0)
+    assert.equal((await follow('Back up and restore', 1)).code, 0)
     for (const file of ['node.tar.gz', 'data/identity.key']) assert.equal((await stat(file)).mode & 0o777, 0o600)
     assert.deepEqual(await readFile('data/identity.key'), await readFile('data.old/identity.key'))
     assert.ok(existsSync('data/groups/restored'))
@@ -94,7 +94,7 @@ describe('phoenix data [slow]', () => {
 
   needs('gzip', 'mv', 'tar').it('finds and repairs damage, as the manual says', async () => {
     await (await nodeWithBacklog()).stop()
-    await follow('Back up')
+    await follow('Back up and restore')
     const backup = await readFile('node.tar.gz')
     const file = 'data/store/000000000001.log'
     await flip(file, 'order-two')
@@ -102,7 +102,7 @@ describe('phoenix data [slow]', () => {
     await assert.rejects(createNode({ dataDir }), { code: 'ERR_CORRUPT', message: /01\.log.*phoenix data repair/ })
     assert.equal((await follow('Verify and repair')).code, 1)
     assert.match((await phoenix('doctor --data data')).stdout, /failure +stored data: .*01\.log/)
-    assert.match((await follow('Back up')).stderr, /ERR_CORRUPT/)
+    assert.match((await follow('Back up and restore')).stderr, /ERR_CORRUPT/)
     assert.deepEqual(await readFile('node.tar.gz'), backup)
 
     await flip('data/identity.key', 10)
@@ -111,14 +111,14 @@ describe('phoenix data [slow]', () => {
     assert.match((await follow('Verify and repair', 1)).stdout, /outbox\/0+2.*durable messages may be lost/s)
     assert.deepEqual(await readFile(`${file}.original.corrupt`), damaged)
     assert.ok(existsSync('data/groups/restored'))
-    await follow('Back up')
-    await follow('Restore')
+    await follow('Back up and restore')
+    await follow('Back up and restore', 1)
     await assertDelivers(['order-one', 'order-three'])
   })
 
   it('names what is missing, keeps the backup, and repairs everything but a key', async () => {
     await (await nodeWithBacklog()).stop()
-    await follow('Back up')
+    await follow('Back up and restore')
     const backup = await readFile('node.tar.gz')
     const named = {
       'identity.key': /identity\.key/,
@@ -131,7 +131,7 @@ describe('phoenix data [slow]', () => {
       const verified = await phoenix('data verify')
       assert.equal(verified.code, 1, path)
       assert.match(verified.stdout, new RegExp(`${name.source} is missing`))
-      assert.match((await follow('Back up')).stderr, name)
+      assert.match((await follow('Back up and restore')).stderr, name)
       await rename('away', join(dataDir, path))
     }
     await rename('data/identity.key', 'away')
@@ -153,14 +153,14 @@ describe('phoenix data [slow]', () => {
     await assertDelivers(ORDERS)
 
     for (const name of ['store', 'groups']) await rm(join(dataDir, name), { recursive: true })
-    assert.match((await follow('Back up')).stderr, /holds no store/)
+    assert.match((await follow('Back up and restore')).stderr, /holds no store/)
     assert.deepEqual(await readFile('node.tar.gz'), backup)
     assert.equal((await phoenix('data backup key.tar.gz')).code, 0)
   })
 
   it('says what a missing log file costs, and that later backups lack its data', async () => {
     await (await nodeWithBacklog()).stop()
-    await follow('Back up')
+    await follow('Back up and restore')
     const backup = await readFile('node.tar.gz')
     await rm('data/store/000000000001.log')
     await assert.rejects(createNode({ dataDir }), ({ message }: Error) => {
@@ -175,7 +175,7 @@ describe('phoenix data [slow]', () => {
     for (const { stdout } of [verified, repaired])
       assert.match(stdout, /is missing\n.*every change that this file held/)
     assert.match(repaired.stdout, /by giving up the data listed above.*\nKeep the backups from before the repair/)
-    const { code, stderr } = await follow('Back up')
+    const { code, stderr } = await follow('Back up and restore')
     assert.equal(code, 0)
     assert.notDeepEqual(await readFile('node.tar.gz'), backup)
     assert.deepEqual(await readFile(/kept as (\S+)\.\n/.exec(stderr)![1]!), backup)
@@ -231,7 +231,7 @@ describe('phoenix data [slow]', () => {
 
   it('refuses damaged and foreign archives and leaves nothing behind', async () => {
     await (await nodeWithBacklog()).stop()
-    await follow('Back up')
+    await follow('Back up and restore')
     const good = await readFile('node.tar.gz')
     const tar = gunzipSync(good)
     const source = { open: () => new FileDisk(dataDir).open('identity.key') }

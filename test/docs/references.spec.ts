@@ -57,7 +57,7 @@ describe('the references', () => {
 
   it('give the log levels of events', () => {
     const kinds = eventFields()
-    const table = rows(readRepositoryFile('docs/logging.md'), /^`(error|warn|info|debug)`$/)
+    const table = rows(readRepositoryFile('docs/monitoring.md'), /^`(error|warn|info|debug)`$/)
     assert.equal(table.length, 4)
     for (const [level, examples] of table) {
       for (const kind of codeIn(examples!) as NodeEvent['kind'][]) {

@@ -15,7 +15,7 @@ const SECTION = 'Name the voters by peer ID'
 describe('the recipe for three voters [slow]', () => {
   needs('bash').it('starts a group, in which members and doctor show the voters that die', async function () {
     this.timeout(400_000)
-    const [start, list] = fences(readRepositoryFile('docs/consensus.md')).filter(({ section }) => section === SECTION)
+    const [start, list] = fences(readRepositoryFile('docs/operations.md')).filter(({ section }) => section === SECTION)
     await using folder = await temporaryFolder()
     const data = (name: string): string => join(folder.path, name)
     const printed = async (name: string, line: string): Promise<string> =>

@@ -69,7 +69,7 @@ describe('node metrics', () => {
     await using node = await createNode()
     await node.consensus('config', { voters: [node.peerId] })
     await node.agent('worker')
-    const documented = rows(readRepositoryFile('docs/metrics.md'), /^`phoenix_/)
+    const documented = rows(readRepositoryFile('docs/monitoring.md'), /^`phoenix_/)
     const described = new Map(documented.map(([name, ...rest]) => [name, rest]))
     assert.equal(described.size, documented.length)
     const told = node.metrics()
