@@ -8,8 +8,8 @@ import type { Inbound, JobOutput } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import type { ReceiveContext } from './context.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
-import { INTERRUPTED, type RunOwner } from './job.ts'
 import { RunHistory } from './run-history.ts'
+import { INTERRUPTED, type RunOwner } from './work-item.ts'
 
 /** The answer to a cancelled message. The code is final, so a total order moves on. */
 export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender cancelled the message.')
@@ -36,7 +36,7 @@ export class ActiveHandlers {
   readonly history: RunHistory = new RunHistory(() => this.#contexts.values())
   /** A message that is suspected of crashing workers is running. A node runs one at a time. */
   runsSuspect = false
-  /** Called when jobs may have been cancelled, for those that run as requests. */
+  /** Called when replicated jobs may have been cancelled, for those that run as requests. */
   onCancelled: (() => void) | undefined
   /** Set once the node is stopping. No message starts any more. */
   stopReason: MeshError | undefined
@@ -135,8 +135,8 @@ export class ActiveHandlers {
     }
   }
 
-  /** Settles the jobs that are still running, so that none can commit after its sender has moved it. */
-  end(reason: MeshError, matches: (job: Pick<ServedCall, 'job'>) => boolean = () => true): void {
+  /** Settles the work items that are still running, so that none can commit after its sender has moved it. */
+  end(reason: MeshError, matches: (item: Pick<ServedCall, 'job'>) => boolean = () => true): void {
     for (const context of this.#contexts.values()) if (matches(context.inbound)) context.interrupt(reason)
     for (const { call } of this.calls.values()) if (matches(call)) call.interrupt?.(INTERRUPTED, reason)
   }

@@ -427,7 +427,7 @@ export class Agent {
   }
 
   /**
-   * Withdraws the agent from the mesh, closes its subscriptions, returns unstarted jobs to their senders and waits for
+   * Withdraws the agent from the mesh, closes its subscriptions, returns unstarted messages to their senders and waits for
    * running handlers and for the current messages of its queue group members. Handlers that outlast the wait keep
    * running and can still send. Rejects with `ERR_TIMEOUT` if the mesh was not told within `timeout`, and with
    * `ERR_ABORTED`. Safe to call twice, and from the agent's own handler.

@@ -3,13 +3,13 @@
 import threads from 'node:worker_threads'
 import { MAX_POOLED_BYTES } from '../../protocols/envelope/copy.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
-import type { Job } from './job.ts'
+import type { WorkItem } from './work-item.ts'
 
 /**
- * Returns the function that frees the job's large arrays, which leaves them empty. Call this before the handler runs,
+ * Returns the function that frees the item's large arrays, which leaves them empty. Call this before the handler runs,
  * because the handler may add arrays of its own to the data.
  */
-export function borrow({ message, job }: Job): (() => void) | undefined {
+export function borrow({ message, job }: WorkItem): (() => void) | undefined {
   const { isPrivate, byteLength, compressed } = message as WireMessage
   // The worker of a replicated job may use the message again after the handler has returned.
   if (!isPrivate || job !== undefined) return undefined

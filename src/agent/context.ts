@@ -14,11 +14,11 @@ import type { AgentStats } from '../telemetry/agent-metrics.ts'
 import type { SendingRun } from './cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from './delivery-lock.ts'
 import { jobDeliveryName } from './delivery-names.ts'
-import { INTERRUPTED, type Job, RETURNED, type RunOwner } from './job.ts'
 import type { AgentStateStore } from './state.ts'
 import { type StepHost, Steps } from './steps.ts'
 import { type CommitGuard, Transaction } from './transaction.ts'
 import type { AgentState, ChildOptions, CommitOptions, Context, StateChange } from './types.ts'
+import { INTERRUPTED, RETURNED, type RunOwner, type WorkItem } from './work-item.ts'
 
 export interface ContextHost extends StepHost {
   readonly name: string
@@ -401,7 +401,7 @@ export class CallContext implements Context {
 }
 
 /** A replicated job comes from the leader, and names its submitter. */
-function senderOf({ peer, message: { source }, job }: Job): { peer: string; agent: string } {
+function senderOf({ peer, message: { source }, job }: WorkItem): { peer: string; agent: string } {
   return job === undefined ? { peer, agent: agentOf(source) } : authorOf(source)
 }
 

@@ -1,4 +1,4 @@
-/** The base class of handler queues: concurrency slots, prefetch, stuck handlers and the return of surplus jobs. */
+/** The base class of handler queues: concurrency slots, prefetch, stuck handlers and the return of surplus items. */
 
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
@@ -11,6 +11,8 @@ import { Prefetch } from '../delivery/core/prefetch.ts'
 import type { JobOutput } from '../messaging/inbound.ts'
 import type { ProtectionGate } from '../security/protection-gate.ts'
 import { type ActiveHandlers, jobOf } from './active-handlers.ts'
+import { Slot, type SlotQueue, type SlotRun } from './slot.ts'
+import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 import {
   ATTEMPT_OVER,
   INTERRUPTED,
@@ -20,29 +22,27 @@ import {
   isKeyed,
   isMovable,
   isReturnable,
-  type Job,
   needsConfirmation,
-  refuse
-} from './job.ts'
-import { Slot, type SlotQueue, type SlotRun } from './slot.ts'
-import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
+  refuse,
+  type WorkItem
+} from './work-item.ts'
 
 /** The default of the handler option `maxDuration`. */
 export const DEFAULT_MAX_DURATION_MS = 30 * 60_000
 /** How long a drain waits for running handlers by default. It fits within the 30 s that Kubernetes allows. */
 export const DRAIN_TIMEOUT_MS = 25_000
 
-/** After a run this long the queue lets the event loop turn, so that acks leave and cancellations arrive. */
+/** After a run this long the queue yields to the event loop, so that acks leave and cancellations arrive. */
 const LONG_RUN_MS = 50
 /** A handler call that takes this long to return blocks the event loop. */
 const BLOCKING_MS = 100
 /** Calls of a handler that does not block are timed this rarely, because reading the clock is not free. */
 const TIMING_INTERVAL = 32
-/** The pause after an aborted run. Queued jobs are often cancelled by the same signal or deadline. */
+/** The pause after an aborted run. Queued items are often cancelled by the same signal or deadline. */
 const ABORT_PAUSE_MS = 10
 /** How long a handler may run after its signal was aborted before it is reported. */
 const STUCK_MS = 1_000
-/** How long jobs wait for a handler whose slots are all stuck before they are refused. */
+/** How long items wait for a handler whose slots are all stuck before they are refused. */
 const HUNG_MS = 60_000
 /** A queue is trimmed only above this multiple of its prefetch limit, so that short bursts stay. */
 const TRIM_FACTOR = 4
@@ -79,7 +79,7 @@ export interface HandlerQueueHost {
  * Invariant: a run holds its slot until the handler returns, even if it was cancelled or has timed out. Only a
  * replicated job that waits for its children gives it up meanwhile.
  */
-export abstract class HandlerQueue<J extends Job> implements OfferingQueue, SlotQueue {
+export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue, SlotQueue {
   readonly prefetch: Prefetch
   readonly reservations: OpenReservation[] = []
   offered = 0
@@ -90,14 +90,14 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
   readonly returning: Set<Slot> = new Set()
   protected readonly concurrency: number
   protected readonly scope: AsyncScope
-  /** No job starts while this is above zero. */
+  /** No item starts while this is above zero. */
   protected pauses = 0
   /** A handler that is not `async` may still return a promise. This many of its calls are run in `withinRun`. */
   protected trialCalls = 100
-  /** False if an overflow strategy decides what happens to queued jobs. */
-  protected returnsJobs = true
+  /** False if an overflow strategy decides what happens to queued items. */
+  protected returnsItems = true
   readonly #host: HandlerQueueHost
-  #kept: WeakSet<Job> | undefined
+  #kept: WeakSet<WorkItem> | undefined
   #trimTimer: Timer | undefined
   #untimedCalls = 0
   #blocking = false
@@ -113,18 +113,18 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     host.slots?.onFree(() => this.advance())
   }
 
-  /** Jobs that have not started. */
+  /** Items that have not started. */
   abstract readonly takesCalls: boolean
   abstract get length(): number
-  /** Starts the job or queues it. */
-  protected abstract accept(job: J): void
-  /** Starts queued jobs while slots are free. */
+  /** Starts the item or queues it. */
+  protected abstract accept(item: J): void
+  /** Starts queued items while slots are free. */
   protected abstract startQueued(): void
-  /** Removes and returns the queued jobs that match, visiting them in the order in which they would start. */
-  protected abstract extract(matches: (job: J) => boolean): J[]
+  /** Removes and returns the queued items that match, visiting them in the order in which they would start. */
+  protected abstract extract(matches: (item: J) => boolean): J[]
 
-  /** Like `extract`, but includes the jobs that wait for their key. */
-  protected extractAll(matches: (job: J) => boolean): J[] {
+  /** Like `extract`, but includes the items that wait for their key. */
+  protected extractAll(matches: (item: J) => boolean): J[] {
     return this.extract(matches)
   }
 
@@ -144,14 +144,14 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     return !this.#leaving
   }
 
-  /** The error for new jobs while every slot is held by a handler that has ignored its signal for a long time. */
+  /** The error for new items while every slot is held by a handler that has ignored its signal for a long time. */
   get hung(): MeshError | undefined {
     if (this.#hungRuns < this.concurrency) return undefined
     const message = `Every slot of agent "${this.#host.name}" is held by a handler that ignores ctx.signal.`
     return new MeshError('ERR_OVERLOADED', message)
   }
 
-  /** Queued jobs that wait for their key. They cannot use a free slot, so they do not reduce the capacity. */
+  /** Queued items that wait for their key. They cannot use a free slot, so they do not reduce the capacity. */
   protected get blocked(): number {
     return 0
   }
@@ -161,7 +161,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     return false
   }
 
-  /** True if an arriving job is refused for lack of space. Its caller then fails at once instead of waiting. */
+  /** True if an arriving item is refused for lack of space. Its caller then fails at once instead of waiting. */
   protected get full(): boolean {
     return false
   }
@@ -177,7 +177,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     return Math.min(this.#blocking ? 1 : this.concurrency, this.unusedSlots)
   }
 
-  /** Starts no job and offers no slot until the returned function is called. */
+  /** Starts no item and offers no slot until the returned function is called. */
   deferStart(): () => void {
     this.#registering = true
     this.pauses++
@@ -188,50 +188,50 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     }
   }
 
-  push(job: J): void {
-    if (this.#leaving && this.#goesElsewhere(job)) this.#sendElsewhere(job)
-    else if (this.#hungRuns >= this.concurrency && isAwaited(job) && !this.#isSurplus(job)) refuse(job, this.hung!)
-    else if (this.offered >= this.unusedSlots && this.#isSurplus(job)) this.#host.offers.giveBack(job)
-    else if (this.unusedSlots <= 0 && this.#wouldBlockLink(job)) this.#host.offers.giveBack(job)
-    else this.accept(job)
+  push(item: J): void {
+    if (this.#leaving && this.#goesElsewhere(item)) this.#sendElsewhere(item)
+    else if (this.#hungRuns >= this.concurrency && isAwaited(item) && !this.#isSurplus(item)) refuse(item, this.hung!)
+    else if (this.offered >= this.unusedSlots && this.#isSurplus(item)) this.#host.offers.giveBack(item)
+    else if (this.unusedSlots <= 0 && this.#wouldBlockLink(item)) this.#host.offers.giveBack(item)
+    else this.accept(item)
   }
 
-  pushOffered(job: Job, kept: boolean): void {
-    if (kept) (this.#kept ??= new WeakSet()).add(job)
-    this.accept(job as J)
+  pushOffered(item: WorkItem, kept: boolean): void {
+    if (kept) (this.#kept ??= new WeakSet()).add(item)
+    this.accept(item as J)
   }
 
   replyAttributes(type: string): AttributeSet {
     return this.#host.attributes(type)
   }
 
-  /** Another instance has joined. Returns the jobs that it could start sooner. */
+  /** Another instance has joined. Returns the items that it could start sooner. */
   rebalance(): void {
     if (this.length === 0) return
     this.#trim(true)
     this.watchQueue()
   }
 
-  /** The node is draining. From now on the queue keeps only the jobs that would otherwise fail. */
+  /** The node is draining. From now on the queue keeps only the items that would otherwise fail. */
   leave(): void {
     this.#leaving = true
     this.#handOver()
-    for (const job of this.extractAll((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)
+    for (const item of this.extractAll((item) => this.#goesElsewhere(item))) this.#sendElsewhere(item)
   }
 
-  /** The instance is closed. Returns the queued jobs that another instance can take. */
+  /** The instance is closed. Returns the queued items that another instance can take. */
   protected returnQueued(): void {
     this.#handOver()
     const { offers, name, handling } = this.#host
-    if (handling.stopped) for (const job of this.extractAll(needsConfirmation)) refuse(job, INTERRUPTED)
+    if (handling.stopped) for (const item of this.extractAll(needsConfirmation)) refuse(item, INTERRUPTED)
     const { local, remote } = offers.instances(name)
     if (local + remote === 0) return
-    for (const job of this.extractAll((job) => isReturnable(job) && !isAddressed(job))) offers.giveBack(job)
+    for (const item of this.extractAll((item) => isReturnable(item) && !isAddressed(item))) offers.giveBack(item)
   }
 
-  /** Call after a job was queued. In a pool, the queue is then checked until it is empty or has stalled. */
+  /** Call after an item was queued. In a pool, the queue is then checked until it is empty or has stalled. */
   protected watchQueue(): void {
-    if (this.#trimTimer !== undefined || !this.returnsJobs || !this.#host.offers.isPool(this.#host.name)) return
+    if (this.#trimTimer !== undefined || !this.returnsItems || !this.#host.offers.isPool(this.#host.name)) return
     this.#trimTimer = this.#host.clock.after(this.prefetch.horizonMs, () => {
       this.#trimTimer = undefined
       if (this.length === 0) return
@@ -298,7 +298,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
         const error = this.hung
         if (error === undefined) return
         offers.refuseReservations(this, error)
-        for (const job of this.extract(isAwaited)) refuse(job, error)
+        for (const item of this.extract(isAwaited)) refuse(item, error)
       })
       onStuck?.()
     })
@@ -321,36 +321,36 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     else this.#host.clock.after(ms, resume)
   }
 
-  /** Whether an arriving job would wait long here, or overtake jobs that wait at their senders. */
-  #isSurplus(job: J): boolean {
+  /** Whether an arriving item would wait long here, or overtake items that wait at their senders. */
+  #isSurplus(item: J): boolean {
     if (!this.prefetch.slow && this.offered + this.reservations.length === 0) return false
-    if (!this.returnsJobs || this.full || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
-    return isMovable(job) && (this.length === 0 || urgencyOf(job.message) === undefined)
+    if (!this.returnsItems || this.full || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
+    return isMovable(item) && (this.length === 0 || urgencyOf(item.message) === undefined)
   }
 
   /** Whether a request would wait long here and keep its client's requests for other handlers from arriving. */
-  #wouldBlockLink(job: J): boolean {
-    return isCall(job) && job.blocksLink === true && this.prefetch.limit === 0 && !this.full && isMovable(job)
+  #wouldBlockLink(item: J): boolean {
+    return isCall(item) && item.blocksLink === true && this.prefetch.limit === 0 && !this.full && isMovable(item)
   }
 
-  /** Returns the movable jobs beyond the prefetch limit. */
+  /** Returns the movable items beyond the prefetch limit. */
   #trim(joined: boolean): void {
     const { offers, name } = this.#host
     const { limit } = this.prefetch
-    if (!this.returnsJobs || this.length <= this.#freeSlots + TRIM_FACTOR * limit || !offers.isPool(name)) return
+    if (!this.returnsItems || this.length <= this.#freeSlots + TRIM_FACTOR * limit || !offers.isPool(name)) return
     // A sender tracks causal order per node, so one local instance must not return what another has overtaken.
     const returnsCausal = offers.instances(name).local <= (joined ? 2 : 1)
     const returnedFlows = new Set<string>()
     let keep = this.#freeSlots + limit
-    const surplus = this.extract((job) => {
+    const surplus = this.extract((item) => {
       if (keep-- > 0) return false
-      const movable = isMovable(job) && !this.#kept?.has(job)
-      // A new instance takes over some keys. Only the sender knows which, so all keyed jobs go back.
-      if (!isCausal(job)) return movable || (joined && isKeyed(job))
-      if (movable && returnsCausal) returnedFlows.add(flowOf(job))
-      return returnedFlows.size > 0 && isReturnable(job) && returnedFlows.has(flowOf(job))
+      const movable = isMovable(item) && !this.#kept?.has(item)
+      // A new instance takes over some keys. Only the sender knows which, so all keyed items go back.
+      if (!isCausal(item)) return movable || (joined && isKeyed(item))
+      if (movable && returnsCausal) returnedFlows.add(flowOf(item))
+      return returnedFlows.size > 0 && isReturnable(item) && returnedFlows.has(flowOf(item))
     })
-    for (const job of surplus) offers.giveBack(job)
+    for (const item of surplus) offers.giveBack(item)
   }
 
   /** Gives a replicated job its slot. */
@@ -367,29 +367,29 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue, Slot
     this.#host.offers.refuseReservations(this, error)
   }
 
-  /** Whether a draining node can refuse the job without making it fail. */
-  #goesElsewhere(job: J): boolean {
+  /** Whether a draining node can refuse the item without making it fail. */
+  #goesElsewhere(item: J): boolean {
     const { offers, name, self } = this.#host
-    const { guarantee } = job.message
-    if (job.peer !== self && guarantee?.durable === true && isReturnable(job)) return true
-    if (offers.instances(name).remote === 0 || isAddressed(job)) return false
+    const { guarantee } = item.message
+    if (item.peer !== self && guarantee?.durable === true && isReturnable(item)) return true
+    if (offers.instances(name).remote === 0 || isAddressed(item)) return false
     // This node still counts its own instance when it routes a key.
-    if (job.peer === self) return isMovable(job)
-    if (isReturnable(job)) return true
-    if (isCall(job)) return job.streamed !== true
-    return isAwaited(job) && guarantee?.mode === 'at-least-once' && job.attempt <= (guarantee.maxRetries ?? 0)
+    if (item.peer === self) return isMovable(item)
+    if (isReturnable(item)) return true
+    if (isCall(item)) return item.streamed !== true
+    return isAwaited(item) && guarantee?.mode === 'at-least-once' && item.attempt <= (guarantee.maxRetries ?? 0)
   }
 
-  #sendElsewhere(job: J): void {
-    if (needsConfirmation(job) && job.message.guarantee?.durable === true) refuse(job, INTERRUPTED)
-    else if (isReturnable(job)) this.#host.offers.giveBack(job)
-    else refuse(job, new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#host.name}" is draining on this node.`))
+  #sendElsewhere(item: J): void {
+    if (needsConfirmation(item) && item.message.guarantee?.durable === true) refuse(item, INTERRUPTED)
+    else if (isReturnable(item)) this.#host.offers.giveBack(item)
+    else refuse(item, new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#host.name}" is draining on this node.`))
   }
 }
 
 /** Whether the sender waits for the outcome. */
-function isAwaited(job: Job): boolean {
-  return isCall(job) || job.timeout !== undefined
+function isAwaited(item: WorkItem): boolean {
+  return isCall(item) || item.timeout !== undefined
 }
 
 function isAbortError(error: unknown): boolean {

@@ -10,14 +10,14 @@ import type { Inbound } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { DEFAULT_TYPE } from '../messaging/templates.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
-import { isCall, isMovable, type Job } from './job.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from './types.ts'
+import { isCall, isMovable, type WorkItem } from './work-item.ts'
 
 export interface InboxHost extends ReceiverHost, ResponderHost {
-  /** Whether the rules would let the job's sender use another type. */
-  permits(job: Job, type: string): boolean
+  /** Whether the rules would let the item's sender use another type. */
+  permits(item: WorkItem, type: string): boolean
   /** The agent can be moved to another node. */
   readonly placed: boolean
 }
@@ -46,10 +46,10 @@ export class Inbox {
   /** Starts the queues that `deferStart` has paused. */
   #starts: (() => void)[] = []
   /**
-   * The jobs that arrive in the turn in which the registration ends. They keep their senders' credit and stay outside
+   * The items that arrive in the iteration in which the registration ends. They keep their senders' credit and stay outside
    * the paused queues, which a burst from the registering code would overflow.
    */
-  #arrivals: Job[] | undefined
+  #arrivals: WorkItem[] | undefined
 
   /** `defaults` applies to the mailbox of every `receive` handler. */
   constructor(host: InboxHost, defaults: MailboxOptions = {}, contract?: CompiledContract) {
@@ -163,7 +163,7 @@ export class Inbox {
     this.#starts = Array.from(this.#queues(), (queue) => queue.deferStart())
   }
 
-  /** Starts the handlers at the end of this turn, by which time the caller of `node.agent()` has resumed. */
+  /** Starts the handlers at the end of this iteration, by which time the caller of `node.agent()` has resumed. */
   registered(): void {
     if (this.#starts.length === 0) return
     this.#arrivals = []
@@ -175,9 +175,9 @@ export class Inbox {
     if (arrivals === undefined) return
     this.#arrivals = undefined
     for (const start of this.#starts.splice(0)) start()
-    for (const job of arrivals) {
-      if (isCall(job)) this.serve(job)
-      else this.deliver(job)
+    for (const item of arrivals) {
+      if (isCall(item)) this.serve(item)
+      else this.deliver(item)
     }
   }
 
@@ -237,26 +237,26 @@ export class Inbox {
     else call.fail(this.#noHandler(call, 'request', this.#responders.keys()))
   }
 
-  #noHandler(job: Job, kind: string, types: Iterable<string>): MeshError {
-    const { type } = job.message
-    const usable = [...types].filter((other) => this.#host.permits(job, other)).map((other) => `"${other}"`)
+  #noHandler(item: WorkItem, kind: string, types: Iterable<string>): MeshError {
+    const { type } = item.message
+    const usable = [...types].filter((other) => this.#host.permits(item, other)).map((other) => `"${other}"`)
     const asked = type === DEFAULT_TYPE ? 'the default type' : `type "${type}"`
     const others = usable.length === 0 ? '' : ` Pass "type": one of ${usable.join(', ')}.`
-    const remedy = this.#otherCall(job) ?? others
-    return new MeshError('ERR_NO_HANDLER', `Agent "${job.target}" has no ${kind} handler for ${asked}.${remedy}`)
+    const remedy = this.#otherCall(item) ?? others
+    return new MeshError('ERR_NO_HANDLER', `Agent "${item.target}" has no ${kind} handler for ${asked}.${remedy}`)
   }
 
-  /** The remedy for a job whose type has only a handler of the other kind. */
-  #otherCall(job: Job): string | undefined {
-    const { type } = job.message
-    if (isCall(job)) return this.#receivers.has(type) ? ' It has a `receive` handler for it: use send().' : undefined
+  /** The remedy for an item whose type has only a handler of the other kind. */
+  #otherCall(item: WorkItem): string | undefined {
+    const { type } = item.message
+    if (isCall(item)) return this.#receivers.has(type) ? ' It has a `receive` handler for it: use send().' : undefined
     const responder = this.#responders.get(type)
     return responder && ` It has a \`handle\` handler for it: use ${responder.kind}().`
   }
 
-  /** The queue that would take the job, or the jobs of a reservation. */
-  queueFor(job: Job, kind: HandlerKind = kindOf(job)): ReceiverQueue | ResponderQueue | undefined {
-    const { type } = job.message
+  /** The queue that would take the item, or the items of a reservation. */
+  queueFor(item: WorkItem, kind: HandlerKind = kindOf(item)): ReceiverQueue | ResponderQueue | undefined {
+    const { type } = item.message
     if (this.#state !== 'open') return undefined
     if (kind === 'receive') return this.#receivers.get(type) ?? this.#receiver
     return this.#responders.get(type) ?? this.#responders.get('*')
@@ -266,7 +266,7 @@ export class Inbox {
    * A replicated job prefers a handler for its own type to a catch-all one, and then `receive` to `handle`. The turn of
    * a task prefers `handle` unless the contract declares a message, so it gets the same handler as a local task.
    */
-  kindForJob({ type, guarantee }: Job['message']): HandlerKind | undefined {
+  kindForJob({ type, guarantee }: WorkItem['message']): HandlerKind | undefined {
     const isRequest =
       guarantee?.job?.turn === true &&
       this.contract?.description.operations.find((each) => each.type === type)?.kind !== 'message'
@@ -302,8 +302,8 @@ export class Inbox {
   /** Another instance of the agent has joined. */
   rebalance(): void {
     for (const queue of this.#queues()) queue.rebalance()
-    for (const job of [...this.#early.extract(isMovable), ...this.#earlyCalls.extract(isMovable)])
-      this.#host.offers.giveBack(job)
+    for (const item of [...this.#early.extract(isMovable), ...this.#earlyCalls.extract(isMovable)])
+      this.#host.offers.giveBack(item)
   }
 
   /** The node is draining. */
@@ -334,7 +334,7 @@ export class Inbox {
     this.handBack(new MeshError('ERR_NO_RESPONDERS', 'the agent is closed'))
   }
 
-  /** Rejects queued jobs so that their senders try another instance. Running handlers continue. */
+  /** Rejects queued items so that their senders try another instance. Running handlers continue. */
   handBack(reason: MeshError): void {
     this.#start()
     for (let inbound = this.#early.shift(); inbound !== undefined; inbound = this.#early.shift())
@@ -359,9 +359,9 @@ export class Inbox {
   }
 }
 
-/** A reservation is a call with the pattern of its jobs. */
-function kindOf(job: Job): HandlerKind {
-  const isMessage = !isCall(job) || (job.job === undefined && job.message.routing?.pattern === 'point-to-point')
+/** A reservation is a call with the pattern of its items. */
+function kindOf(item: WorkItem): HandlerKind {
+  const isMessage = !isCall(item) || (item.job === undefined && item.message.routing?.pattern === 'point-to-point')
   return isMessage ? 'receive' : 'handle'
 }
 

@@ -20,11 +20,11 @@ import { ReceiveContext, type ReceiveHost } from './context.ts'
 import { type ExactlyOnceHost, exactlyOnce } from './exactly-once.ts'
 import { borrows, concurrencyOf, isExactlyOnce, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
-import { isReturnable } from './job.ts'
 import { Mailbox, type MailboxHost } from './mailbox.ts'
 import { type MailboxPlan, mailboxOf, withoutMailbox } from './mailbox-options.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import type { HandlerOptions, Receiver } from './types.ts'
+import { isReturnable } from './work-item.ts'
 
 export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost, HandlerQueueHost {
   readonly limits: MailboxLimits
@@ -77,7 +77,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.#host = host
     this.#stats = host.work.messages
     const plan = mailboxOf(options, host.limits)
-    this.returnsJobs = plan.overflow === 'reject'
+    this.returnsItems = plan.overflow === 'reject'
     const mailbox = (plan: MailboxPlan) => new Mailbox(plan, type, host, () => this.advance())
     // Urgent messages are rare, and are never dropped, spilled or redirected.
     this.#mailboxes = new UrgencyQueue(mailbox(plan), () => mailbox({ ...plan, overflow: 'reject' }))
@@ -112,7 +112,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     const urgency = urgencyOf(inbound.message)
     const mailbox = this.#mailboxes.for(urgency)
     // Beyond the limit it would keep its credit, and so hold up the large messages of every other handler.
-    if (inbound.bytes > BATCH_BYTES && this.returnsJobs && isReturnable(inbound) && !mailbox.fits(inbound)) {
+    if (inbound.bytes > BATCH_BYTES && this.returnsItems && isReturnable(inbound) && !mailbox.fits(inbound)) {
       this.#host.offers.giveBack(inbound)
       return
     }

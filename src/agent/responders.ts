@@ -20,11 +20,11 @@ import { borrow } from './borrow.ts'
 import { CallContext, type ContextHost } from './context.ts'
 import { borrows, concurrencyOf, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
-import { INTERRUPTED } from './job.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
 import type { Slot } from './slot.ts'
 import type { HandlerOptions, RequestHandler } from './types.ts'
+import { INTERRUPTED } from './work-item.ts'
 
 export interface ResponderHost extends ContextHost, HandlerQueueHost {
   readonly limits: MailboxLimits

@@ -4,7 +4,7 @@ import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts
 import { BoundedMap, BoundedSet } from '../base/core/bounded-map.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import type { ReceiveContext } from './context.ts'
-import type { RunOwner } from './job.ts'
+import type { RunOwner } from './work-item.ts'
 
 /** A shorter run is cheap to repeat, and too frequent to remember. */
 const MIN_REMEMBERED_RUN_MS = 50

@@ -1,4 +1,4 @@
-/** The worker's side of pool balancing: it returns surplus jobs and offers free slots to senders. */
+/** The worker's side of pool balancing: it returns surplus items and offers free slots to senders. */
 
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -7,13 +7,13 @@ import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Prefetch } from '../delivery/core/prefetch.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
-import { isAddressed, isCall, isCausal, isMovable, isReturnable, type Job, RETURNED, refuse } from './job.ts'
+import { isAddressed, isCall, isCausal, isMovable, isReturnable, RETURNED, refuse, type WorkItem } from './work-item.ts'
 
 /** How long offered slots are kept for their sender. */
 const OFFER_TIMEOUT_MS = 1_000
-/** How long a sender's causally ordered jobs are returned if it makes no reservation. */
+/** How long a sender's causally ordered items are returned if it makes no reservation. */
 const BLOCK_TIMEOUT_MS = 5_000
-/** How many later jobs that cannot move may start before a reservation is served regardless. */
+/** How many later items that cannot move may start before a reservation is served regardless. */
 const MAX_OVERTAKES = 8
 /** Open reservations per handler. A sender needs one for each type and urgency. */
 const MAX_RESERVATIONS = 4_096
@@ -24,27 +24,27 @@ export interface OfferingQueue {
   readonly prefetch: Prefetch
   /** In the order in which they are served. */
   readonly reservations: OpenReservation[]
-  /** Slots that were offered and whose jobs have not arrived. */
+  /** Slots that were offered and whose items have not arrived. */
   offered: number
-  /** How many more jobs it would take now. */
+  /** How many more items it would take now. */
   readonly capacity: number
   readonly length: number
-  /** How many of the queued jobs are low. Any other job starts before them. */
+  /** How many of the queued items are low. Any other item starts before them. */
   readonly low?: number
   replyAttributes(type: string): AttributeSet
-  /** Takes a job that answers an offer. A `kept` job is not returned while the agent is open. */
-  pushOffered(job: Job, kept: boolean): void
+  /** Takes an item that answers an offer. A `kept` item is not returned while the agent is open. */
+  pushOffered(item: WorkItem, kept: boolean): void
 }
 
 export interface OpenReservation {
   readonly call: ServedCall
   readonly jobs: number
-  /** 2 for critical jobs, 1 for high priority, -1 for low, otherwise 0. */
+  /** 2 for critical items, 1 for high priority, -1 for low, otherwise 0. */
   readonly urgency: number
-  /** When the sender's oldest job began to wait, in this node's monotonic ms. */
+  /** When the sender's oldest item began to wait, in this node's monotonic ms. */
   readonly since: number
   readonly queues: readonly OfferingQueue[]
-  /** How many more queued jobs may start first. */
+  /** How many more queued items may start first. */
   overtakes: number
 }
 
@@ -54,7 +54,7 @@ interface Offer {
   readonly kept: boolean
   readonly timer: Timer
   slots: number
-  /** Monotonic ms. Undefined once the first job has arrived. */
+  /** Monotonic ms. Undefined once the first item has arrived. */
   offeredAt: number | undefined
 }
 
@@ -67,10 +67,10 @@ export interface SlotOffersComponents {
 }
 
 /**
- * The worker's side of late binding (`protocols/jobs`). A busy worker returns unstarted jobs, their senders reserve at
- * every worker, and a worker offers each free slot to the reservation with the oldest job.
+ * The worker's side of late binding (`protocols/jobs`). A busy worker returns unstarted items, their senders reserve at
+ * every worker, and a worker offers each free slot to the reservation with the oldest item.
  *
- * Invariant: after a causally ordered job was returned, later jobs of its flow are returned too, until its sender
+ * Invariant: after a causally ordered item was returned, later items of its flow are returned too, until its sender
  * reserves again.
  */
 export class SlotOffers {
@@ -93,42 +93,42 @@ export class SlotOffers {
     return local + remote > 1 || this.#crowded()
   }
 
-  /** Deals with an arriving job that answers an offer or follows a returned job. Returns false for any other job. */
-  intercept(job: Job): boolean {
-    if (this.#offers.size + this.#blocked.size === 0 || !isReturnable(job)) return false
-    const flow = flowOf(job)
-    if (isCausal(job) && this.#blocked.has(flow)) {
-      refuse(job, RETURNED)
+  /** Deals with an arriving item that answers an offer or follows a returned item. Returns false for any other item. */
+  intercept(item: WorkItem): boolean {
+    if (this.#offers.size + this.#blocked.size === 0 || !isReturnable(item)) return false
+    const flow = flowOf(item)
+    if (isCausal(item) && this.#blocked.has(flow)) {
+      refuse(item, RETURNED)
       return true
     }
     const offer = this.#offers.get(flow)?.[0]
-    if (offer === undefined || !isMovable(job)) return false
+    if (offer === undefined || !isMovable(item)) return false
     if (offer.offeredAt !== undefined) offer.queue.prefetch.fetched(this.#clock.monotonic() - offer.offeredAt)
     offer.offeredAt = undefined
     offer.slots--
     offer.queue.offered--
     // The turns of tasks share their flow with other replicated jobs, but may have another handler.
-    const fits = isCall(job) === offer.queue.takesCalls
-    if (fits) offer.queue.pushOffered(job, offer.kept)
+    const fits = isCall(item) === offer.queue.takesCalls
+    if (fits) offer.queue.pushOffered(item, offer.kept)
     if (offer.slots === 0) this.#withdraw(flow, offer)
     return fits
   }
 
-  /** Returns an unstarted job to its sender. */
-  giveBack(job: Job): void {
-    const flow = flowOf(job)
-    if (isCausal(job) && !this.#blocked.has(flow)) {
+  /** Returns an unstarted item to its sender. */
+  giveBack(item: WorkItem): void {
+    const flow = flowOf(item)
+    if (isCausal(item) && !this.#blocked.has(flow)) {
       const timer = this.#clock.after(BLOCK_TIMEOUT_MS, () => this.#blocked.delete(flow))
       this.#blocked.set(flow, timer)
     }
-    refuse(job, RETURNED)
+    refuse(item, RETURNED)
   }
 
-  /** Returns a job for a closed instance if another instance can take it. */
-  giveBackFromClosed(job: Job): boolean {
-    const { local, remote } = this.instances(job.target)
-    if (local + remote === 0 || !isReturnable(job) || isAddressed(job)) return false
-    this.giveBack(job)
+  /** Returns an item for a closed instance if another instance can take it. */
+  giveBackFromClosed(item: WorkItem): boolean {
+    const { local, remote } = this.instances(item.target)
+    if (local + remote === 0 || !isReturnable(item) || isAddressed(item)) return false
+    this.giveBack(item)
     return true
   }
 
@@ -152,14 +152,14 @@ export class SlotOffers {
   offer(queue: OfferingQueue): void {
     for (let next = queue.reservations[0]; next !== undefined; next = queue.reservations[0]) {
       const capacity = queue.capacity + overtakenBy(next.urgency, queue)
-      // Jobs that cannot move may keep the queue filled for good. They must not starve the jobs that wait elsewhere.
+      // Items that cannot move may keep the queue filled for good. They must not starve the items that wait elsewhere.
       const overdue = queue.length > 0 && queue.offered === 0 && next.overtakes <= 0
       if (capacity <= 0 && !overdue) return
       this.#grant(next, queue, Math.max(1, Math.min(next.jobs, capacity)), capacity <= 0)
     }
   }
 
-  /** Fails the reservations of a queue that takes no more jobs. Their senders reserve again after a pause. */
+  /** Fails the reservations of a queue that takes no more items. Their senders reserve again after a pause. */
   refuseReservations(queue: OfferingQueue, error: MeshError): void {
     for (const reservation of [...queue.reservations]) {
       remove(reservation)
@@ -219,11 +219,11 @@ export class SlotOffers {
   }
 }
 
-/** Identifies one sender's jobs of one pattern, type and urgency. A reservation has the attributes of its jobs. */
-export function flowOf({ peer, target, message }: Job): string {
+/** Identifies one sender's items of one pattern, type and urgency. A reservation has the attributes of its items. */
+export function flowOf({ peer, target, message }: WorkItem): string {
   const pattern = message.guarantee?.job === undefined ? message.routing?.pattern : 'job'
   const urgency = urgencyOf(message)
-  // A leader of an earlier release answers one offer with both low and normal jobs.
+  // A leader of an earlier release answers one offer with both low and normal items.
   return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
 }
 

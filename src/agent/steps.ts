@@ -7,8 +7,8 @@ import { checkWait } from '../messaging/options.ts'
 import { PARENT, type TurnOptions } from '../messaging/replicated-options.ts'
 import { Step, type StepContext, type StepRunner, type SubmitChild } from '../messaging/step.ts'
 import type { Receipt, WaitOptions } from '../messaging/types.ts'
-import type { Job } from './job.ts'
 import type { ChildOptions, Context } from './types.ts'
+import type { WorkItem } from './work-item.ts'
 
 export interface StepHost {
   /** Sends as the handler's agent. */
@@ -19,15 +19,15 @@ export interface StepHost {
 const FIXED_OPTIONS = ['id', 'durable', 'rerun', 'to']
 
 export class Steps {
-  readonly #job: Job
+  readonly #item: WorkItem
   readonly #host: StepHost
   readonly #runner: StepRunner
   readonly #root = new Step()
 
-  constructor(job: Job, { signal }: Pick<Context, 'signal'>, host: StepHost) {
-    this.#job = job
+  constructor(item: WorkItem, { signal }: Pick<Context, 'signal'>, host: StepHost) {
+    this.#item = item
     this.#host = host
-    this.#runner = job.job?.stepRunner(signal) ?? unstored(job, signal)
+    this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal)
   }
 
   async step<T>(name: string, work: (context: StepContext) => T): Promise<Awaited<T>> {
@@ -39,7 +39,7 @@ export class Steps {
 
   async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
     const host = this.#host
-    const { message } = this.#job
+    const { message } = this.#item
     const { timeout, signal: given, ...rest } = options
     checkName(name)
     if (typeof agent !== 'string') throw invalidOption('agent', "a name, as in ctx.child('read-1', 'reader', data)")
@@ -60,7 +60,7 @@ export class Steps {
 }
 
 /** Outside a replicated job nothing is stored. The keys still repeat when the message is delivered again. */
-function unstored({ message: { source, id, time }, target }: Job, signal: AbortSignal): StepRunner {
+function unstored({ message: { source, id, time }, target }: WorkItem, signal: AbortSignal): StepRunner {
   const origin = JSON.stringify([target, source, id, time])
   const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: keyOf(step, origin) })
   return {

@@ -30,10 +30,10 @@ import { IdempotentReceiver } from './receiver/idempotent-receiver.ts'
 import { Caller } from './requests/caller.ts'
 import { DeliveryService, type DeliveryServiceComponents } from './sender/delivery-service.ts'
 import { Forwarder } from './sender/forwarder.ts'
-import { JobPools } from './sender/job-pools.ts'
 import { lossesOf, lost } from './sender/losses.ts'
+import { PoolBacklogs } from './sender/pool-backlogs.ts'
 import type { SendingComponents } from './sender/send-policy.ts'
-import { StalledJobs } from './sender/stalled-jobs.ts'
+import { StalledItems } from './sender/stalled-items.ts'
 
 interface Components extends FeatureContext<DeliveryEvent | SequencerEvent | WriteFailedEvent> {
   links: LinkTable
@@ -105,8 +105,8 @@ interface SendingServices {
   delivery: DeliveryService
   caller: Caller
   forwarder: Forwarder
-  pools: JobPools
-  stalls: StalledJobs
+  pools: PoolBacklogs
+  stalls: StalledItems
   sent: SentLog
   /** What a send path needs. */
   sending: SendingComponents
@@ -120,14 +120,14 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
   const sent = new SentLog((peer) =>
     peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
   )
-  const pools = new JobPools({
+  const pools = new PoolBacklogs({
     clock,
     router,
     resolver,
     emit,
     reserve: (peer, template, reservation) => caller.reserve(peer, template, reservation)
   })
-  const stalls = new StalledJobs({ clock, router, resolver, emit })
+  const stalls = new StalledItems({ clock, router, resolver, emit })
   router.onChange = (agent, peer) => {
     pools.changed(agent, peer)
     stalls.changed(agent)

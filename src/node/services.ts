@@ -22,8 +22,8 @@ import { createReceiving, createSending } from '../delivery/create.ts'
 import type { IdempotentReceiver } from '../delivery/receiver/idempotent-receiver.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
-import type { JobPools } from '../delivery/sender/job-pools.ts'
-import type { StalledJobs } from '../delivery/sender/stalled-jobs.ts'
+import type { PoolBacklogs } from '../delivery/sender/pool-backlogs.ts'
+import type { StalledItems } from '../delivery/sender/stalled-items.ts'
 import { whenNeeded } from '../directory/activation.ts'
 import { createDirectory } from '../directory/directory.ts'
 import type { Directory } from '../directory/types.ts'
@@ -125,8 +125,8 @@ export class Services {
   readonly datagrams: DatagramDriver | undefined
   readonly delivery: DeliveryService
   readonly caller: Caller
-  readonly pools: JobPools
-  readonly stalls: StalledJobs
+  readonly pools: PoolBacklogs
+  readonly stalls: StalledItems
   readonly timerQueue: TimerQueue<ReceiveContext>
   readonly handling: ActiveHandlers
   readonly persistence: NodeStorage

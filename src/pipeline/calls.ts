@@ -8,7 +8,7 @@ import type { Clock } from '../base/ports.ts'
 import { acquitSurvivors, wasAlreadyGone } from '../delivery/core/worker-loss.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
-import type { HeldJobs } from '../delivery/sender/held-jobs.ts'
+import type { HeldItems } from '../delivery/sender/held-items.ts'
 import { sourceOf } from '../messaging/source.ts'
 import { type Protect, Templates } from '../messaging/templates.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -19,7 +19,7 @@ export interface PipelineCallsComponents {
   lineage: string
   limits: Limits
   router: Pick<Router, 'has' | 'group' | 'jobSucceeded' | 'jobFailed'>
-  held: HeldJobs
+  held: HeldItems
   clock: Clock
   agents: Pick<AgentManager, 'register'>
   caller: Pick<Caller, 'request'>
@@ -47,7 +47,7 @@ export function pipelineCalls({
   const templatesOf = (pipeline: string): Templates => {
     let own = templates.get(pipeline)
     if (own === undefined) {
-      // Programs that create a pipeline per job would otherwise grow this cache without bound.
+      // Programs that create a pipeline per batch would otherwise grow this cache without bound.
       if (templates.size >= MAX_CACHED) templates.clear()
       const source = sourceOf(self, `pipeline/${pipeline}`)
       own = new Templates(source, lineage, 'pipeline', limits, { pipeline }, undefined, protect)
@@ -71,7 +71,7 @@ export function pipelineCalls({
     hold: (pipeline, { agent, name: type }, retriesLeft, signal) => {
       const template = templatesOf(pipeline).for(agent, { type })
       if (!held.applies(template)) return undefined
-      const turn = Promise.withResolvers<void>()
+      const released = Promise.withResolvers<void>()
       held.add(template, {
         ticket: ++tickets,
         get gone(): boolean {
@@ -80,9 +80,9 @@ export function pipelineCalls({
         retriesLeft,
         isOrdered: true,
         maxRetryDelay: 0,
-        release: () => turn.resolve()
+        release: () => released.resolve()
       })
-      return abortable(turn.promise, signal)
+      return abortable(released.promise, signal)
     },
     judge: (pipeline, { agent, name: type }, member, began, failedItem) => {
       const template = templatesOf(pipeline).for(agent, { type })

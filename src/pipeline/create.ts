@@ -3,7 +3,7 @@ import type { Limits } from '../base/limits.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { tracedRequest } from '../delivery/requests/traced-request.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
-import type { StalledJobs } from '../delivery/sender/stalled-jobs.ts'
+import type { StalledItems } from '../delivery/sender/stalled-items.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { SentLog } from '../messaging/sent-log.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -21,7 +21,7 @@ interface Components extends FeatureContext<PipelineEvent> {
   agents: AgentManager
   caller: Caller
   delivery: DeliveryService
-  stalls: Pick<StalledJobs, 'held'>
+  stalls: Pick<StalledItems, 'held'>
   policy: ProtectionPolicy
   sent: Pick<SentLog, 'transportTo'>
 }

@@ -235,8 +235,8 @@ export class PipelineDriver {
       queueMicrotask(() => this.#handle({ kind: 'acquitted', sequence }))
     }
     try {
-      const turn = this.#port.hold?.(this.id, stage, stage.retries - (charges?.retries ?? 0), cancellation)
-      if (turn !== undefined) await turn
+      const held = this.#port.hold?.(this.id, stage, stage.retries - (charges?.retries ?? 0), cancellation)
+      if (held !== undefined) await held
       const { data } = await this.#port.request(stage.agent, value, {
         type: stage.name,
         routing: { pattern: 'pipeline', pipeline: this.id, correlation },

@@ -33,7 +33,7 @@ export type PipelineHandler = (message: Message, ctx: { readonly signal: AbortSi
 export interface PipelinePort {
   /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
   request(agent: string, data: unknown, call: StageCall): Promise<Message>
-  /** While the stage's pool is failing, returns the item's wait for its turn. Aborting `signal` rejects it. */
+  /** While the stage's pool is failing, returns the item's wait for its release. Aborting `signal` rejects it. */
   hold?(pipeline: string, stage: StageRoute, retriesLeft: number, signal: Cancellable): Promise<void> | undefined
   /** Counts a call for the stage's pool: as a success, or as a failure of `failedItem`. */
   judge?(pipeline: string, stage: StageRoute, member: Member, began: number, failedItem?: string): void

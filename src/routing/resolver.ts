@@ -64,7 +64,7 @@ export class Resolver {
    */
   resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: SlotWait): Promise<void> {
     const { router, clock } = this.#components
-    // The senders of requests take turns. A keyed call waits for its owner only.
+    // The senders of requests are served round robin. A keyed call waits for its owner only.
     if (type !== undefined && router.throttled(name, type, clock.monotonic(), constraints)) {
       this.#components.throttled()
       return this.#awaitSlot(name, type, constraints, bounds)

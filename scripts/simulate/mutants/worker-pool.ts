@@ -37,14 +37,14 @@ export const workerPool: readonly Mutant[] = [
   {
     ...POOL,
     name: 'a returned message is acknowledged',
-    file: 'src/agent/job.ts',
-    find: 'else job.refuse(error)',
-    replace: 'else job.done()'
+    file: 'src/agent/work-item.ts',
+    find: 'else item.refuse(error)',
+    replace: 'else item.done()'
   },
   {
     ...POOL,
     name: 'a returned job counts as failed',
-    file: 'src/agent/job.ts',
+    file: 'src/agent/work-item.ts',
     find: "new MeshError('ERR_RETURNED',",
     replace: "new MeshError('ERR_TERMINATED',"
   },
@@ -73,7 +73,7 @@ export const workerPool: readonly Mutant[] = [
     ...POOL,
     name: 'a draining worker keeps its queue',
     file: 'src/agent/handler-queue.ts',
-    find: 'for (const job of this.extractAll((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)',
+    find: 'for (const item of this.extractAll((item) => this.#goesElsewhere(item))) this.#sendElsewhere(item)',
     replace: ''
   },
   {

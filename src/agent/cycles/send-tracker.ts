@@ -8,7 +8,7 @@ import type { Template } from '../../messaging/templates.ts'
 import { currentRun, type Handling } from '../../messaging/trace-context.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { AgentNode, AwaitedJob, JobWaits } from '../agent-port.ts'
-import type { RunOwner } from '../job.ts'
+import type { RunOwner } from '../work-item.ts'
 import { type Interest, isPending, watch } from './watched-promise.ts'
 
 type Node = Omit<AgentNode, 'closeAgent'>

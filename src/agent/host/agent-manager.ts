@@ -289,7 +289,7 @@ export class AgentManager {
   }
 
   /**
-   * Begins a drain: returns unstarted jobs and withdraws the agents from the mesh. They stay registered here, because
+   * Begins a drain: returns unstarted items and withdraws the agents from the mesh. They stay registered here, because
    * running handlers may still call them. A placed agent first moves to a standby. Resolves when the peers know.
    */
   async withdrawAll(): Promise<void> {
@@ -425,7 +425,7 @@ export class AgentManager {
       offers,
       send: (target, data, options) => agent().send(target, data, options),
       jobResult: (target, id, options) => this.#components.node.jobResult(target, undefined, id, options),
-      permits: (job, type) => registry.permits(job, type),
+      permits: (item, type) => registry.permits(item, type),
       protection: this.#components.protection,
       handlerFailed: (message, attempt, error) => {
         emit({ kind: 'handler-failed', agent: name, type: message.type, id: message.id, attempt, error })

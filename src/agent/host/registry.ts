@@ -5,9 +5,9 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { HandlerKind } from '../../../protocols/jobs/operations.ts'
 import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
 import type { Inbox } from '../../agent/inbox.ts'
-import { affinityKeyOf, isCall, isMovable, type Job } from '../../agent/job.ts'
 import type { RunHistory } from '../../agent/run-history.ts'
 import type { SlotOffers } from '../../agent/slot-offers.ts'
+import { affinityKeyOf, isCall, isMovable, type WorkItem } from '../../agent/work-item.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
@@ -56,7 +56,7 @@ export class AgentRegistry {
   readonly #offers: SlotOffers | undefined
   readonly #history: RunHistory | undefined
   #size = 0
-  #turn = 0
+  #cursor = 0
 
   /** `lost` reports an at-most-once message that no agent gets. The default `gate` admits everything. */
   constructor(
@@ -132,7 +132,7 @@ export class AgentRegistry {
   }
 
   /** The kind of handler that runs a replicated job. It is the same for all instances on this node. */
-  kindForJob({ target, message }: Job): HandlerKind {
+  kindForJob({ target, message }: WorkItem): HandlerKind {
     for (const { agent: local } of this.#groups.get(target) ?? []) {
       const kind = local.inbox.kindForJob(message)
       if (kind !== undefined) return kind
@@ -180,9 +180,9 @@ export class AgentRegistry {
     return queue !== undefined
   }
 
-  #queuesFor(job: Job): NonNullable<ReturnType<Inbox['queueFor']>>[] {
-    const kind = job.message.guarantee?.job && this.kindForJob(job)
-    return (this.#groups.get(job.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(job, kind) ?? [])
+  #queuesFor(item: WorkItem): NonNullable<ReturnType<Inbox['queueFor']>>[] {
+    const kind = item.message.guarantee?.job && this.kindForJob(item)
+    return (this.#groups.get(item.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(item, kind) ?? [])
   }
 
   readonly serve = (call: ServedCall): void => {
@@ -199,8 +199,8 @@ export class AgentRegistry {
     else if (!this.#offers?.intercept(call)) this.#serve(call)
   }
 
-  permits(job: Job, type: string): boolean {
-    return this.#gate.permits(isCall(job) ? 'request' : 'send', job, type)
+  permits(item: WorkItem, type: string): boolean {
+    return this.#gate.permits(isCall(item) ? 'request' : 'send', item, type)
   }
 
   /** The number of instances of an agent on this node. */
@@ -235,17 +235,17 @@ export class AgentRegistry {
     return this.#shedder.refuses(target, peer, message.routing?.priority)
   }
 
-  #pick(job: Job): LocalAgent | undefined {
-    const { target, instance, message } = job
+  #pick(item: WorkItem): LocalAgent | undefined {
+    const { target, instance, message } = item
     const group = this.#groups.get(target)
     if (group === undefined) return undefined
     if (instance !== undefined) return group.find(({ agent }) => agent.instance === instance)?.agent
     if (group.length === 1) return group[0]?.agent
-    const agent = this.#among(group, affinityKeyOf(job))
+    const agent = this.#among(group, affinityKeyOf(item))
     // A total order stays with one instance, whatever the types of its messages.
-    if (agent?.inbox.queueFor(job) !== undefined || message.guarantee?.ordering === 'total') return agent
-    const capable = group.filter((entry) => entry.agent.inbox.queueFor(job) !== undefined)
-    return this.#among(capable, affinityKeyOf(job)) ?? agent
+    if (agent?.inbox.queueFor(item) !== undefined || message.guarantee?.ordering === 'total') return agent
+    const capable = group.filter((entry) => entry.agent.inbox.queueFor(item) !== undefined)
+    return this.#among(capable, affinityKeyOf(item)) ?? agent
   }
 
   #among(group: readonly Entry[], key: string | undefined): LocalAgent | undefined {
@@ -255,10 +255,10 @@ export class AgentRegistry {
   #idlest(group: readonly Entry[]): LocalAgent | undefined {
     let best: LocalAgent | undefined
     let least = Number.POSITIVE_INFINITY
-    const turn = this.#turn++
+    const cursor = this.#cursor++
     const compared = Math.min(group.length, MAX_COMPARED)
     for (let i = 0; i < compared && least > 0; i++) {
-      const { agent } = group[(turn + i) % group.length]!
+      const { agent } = group[(cursor + i) % group.length]!
       const { pending } = agent.inbox
       if (pending >= least) continue
       best = agent

@@ -65,7 +65,7 @@ function recordedSend(
 }
 
 /**
- * Records the outcomes that `AttemptRunner` cannot: those of a job that is cancelled, expires on disk, repeats an
+ * Records the outcomes that `AttemptRunner` cannot: those of an item that is cancelled, expires on disk, repeats an
  * earlier send, or is scheduled without being durable.
  */
 function recordOutcome(tracer: Tracer, receipt: StoredReceipt, agent: string, type: string, trace: TraceContext): void {
@@ -77,7 +77,7 @@ function recordOutcome(tracer: Tracer, receipt: StoredReceipt, agent: string, ty
     ({ attempts, status }) => record({ attempts, status: status === 'sent' ? status : undefined }),
     (error: unknown) => {
       if (hasCode(error, 'ERR_ABORTED')) record({ status: 'cancelled' })
-      // A stored job resumes at the next start.
+      // A stored item resumes at the next start.
       else if (receipt.status !== 'stored' || !hasCode(error, 'ERR_STOPPED')) record({ error })
     }
   )

@@ -1,14 +1,14 @@
-/** The sender's queue of jobs that are waiting for a worker. */
+/** The sender's queue of items that are waiting for a worker. */
 
-/** A job that waits at its sender for a worker. */
+/** An item that waits at its sender for a worker. */
 export interface BacklogEntry {
   /** Increases in send order. */
   readonly ticket: number
-  /** The job was cancelled or has expired. */
+  /** The item was cancelled or has expired. */
   readonly gone: boolean
 }
 
-/** Queue ordered by ticket. A job that a worker returns takes its original position. */
+/** Queue ordered by ticket. An item that a worker returns takes its original position. */
 export class Backlog<T extends BacklogEntry> {
   readonly #entries: T[] = []
 

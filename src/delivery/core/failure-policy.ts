@@ -1,6 +1,6 @@
 /**
- * The failure policy: what the end of an attempt costs a job, and what happens next. Messages, requests, pipeline items
- * and queue group publications all use it, so that only a job's own failures count against it.
+ * The failure policy: what the end of an attempt costs an item, and what happens next. Messages, requests, pipeline items
+ * and queue group publications all use it, so that only an item's own failures count against it.
  */
 
 import { type ErrorCode, isQuestion, wasThrown } from '../../../protocols/errors.ts'
@@ -10,9 +10,9 @@ import type { RunState } from '../../../protocols/jobs/messages.ts'
 export type Outcome =
   /** No handler ran: there was no worker, no capacity or no handler for the type. */
   | 'not-started'
-  /** The worker turned the job away to protect itself. Only a durable job waits for it to recover. */
+  /** The worker turned the item away to protect itself. Only a durable item waits for it to recover. */
   | 'shed'
-  /** The handler asked to run the job later. */
+  /** The handler asked to run the item later. */
   | 'postponed'
   /** The worker stopped gracefully while the handler ran. */
   | 'interrupted'
@@ -24,36 +24,36 @@ export type Outcome =
   | 'failed'
   /** The worker was lost while the handler ran. */
   | 'crashed'
-  /** The worker was lost before its report of a start was due. The job may have killed it at once, or never started. */
+  /** The worker was lost before its report of a start was due. The item may have killed it at once, or never started. */
   | 'unconfirmed'
   /** No retry can succeed. */
   | 'refused'
   /** No retry can succeed, and the fault lies in the call itself. */
   | 'invalid'
 
-/** What happens to the job. After `wait` it runs when a worker can take it, and after `retry` when a delay has passed. */
+/** What happens to the item. After `wait` it runs when a worker can take it, and after `retry` when a delay has passed. */
 export type Verdict = 'wait' | 'retry' | 'exhausted' | 'poison' | 'fail'
 
 export interface FailureLimits {
   readonly maxRetries: number
   readonly maxCrashes: number
-  /** A durable job is bounded by its lifetime, so it outlasts every setback that is not its own. */
+  /** A durable item is bounded by its lifetime, so it outlasts every setback that is not its own. */
   readonly durable: boolean
-  /** False if a job that may have started must not start again. */
+  /** False if an item that may have started must not start again. */
   readonly repeatable: boolean
 }
 
-/** How long a job that is not durable waits while no worker can take it, in ms. */
+/** How long an item that is not durable waits while no worker can take it, in ms. */
 export const STALL_LIMIT_MS = 60_000
 /** How long a durable message waits while the agent has instances and none has ever handled its type, in ms. */
 export const NO_HANDLER_GRACE_MS = 300_000
 /** How long an exactly-once replicated job waits for the worker that has its data folder while others run, in ms. */
 export const LOST_FOLDER_GRACE_MS = 600_000
-/** The losses of contact that a job that is not durable survives for free. Each may have wasted a run. */
+/** The losses of contact that an item that is not durable survives for free. Each may have wasted a run. */
 export const MAX_FREE_LOSSES = 16
-/** A block of the event loop that a job has caused weighs as much as this many during which it merely ran. */
+/** A block of the event loop that an item has caused weighs as much as this many during which it merely ran. */
 const CAUSED_BLOCK = 3
-/** Bounds the memory of a job with a high retry limit. */
+/** Bounds the memory of an item with a high retry limit. */
 const MAX_REMEMBERED_FAILURES = 32
 
 /** The codes that the mesh itself answers with. Any other code, and any error that a handler threw, is a failure. */
@@ -74,7 +74,7 @@ const OUTCOME_BY_CODE: ReadonlyMap<string, Outcome> = new Map<ErrorCode, Outcome
   ['ERR_POSTPONED', 'postponed'],
   ['ERR_INTERRUPTED', 'interrupted'],
   ['ERR_STOPPED', 'interrupted'],
-  // A node that forwarded the job has lost contact with the next one.
+  // A node that forwarded the item has lost contact with the next one.
   ['ERR_LINK_CLOSED', 'unreported'],
   ['ERR_WORKER_LOST', 'crashed'],
   ['ERR_TERMINATED', 'refused'],
@@ -128,19 +128,19 @@ export function isConfirmedUnhandled(error: unknown): boolean {
   return !['ERR_STORAGE', 'ERR_CORRUPT', 'ERR_TIMEOUT', 'ERR_LINK_CLOSED', 'ERR_WORKER_LOST'].includes(codeOf(error))
 }
 
-/** The ledger of one job. A worker is identified by any string that the caller uses consistently. */
+/** The ledger of one item. A worker is identified by any string that the caller uses consistently. */
 export class Charges {
   /** Attempts that count against `maxRetries`. */
   retries: number
   crashes: number
   /** The weight of the attempts that were lost because the worker's event loop was blocked. */
   blocks = 0
-  /** The workers whose handler failed the job, once for each failure. A retry goes to another worker if there is one. */
+  /** The workers whose handler failed the item, once for each failure. A retry goes to another worker if there is one. */
   failedOn: readonly string[] = []
   /** When each worker was lost. A worker counts once, so a connection that keeps breaking is not a series of crashes. */
   #crashedOn: Map<string, number> | undefined
   /**
-   * When each worker was lost without a confirmed start. These losses are not added to `crashes`: a job that kills its
+   * When each worker was lost without a confirmed start. These losses are not added to `crashes`: an item that kills its
    * workers does so either before or after they report the start, so only one of the two counts is its own.
    */
   #unconfirmedOn: Map<string, number> | undefined
@@ -190,7 +190,7 @@ export class Charges {
     }
   }
 
-  /** Takes back every crash, because another job has been found to cause them. */
+  /** Takes back every crash, because another item has been found to cause them. */
   clearCrashes(): void {
     this.crashes = this.blocks = 0
     this.#crashedOn = this.#unconfirmedOn = undefined
@@ -210,8 +210,8 @@ export class Charges {
   }
 
   /**
-   * Whether the job must run alone, so that the deciding crash is not another job's. Isolating it after the first crash
-   * would serialise every job of a worker that was merely killed.
+   * Whether the item must run alone, so that the deciding crash is not another item's. Isolating it after the first crash
+   * would serialise every item of a worker that was merely killed.
    */
   isSuspect(maxCrashes: number): boolean {
     return this.blocks > 1 || (this.#workersLost > 0 && this.#workersLost >= maxCrashes - 1)

@@ -1,4 +1,4 @@
-/** Estimates how many unstarted jobs a pool worker should queue. */
+/** Estimates how many unstarted items a pool worker should queue. */
 
 /** Bounds on how far ahead a pool worker queues work, in ms. */
 const MIN_HORIZON_MS = 10
@@ -8,7 +8,7 @@ const MAX_PREFETCH = 1_024
 const GAIN = 1 / 8
 
 /**
- * Prefetch estimator. It decides how many unstarted jobs a pool worker keeps: as many as its handler starts in twice
+ * Prefetch estimator. It decides how many unstarted items a pool worker keeps: as many as its handler starts in twice
  * the time that fetching more takes. That is none for a slow handler and hundreds for a fast one.
  */
 export class Prefetch {
@@ -36,7 +36,7 @@ export class Prefetch {
     return Math.min(MAX_PREFETCH, Math.floor((this.#concurrency * this.horizonMs) / this.#meanRunMs))
   }
 
-  /** Whether measurements show that a queued job would wait longer than the horizon. */
+  /** Whether measurements show that a queued item would wait longer than the horizon. */
   get slow(): boolean {
     return this.#stalled || (this.#meanRunMs !== undefined && this.limit === 0)
   }
@@ -48,12 +48,12 @@ export class Prefetch {
     this.#stalled = false
   }
 
-  /** Records the time from an offer to the arrival of its first job. */
+  /** Records the time from an offer to the arrival of its first item. */
   fetched(ms: number): void {
     this.#meanFetchMs += GAIN * (ms - this.#meanFetchMs)
   }
 
-  /** Called once per horizon while jobs are queued. A horizon without a finished run overrides the average. */
+  /** Called once per horizon while items are queued. A horizon without a finished run overrides the average. */
   tick(): void {
     this.#stalled = !this.#progressed
     this.#progressed = false

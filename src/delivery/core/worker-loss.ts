@@ -1,9 +1,9 @@
-/** Decides whether a worker that was lost with a job has died, or was only cut off from the sender. */
+/** Decides whether a worker that was lost with an item has died, or was only cut off from the sender. */
 
 import { ANY_INSTANCE, admits, type Member, type TargetGroup } from '../../routing/core/target-group.ts'
 import { type Charges, STALL_LIMIT_MS } from './failure-policy.ts'
 
-/** How long a job waits for its worker once the rest of the pool is back after an outage. */
+/** How long an item waits for its worker once the rest of the pool is back after an outage. */
 const REJOIN_GRACE_MS = 10_000
 
 /** Identifies one process of a worker, because an instance id is valid for one run. Undefined if that is unknown. */
@@ -46,7 +46,7 @@ export function acquitSurvivors(
 }
 
 /**
- * The last worker that may still be running a job. The job returns to it if it is alive, so that the run is adopted and
+ * The last worker that may still be running an item. The item returns to it if it is alive, so that the run is adopted and
  * not repeated. If other workers of the pool rejoin after the loss, the outage was the sender's own. Times are
  * monotonic ms.
  */
@@ -74,8 +74,8 @@ export class WorkerLoss {
   }
 
   /**
-   * Returns the worker if the job should go back to it, and otherwise whether it waits or moves on. If the loss is the
-   * `deciding` crash, the job waits until that is certain.
+   * Returns the worker if the item should go back to it, and otherwise whether it waits or moves on. If the loss is the
+   * `deciding` crash, the item waits until that is certain.
    */
   review(
     group: TargetGroup | undefined,
@@ -102,12 +102,12 @@ export class WorkerLoss {
     return listed && !this.#asked && admits(this.#member.target, now, undefined) ? this.#member : 'move'
   }
 
-  /** The job was sent to a worker. */
+  /** The item was sent to a worker. */
   sentTo(member: Member): void {
     this.#asked ||= member === this.#member
   }
 
-  /** The job did not leave this node. A worker that has come back is asked again, because its link may be stale. */
+  /** The item did not leave this node. A worker that has come back is asked again, because its link may be stale. */
   notSent(member: Member): void {
     if (this.excused && member === this.#member) this.#asked = false
   }

@@ -48,7 +48,7 @@ const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
   ticket: 0,
   since: 0
 }
-/** Timers may fire this much before a deadline, because they count whole milliseconds from the start of a turn. */
+/** Timers may fire this much before a deadline, because they count whole milliseconds from the start of an iteration. */
 const TIMER_SLACK_MS = 10
 
 export class Caller {
@@ -113,7 +113,7 @@ export class Caller {
     if (!stream && ticket < this.#countedUpTo) this.#outstanding--
   }
 
-  /** Sends a reservation for `JobPools`. It bypasses routing, throttles and circuits. */
+  /** Sends a reservation for `PoolBacklogs`. It bypasses routing, throttles and circuits. */
   reserve(peer: string, template: Template, data: unknown): OpenCall {
     const { self, serve } = this.#components
     const request: OutgoingRequest = { ...RESERVATION, template, data }

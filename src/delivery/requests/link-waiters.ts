@@ -24,7 +24,7 @@ interface Line {
   bytes: number
 }
 
-/** FIFO wait queues. One request is woken per turn, because each that finds the link full again was encoded in vain. */
+/** FIFO wait queues. One request is woken per iteration, because each that finds the link full again was encoded in vain. */
 export class LinkWaiters {
   readonly #clock: Clock
   readonly #maxBytes: number

@@ -23,8 +23,8 @@ import type { PathMonitor } from '../../selection/path-monitor.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import type { Charges } from '../core/failure-policy.ts'
-import type { JobPools } from '../sender/job-pools.ts'
-import type { StalledJobs } from '../sender/stalled-jobs.ts'
+import type { PoolBacklogs } from '../sender/pool-backlogs.ts'
+import type { StalledItems } from '../sender/stalled-items.ts'
 
 export interface CallerComponents {
   self: string
@@ -40,8 +40,8 @@ export interface CallerComponents {
   foreign: ForeignTable
   paths: Pick<PathMonitor, 'transport' | 'isRealTime'>
   sent: Pick<SentLog, 'asked'>
-  pools: JobPools
-  stalls: StalledJobs
+  pools: PoolBacklogs
+  stalls: StalledItems
   limits: Limits
   /** When a name lost its last instance, in monotonic ms. */
   vacatedAt: (name: string) => number | undefined

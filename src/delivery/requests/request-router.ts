@@ -10,7 +10,7 @@ import type { Member } from '../../routing/core/target-group.ts'
 import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
 import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { hasCode } from '../failures.ts'
-import type { WaitingJob } from '../sender/waiting-job.ts'
+import type { WaitingItem } from '../sender/waiting-item.ts'
 import { type LinkFullError, LinkWaiters } from './link-waiters.ts'
 import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
@@ -92,26 +92,26 @@ export class RequestRouter {
 
   /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */
   #awaitOffer(request: OutgoingRequest): Promise<Member | undefined> {
-    return this.#wait(request, request.since, (job, { resolve, reject }) =>
-      this.#components.pools.add(job, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
+    return this.#wait(request, request.since, (item, { resolve, reject }) =>
+      this.#components.pools.add(item, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
     )
   }
 
   /** Waits until a worker may take the request. The limit counts from the pool's last progress, for all items alike. */
   #stall(request: OutgoingRequest, error: unknown): Promise<undefined> {
     if (this.stopped) throw stoppedError()
-    return this.#wait(request, Number.NEGATIVE_INFINITY, (job, { resolve, reject }) =>
-      this.#components.stalls.add(job, { resume: () => resolve(undefined), expire: () => reject(error) }, error)
+    return this.#wait(request, Number.NEGATIVE_INFINITY, (item, { resolve, reject }) =>
+      this.#components.stalls.add(item, { resume: () => resolve(undefined), expire: () => reject(error) }, error)
     )
   }
 
   async #wait<T>(
     request: OutgoingRequest,
     since: number,
-    enter: (job: WaitingJob, outcome: PromiseWithResolvers<T>) => void
+    enter: (item: WaitingItem, outcome: PromiseWithResolvers<T>) => void
   ): Promise<T> {
     const { template, ticket, attempt: attempts, options } = request
-    const job = {
+    const item = {
       template,
       ticket,
       since,
@@ -121,11 +121,11 @@ export class RequestRouter {
       gone: false
     }
     const outcome = Promise.withResolvers<T>()
-    enter(job, outcome)
+    enter(item, outcome)
     try {
       return await this.#bounded(request, outcome.promise)
     } finally {
-      job.gone = true
+      item.gone = true
     }
   }
 

@@ -19,8 +19,8 @@ import { AttemptSender, LINK_FULL } from './attempt-sender.ts'
 import { OpenSends } from './open-sends.ts'
 import type { PendingSend } from './pending-send.ts'
 import { constraintsFor, type SendingComponents } from './send-policy.ts'
-import type { StallLimit, StallOwner } from './stalled-jobs.ts'
-import { isHandled } from './waiting-job.ts'
+import type { StallLimit, StallOwner } from './stalled-items.ts'
+import { isHandled } from './waiting-item.ts'
 import { WorkerFinder, type WorkerFinderOwner } from './worker-finder.ts'
 
 /** The longest delay after an attempt that no handler has answered. */
@@ -193,7 +193,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
         attributes.routing?.priority,
         send.constraints?.key
       ].join('\0'),
-      // A job with fewer retries than the default has asked to fail early.
+      // An item with fewer retries than the default has asked to fail early.
       followers: () => (retries < DEFAULT_MAX_RETRIES ? 0 : (this.#owner.followers?.(send) ?? 0)),
       exempt: () => {
         send.isExempt = retries >= DEFAULT_MAX_RETRIES
@@ -237,7 +237,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   progress(attempt: Attempt<S>): void {
     const { router, stalls, links } = this.#components
-    // A long job must not keep a half-open circuit waiting for its result.
+    // A long item must not keep a half-open circuit waiting for its result.
     router.report(attempt.member, 'success', links.turn.monotonic, attempt.began)
     stalls.progressed(attempt.send.template)
   }
@@ -253,8 +253,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   }
 
   /**
-   * The `send` span of a durable job ends when the job is stored, so its outcome needs another span. An unsampled job
-   * gets one if it succeeds after a failure, because its worker has recorded that failure. An owner that ends a job
+   * The `send` span of a durable item ends when the item is stored, so its outcome needs another span. An unsampled item
+   * gets one if it succeeds after a failure, because its worker has recorded that failure. An owner that ends an item
    * with `settle` may call this itself.
    */
   traceOutcome(send: S, error: unknown, status?: 'cancelled'): void {
@@ -316,7 +316,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     this.judge(send, outcomeOfLoss(doubtful ? 'sent' : run), error, undefined, attempt)
   }
 
-  /** A worker has fallen silent while it ran a job that the owner had adopted, so no attempt of this node is open. */
+  /** A worker has fallen silent while it ran an item that the owner had adopted, so no attempt of this node is open. */
   lostAdopted(send: S, member: Member, error: unknown): void {
     const { peer } = member.target.locality
     send.history.loss = new WorkerLoss(member, true, this.#components.clock.monotonic())
@@ -358,7 +358,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   judge(send: S, outcome: Outcome, error: unknown, delay?: number, attempt?: JudgedAttempt<S>): void {
     if (send.state !== 'in-flight') return
     send.accepted = true
-    // A worker that is killed during its drain has overrun a deployment's grace period, which is not the job's fault.
+    // A worker that is killed during its drain has overrun a deployment's grace period, which is not the item's fault.
     const wasDraining = outcome === 'crashed' && attempt?.member.withdrawn === true
     this.#charge(send, wasDraining ? 'interrupted' : outcome, error, delay, attempt)
   }
@@ -437,7 +437,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     return mayBeHeld && isDefault && isLast ? this.#components.router.lastRetryDelay(template) : 0
   }
 
-  /** Follows a setback that was not the job's own. The attempt is `counted` if a handler may have seen it. */
+  /** Follows a setback that was not the item's own. The attempt is `counted` if a handler may have seen it. */
   #tryAgain(send: S, error: unknown, counted: boolean): void {
     const { stalls, random } = this.#components
     const limit = counted ? undefined : stalls.missed(send, error)

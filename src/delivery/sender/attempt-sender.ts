@@ -14,7 +14,7 @@ import { hasCode } from '../failures.ts'
 import { Attempt, type AttemptListener } from './attempt.ts'
 import type { PendingSend } from './pending-send.ts'
 import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from './send-policy.ts'
-import { limitTypeOf } from './waiting-job.ts'
+import { limitTypeOf } from './waiting-item.ts'
 
 /** Ends an attempt whose link has no room. Its flow is paused until the link has drained. */
 export const LINK_FULL: MeshError = new MeshError('ERR_BACKPRESSURE', 'The send queue of the link is full.')

@@ -178,13 +178,13 @@ export class DeliveryService {
     return (await Promise.all(paths.map((path) => path.cancel(source, id)))).includes(true)
   }
 
-  /** The numbers of jobs that wait at this sender. An agent may be listed more than once for a reason. */
-  *waitingJobs(): Iterable<[agent: string, jobs: number, reason: WaitReason]> {
+  /** The numbers of items that wait at this sender. An agent may be listed more than once for a reason. */
+  *waitingItems(): Iterable<[agent: string, items: number, reason: WaitReason]> {
     const { pools, router, stalls } = this.#components
-    for (const [agent, jobs] of [...pools.backlogs(), ...router.backlogs()]) yield [agent, jobs, 'busy']
+    for (const [agent, items] of [...pools.backlogs(), ...router.backlogs()]) yield [agent, items, 'busy']
     yield* stalls.backlogs()
     for (const { runner } of [this.#atLeastOnce, this.#dispatcher]) {
-      for (const [agent, jobs] of runner.outbox.delayed) yield [agent, jobs, 'delay']
+      for (const [agent, items] of runner.outbox.delayed) yield [agent, items, 'delay']
     }
   }
 

@@ -108,7 +108,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     return receipt
   }
 
-  /** A message that has to wait for its turn is accepted or refused now. */
+  /** A message that has to wait for admission is accepted or refused now. */
   #checkHosted(send: TrackedSend): void {
     const { router, resolver } = this.#components
     const { name } = send.template
@@ -209,7 +209,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     if (attempt.ended || send.gone) return undefined
     this.runner.progress(attempt)
     const recorded = this.#precharge(attempt, running)
-    // The worker's slots now bound it, so a few long jobs cannot keep the rest from free workers.
+    // The worker's slots now bound it, so a few long items cannot keep the rest from free workers.
     if (running) {
       this.#scheduler.suspend(send)
       this.#pump()

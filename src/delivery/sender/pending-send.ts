@@ -11,7 +11,7 @@ import { Charges } from '../core/failure-policy.ts'
 import type { OutboxEntry } from '../core/outbox.ts'
 import type { WorkerLoss } from '../core/worker-loss.ts'
 import type { Attempt } from './attempt.ts'
-import type { WaitingJob } from './waiting-job.ts'
+import type { WaitingItem } from './waiting-item.ts'
 
 /** What earlier attempts of a message have left behind. Most messages never need it. */
 export class Setbacks {
@@ -34,7 +34,7 @@ export class Setbacks {
 }
 
 /** `Outbox` owns the fields of `OutboxEntry`, `AttemptSender` owns `mark`, and `AttemptRunner` owns the rest. */
-export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, WaitingJob {
+export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, WaitingItem {
   readonly template: Template
   readonly constraints: RouteConstraints | undefined
   readonly expires: number

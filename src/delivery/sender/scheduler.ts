@@ -27,7 +27,7 @@ export interface SchedulerComponents extends HandoffComponents {
   protect: Protect
 }
 
-/** Due messages are released in batches, one per turn, so that a burst neither blocks the loop nor fills memory. */
+/** Due messages are released in batches, one per iteration, so that a burst neither blocks the loop nor fills memory. */
 const BATCH_MESSAGES = 512
 const BATCH_BYTES = 8 * 2 ** 20
 const RETRY_MS = 1_000

@@ -22,8 +22,8 @@ import type { ForeignTable } from '../../routing/foreign-hosts.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { PathMonitor } from '../../selection/path-monitor.ts'
 import type { Tracer } from '../../telemetry/types.ts'
-import type { JobPools } from './job-pools.ts'
-import type { StalledJobs } from './stalled-jobs.ts'
+import type { PoolBacklogs } from './pool-backlogs.ts'
+import type { StalledItems } from './stalled-items.ts'
 
 export interface SendingComponents {
   self: string
@@ -32,8 +32,8 @@ export interface SendingComponents {
   datagrams: DatagramTransport | undefined
   router: Router
   resolver: Resolver
-  pools: JobPools
-  stalls: StalledJobs
+  pools: PoolBacklogs
+  stalls: StalledItems
   limits: Limits
   random: () => number
   messageBuilder: MessageBuilder

@@ -29,7 +29,7 @@ export class SequencerClient {
   /** The starting points of sequences that their group had forgotten, by group and sequence. */
   readonly #begun = new BoundedMap<string, number>(MAX_SEQUENCES)
   /** The latest pending request of each `to: 'all'` sequence. */
-  readonly #turns = new Map<string, Promise<unknown>>()
+  readonly #pending = new Map<string, Promise<unknown>>()
 
   /** `nonce` returns a unique string. */
   constructor(groups: OrderingGroups, nonce: () => string) {
@@ -52,12 +52,12 @@ export class SequencerClient {
     const sequence = messageSequence(attributes, { key, series: 'all' })
     const unique = id === undefined ? this.#nonce() : `${attributes.source}\n${id}`
     const line = `${group}\n${sequence}`
-    const before = this.#turns.get(line)
+    const before = this.#pending.get(line)
     const numbered = Promise.resolve(before).then(() => this.#next(group!, sequence, unique, timeout))
-    const turn: Promise<void> = numbered.then(ignored, ignored)
-    this.#turns.set(line, turn)
-    void turn.then(() => {
-      if (this.#turns.get(line) === turn) this.#turns.delete(line)
+    const ended: Promise<void> = numbered.then(ignored, ignored)
+    this.#pending.set(line, ended)
+    void ended.then(() => {
+      if (this.#pending.get(line) === ended) this.#pending.delete(line)
     })
     return numbered
   }

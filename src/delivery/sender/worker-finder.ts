@@ -3,10 +3,10 @@
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import { codeOf } from '../core/failure-policy.ts'
-import type { JobOwner } from './job-pools.ts'
 import type { PendingSend } from './pending-send.ts'
+import type { BacklogOwner } from './pool-backlogs.ts'
 import { constraintsFor, type SendingComponents } from './send-policy.ts'
-import { limitTypeOf, routeOf } from './waiting-job.ts'
+import { limitTypeOf, routeOf } from './waiting-item.ts'
 
 export interface WorkerFinderOwner<S> {
   found(send: S, member: Member): void
@@ -21,7 +21,7 @@ export interface WorkerFinderOwner<S> {
 }
 
 /** Every wait here is for capacity at a worker that is alive, and happens within one attempt. */
-export class WorkerFinder<S extends PendingSend> implements JobOwner<S> {
+export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
   readonly #components: SendingComponents
   readonly #owner: WorkerFinderOwner<S>
 

@@ -16,7 +16,7 @@ import type {
   SubmitReply,
   WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { ATTEMPT_OVER } from '../../agent/job.ts'
+import { ATTEMPT_OVER } from '../../agent/work-item.ts'
 import { Shares } from '../../base/core/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'

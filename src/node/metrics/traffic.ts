@@ -46,7 +46,7 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
   const queued = new Map<string, number>()
   for (const link of links.all()) queued.set(link.lane, (queued.get(link.lane) ?? 0) + link.queued)
   const { outbox, deadLetters } = delivery.waiting
-  const waiting = Map.groupBy(delivery.waitingJobs(), ([agent, , reason]) => `${reason} ${agent}`)
+  const waiting = Map.groupBy(delivery.waitingItems(), ([agent, , reason]) => `${reason} ${agent}`)
   const groups = pubsub.queueStatuses()
   return [
     gauge('phoenix_link_queued_bytes', 'Bytes queued for links', by('lane', queued)),

@@ -8,7 +8,7 @@ import type { Clock, Host } from '../../base/ports.ts'
 import type { ConsensusGroups } from '../../consensus/groups.ts'
 import type { ConsensusStatus } from '../../consensus/types.ts'
 import type { DeliveryService } from '../../delivery/sender/delivery-service.ts'
-import type { JobPools } from '../../delivery/sender/job-pools.ts'
+import type { PoolBacklogs } from '../../delivery/sender/pool-backlogs.ts'
 import type { LinkTable } from '../../links/link-table.ts'
 import type { MembershipDriver } from '../../membership/types.ts'
 import type { SentLog } from '../../messaging/sent-log.ts'
@@ -43,7 +43,7 @@ interface Services {
   readonly shedder: LoadShedder
   readonly consensus: ConsensusGroups
   readonly delivery: DeliveryService
-  readonly pools: JobPools
+  readonly pools: PoolBacklogs
   readonly sent: SentLog
   readonly pubsub: PubSub
   readonly pipelines: Pipelines
@@ -72,7 +72,7 @@ export class NodeReports implements ReportSource {
     const circuits = [...router.circuits()].flatMap(({ agent, peer, state }) =>
       state === 'closed' ? [] : { agent, peer, state }
     )
-    const backlogs = [...delivery.waitingJobs()].filter(([, , reason]) => reason !== 'delay')
+    const backlogs = [...delivery.waitingItems()].filter(([, , reason]) => reason !== 'delay')
     const waiting = backlogs.map(([agent, count]) => ({ agent, count }))
     const queues = pubsub.backlogs().map(([name, backlog]) => ({ name, backlog }))
     const metrics = fitReport(host.peer, {

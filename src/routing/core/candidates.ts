@@ -1,4 +1,4 @@
-/** Narrows a pool to the workers that should get one job. */
+/** Narrows a pool to the workers that should get one item. */
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
 import type { Flow } from './flow.ts'
@@ -15,7 +15,7 @@ export function mayHandle({ operations, lacks }: Member, operation: Operation, n
   return operation.alternatives?.some((id) => operations.has(id)) === true
 }
 
-/** `tried` lists a node once for each of its instances that has had the job. */
+/** `tried` lists a node once for each of its instances that has had the item. */
 export function isUntried({ target: { locality, members } }: Member, tried: readonly string[]): boolean {
   return tried.filter((peer) => peer === locality.peer).length < members.length
 }
@@ -31,9 +31,9 @@ function supportOf(member: Member, operation: Operation, now: number): number {
 /**
  * The workers for one operation at one moment. Each preference narrows the choice, unless it would leave nobody:
  *
- * 1. Instances that handle the type. If none does, any instance gets the job and gives the authoritative answer.
+ * 1. Instances that handle the type. If none does, any instance gets the item and gives the authoritative answer.
  * 2. Workers that are not ejected.
- * 3. Workers that have not failed this job.
+ * 3. Workers that have not failed this item.
  *
  * The last two never move a key.
  */
@@ -59,7 +59,7 @@ export class Candidates {
   /** Applies the first preference only. */
   readonly handles = (member: Member): boolean => supportOf(member, this.#operation, this.#now) >= this.#support
 
-  /** Applies all preferences. `failedOn` lists a node once for each of its instances that has failed the job. */
+  /** Applies all preferences. `failedOn` lists a node once for each of its instances that has failed the item. */
   allowing(failedOn: readonly string[] = []): (member: Member) => boolean {
     if (failedOn.length === 0) return this.#isHealthy
     const isFresh = (member: Member): boolean => this.#isHealthy(member) && isUntried(member, failedOn)

@@ -3,16 +3,16 @@
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 
-/** The time between probes doubles to this limit, so that a few bad jobs in a row cost a healthy pool little. */
+/** The time between probes doubles to this limit, so that a few bad items in a row cost a healthy pool little. */
 const FIRST_PROBE_MS = 50
 const PROBE_INTERVAL_MS = 1_000
 /** A probe that has run this long, and twice as long as the last failure took, no longer holds up the next one. */
 const PROBE_PATIENCE_MS = 3_000
-/** How long the last retries are kept for a healthy worker, if no worker of the pool has ever finished a job. */
+/** How long the last retries are kept for a healthy worker, if no worker of the pool has ever finished an item. */
 const NEW_POOL_GRACE_MS = 150_000
-/** More retries than the default give no precedence. Bad jobs with many retries would otherwise be the only probes. */
+/** More retries than the default give no precedence. Bad items with many retries would otherwise be the only probes. */
 const MAX_RANK = 3
-/** How long a job without retries is spared. A stream of bad jobs would otherwise keep it waiting for good. */
+/** How long an item without retries is spared. A stream of bad items would otherwise keep it waiting for good. */
 const SPARE_MS = 60_000
 /** The pool stops failing if its probes have only been postponed or cancelled for this long. */
 const UNJUDGED_MS = 30_000
@@ -22,37 +22,37 @@ const MAX_ORIGINS = 4_096
 /** Its multiples spread evenly between 0 and 1. */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
-/** What the choice of a probe needs to know about a waiting job. */
+/** What the choice of a probe needs to know about a waiting item. */
 export interface ProbeCandidate {
   readonly retriesLeft: number
-  /** The job must not overtake older ones. */
+  /** The item must not overtake older ones. */
   readonly isOrdered: boolean
-  /** The longest delay that the job accepts before a retry, in ms. It is 0 for a job that has not failed. */
+  /** The longest delay that the item accepts before a retry, in ms. It is 0 for an item that has not failed. */
   readonly maxRetryDelay: number
-  /** The job has never run. */
+  /** The item has never run. */
   readonly isNew?: boolean
-  /** Its runs that cost no retry. A job that keeps postponing itself says nothing about the pool. */
+  /** Its runs that cost no retry. An item that keeps postponing itself says nothing about the pool. */
   readonly freeRuns?: number
-  /** Jobs of different origins take turns, so that the bad jobs of one cannot hide the good jobs of another. */
+  /** Items of different origins are served round robin, so that the bad items of one cannot hide the good items of another. */
   readonly origin?: string
-  /** The jobs that wait behind its key. They cannot be probes, so they lend it their retries. */
+  /** The items that wait behind its key. They cannot be probes, so they lend it their retries. */
   followers?(): number
-  /** Called if the job is picked, and a failure must not be charged. */
+  /** Called if the item is picked, and a failure must not be charged. */
   exempt?(): void
 }
 
 /** Times are monotonic ms. */
 export class FailureStreak<Worker> {
-  /** The different jobs that have failed, until the pool counts as failing. */
-  readonly jobs = new Set<unknown>()
+  /** The different items that have failed, until the pool counts as failing. */
+  readonly items = new Set<unknown>()
   readonly workers = new Set<Worker>()
   /** The workers that have failed a probe since every worker last had one. */
   readonly probed = new Set<Worker>()
-  /** None of `workers` has ever finished a job. */
+  /** None of `workers` has ever finished an item. */
   isUnproven = true
   /** When the pool began to count as failing. */
   failingSince: number | undefined
-  /** When a job last failed or waited. */
+  /** When an item last failed or waited. */
   activeAt = 0
   #probes = 0
   #probeBeganAt = Number.NEGATIVE_INFINITY
@@ -60,7 +60,7 @@ export class FailureStreak<Worker> {
   #patience = PROBE_PATIENCE_MS
   #freeProbes = 0
   /** The number of the last probe of each origin. */
-  readonly #turns = new BoundedMap<string, number>(MAX_ORIGINS)
+  readonly #lastProbes = new BoundedMap<string, number>(MAX_ORIGINS)
   #failedAt = 0
   #slowestFailure = 0
   /** When the first of the probes began that have not ended. */
@@ -71,7 +71,7 @@ export class FailureStreak<Worker> {
     this.#slowestFailure = Math.max(this.#slowestFailure, now - began)
   }
 
-  /** Whether a probe has run far longer than any failure took. Long jobs show a recovery in no other way. */
+  /** Whether a probe has run far longer than any failure took. Long items show a recovery in no other way. */
   isOutlived(now: number): boolean {
     return now - this.#runningSince >= Math.max(PROBE_PATIENCE_MS, 2 * this.#slowestFailure)
   }
@@ -100,43 +100,43 @@ export class FailureStreak<Worker> {
     this.#runningSince = Number.POSITIVE_INFINITY
   }
 
-  /** Picks the job with the most retries left. Among equals, origins take turns, and then the oldest, the newest and one between. */
-  nextProbe<J>(
+  /** Picks the item with the most retries left. Among equals, origins are served round robin, and then the oldest, the newest and one between. */
+  nextProbe<T>(
     now: number,
-    jobs: () => Iterable<J>,
-    describe: (job: J) => ProbeCandidate,
+    items: () => Iterable<T>,
+    describe: (item: T) => ProbeCandidate,
     pool: () => Iterable<Worker>
-  ): J | undefined {
+  ): T | undefined {
     this.activeAt = now
     if (now < this.#nextProbeAt) return undefined
     const failingFor = now - this.failingSince!
     const keepsLastRetries =
       this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one))
-    let best: { job: J; candidate: ProbeCandidate }[] = []
-    let [bestRank, bestTurn, lentRetries] = [Number.NEGATIVE_INFINITY, 0, 0]
-    for (const job of jobs()) {
-      const candidate = describe(job)
+    let best: { item: T; candidate: ProbeCandidate }[] = []
+    let [bestRank, bestProbe, lentRetries] = [Number.NEGATIVE_INFINITY, 0, 0]
+    for (const item of items()) {
+      const candidate = describe(item)
       const { retriesLeft, isOrdered, maxRetryDelay, origin = '' } = candidate
       if (retriesLeft === 0 && keepsLastRetries && failingFor < maxRetryDelay) continue
       if (retriesLeft === 0) lentRetries += MAX_RANK * (candidate.followers?.() ?? 0)
       const rank = rankOf(candidate, failingFor)
       if (rank < bestRank || (rank === bestRank && isOrdered)) continue
-      const turn = this.#turns.get(origin) ?? 0
-      if (rank > bestRank || turn < bestTurn) [best, bestRank, bestTurn] = [[], rank, turn]
-      if (turn === bestTurn) best.push({ job, candidate })
+      const lastProbe = this.#lastProbes.get(origin) ?? 0
+      if (rank > bestRank || lastProbe < bestProbe) [best, bestRank, bestProbe] = [[], rank, lastProbe]
+      if (lastProbe === bestProbe) best.push({ item, candidate })
     }
     if (best.length === 0) return undefined
     const position = [0, 1, (this.#probes * GOLDEN_RATIO) % 1][this.#probes % 3]!
-    const { job, candidate } = best[Math.round(position * (best.length - 1))]!
+    const { item, candidate } = best[Math.round(position * (best.length - 1))]!
     if (candidate.retriesLeft === 0 && this.#freeProbes < Math.min(lentRetries, MAX_FREE_PROBES)) {
       this.#freeProbes++
       candidate.exempt?.()
     }
-    this.#turns.touch(candidate.origin ?? '', ++this.#probes)
+    this.#lastProbes.touch(candidate.origin ?? '', ++this.#probes)
     this.#runningSince = Math.min(this.#runningSince, now)
     this.#probeBeganAt = now
     this.#nextProbeAt = now + this.#patience
-    return job
+    return item
   }
 }
 

@@ -1,15 +1,15 @@
 /**
- * High-water mark of the causally ordered jobs that one sender gave one worker. The worker may get only jobs above the
- * mark, so it sees them in the order of sending although jobs move between workers.
+ * High-water mark of the causally ordered items that one sender gave one worker. The worker may get only items above the
+ * mark, so it sees them in the order of sending although items move between workers.
  *
- * A worker that returns such a job also returns all later ones, until the sender's next reservation. The sender must
+ * A worker that returns such an item also returns all later ones, until the sender's next reservation. The sender must
  * not reserve before the last of them is back.
  */
 export class OrderMark {
   #highest = 0
   /** The ticket that was sent last, while its attempt is open. */
   #open: number | undefined
-  /** Returned jobs are still in flight. */
+  /** Returned items are still in flight. */
   returning = false
 
   admits(ticket: number): boolean {

@@ -4,7 +4,7 @@ import { backoff } from '../../base/core/retry.ts'
 import { FailureStreak, type ProbeCandidate } from './failure-streak.ts'
 import { OutcomeWindow } from './outcome-window.ts'
 
-/** The agent on `peer` fails jobs of this type far more often than its other instances. It gets none for `duration` ms. */
+/** The agent on `peer` fails items of this type far more often than its other instances. It gets none for `duration` ms. */
 export interface EjectionEvent {
   kind: 'worker-ejected'
   agent: string
@@ -22,10 +22,10 @@ const MIN_EXCESS_RATE = 0.4
 /** The first ejection, and the limit to which repeated ones double. The limit is Envoy's `max_ejection_time`. */
 const BASE_EJECTION_MS = 10_000
 const MAX_EJECTION_MS = 300_000
-/** The different jobs that must fail in a row before the pool is failing, and the same if it has never finished one. */
+/** The different items that must fail in a row before the pool is failing, and the same if it has never finished one. */
 const MIN_STREAK = 5
 const MIN_UNPROVEN_STREAK = 3
-/** A streak is forgotten after this long without a failure or a waiting job. */
+/** A streak is forgotten after this long without a failure or a waiting item. */
 const STREAK_MEMORY_MS = 300_000
 const LAST_RETRY_MS = 3_000
 
@@ -37,15 +37,15 @@ class WorkerRecord {
 }
 
 /**
- * Outlier detector, after Envoy's. An ejected worker gets no jobs for a while. It then stays on probation: its next
+ * Outlier detector, after Envoy's. An ejected worker gets no items for a while. It then stays on probation: its next
  * failure ejects it for twice as long, and its next success clears its record. Times are monotonic ms.
  *
- * A pool is *failing* from when several different jobs have failed in a row on most of its usable workers, until a job
- * that began later succeeds, or far outlasts the failures. Its owner then holds the jobs back, and sends only those that `nextProbe` picks.
+ * A pool is *failing* from when several different items have failed in a row on most of its usable workers, until an item
+ * that began later succeeds, or far outlasts the failures. Its owner then holds the items back, and sends only those that `nextProbe` picks.
  *
  * Invariants:
  * - A worker is ejected only while another one is not. Until the others have shown a success, at most half of the pool
- *   is ejected, because the jobs may be at fault.
+ *   is ejected, because the items may be at fault.
  * - While the pool is failing, no worker is blamed. Ejection then only makes the probes visit every worker in turn.
  */
 export class OutlierDetector<Worker> {
@@ -53,7 +53,7 @@ export class OutlierDetector<Worker> {
   readonly #records = new Map<Worker, WorkerRecord>()
   /** The records that hold a failure. */
   readonly #failing = new Set<WorkerRecord>()
-  /** The workers that have finished a job. */
+  /** The workers that have finished an item. */
   readonly #proven = new Set<Worker>()
   #streak: FailureStreak<Worker> | undefined
   /** A long probe may also be a call that hangs, so it ends only one streak between two successes. */
@@ -64,18 +64,18 @@ export class OutlierDetector<Worker> {
     return streak?.failingSince !== undefined && now - streak.activeAt < STREAK_MEMORY_MS
   }
 
-  /** Whether a job has failed since the pool's last success. */
+  /** Whether an item has failed since the pool's last success. */
   get hasStreak(): boolean {
     return this.#streak !== undefined
   }
 
   /**
-   * The least delay in ms before a job's last retry. With few jobs and quick retries, the first jobs of an outage would
+   * The least delay in ms before an item's last retry. With few items and quick retries, the first items of an outage would
    * otherwise be lost before enough others have failed to show it.
    */
   get lastRetryDelay(): number {
     const streak = this.#streak
-    return streak !== undefined && streak.failingSince === undefined && streak.jobs.size > 1 ? LAST_RETRY_MS : 0
+    return streak !== undefined && streak.failingSince === undefined && streak.items.size > 1 ? LAST_RETRY_MS : 0
   }
 
   /** For how many ms the pool has been failing, or 0. */
@@ -83,12 +83,12 @@ export class OutlierDetector<Worker> {
     return this.isFailing(now) ? now - this.#streak!.failingSince! : 0
   }
 
-  /** Whether the worker has finished a job, and is not on probation. */
+  /** Whether the worker has finished an item, and is not on probation. */
   isProven(worker: Worker): boolean {
     return this.#proven.has(worker) && !this.#records.get(worker)?.ejections
   }
 
-  /** Whether the worker has failed jobs recently, and is not proven. */
+  /** Whether the worker has failed items recently, and is not proven. */
   isSuspect(worker: Worker): boolean {
     const hasFailed = Boolean(this.#records.get(worker)?.outcomes.failures || this.#streak?.workers.has(worker))
     return hasFailed && !this.isProven(worker)
@@ -127,8 +127,8 @@ export class OutlierDetector<Worker> {
     if (this.#streak !== undefined && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
   }
 
-  /** Counts a failure against the pool, after any call of `failed`. `job` is the same value in each of its attempts. */
-  jobFailed(worker: Worker, job: unknown, began: number, now: number, pool: () => Iterable<Worker>): void {
+  /** Counts a failure against the pool, after any call of `failed`. `item` is the same value in each of its attempts. */
+  jobFailed(worker: Worker, item: unknown, began: number, now: number, pool: () => Iterable<Worker>): void {
     if (this.#streak === undefined || now - this.#streak.activeAt >= STREAK_MEMORY_MS)
       this.#streak = new FailureStreak()
     const streak = this.#streak
@@ -139,8 +139,8 @@ export class OutlierDetector<Worker> {
       streak.probeFailed(worker, began, now, [...pool()])
       return
     }
-    if (streak.jobs.size < MIN_STREAK) streak.jobs.add(job)
-    if (streak.jobs.size < (streak.isUnproven ? MIN_UNPROVEN_STREAK : MIN_STREAK)) return
+    if (streak.items.size < MIN_STREAK) streak.items.add(item)
+    if (streak.items.size < (streak.isUnproven ? MIN_UNPROVEN_STREAK : MIN_STREAK)) return
     const usable = [...pool()].filter((one) => !this.isEjected(one, now))
     if (2 * usable.filter((one) => streak.workers.has(one)).length <= usable.length) return
     streak.failingSince = now
@@ -153,24 +153,24 @@ export class OutlierDetector<Worker> {
     if (this.#streak?.probeEnded(began, now) === true) this.#streak = undefined
   }
 
-  /** A worker has given back a job without running it. If that was the probe, the next one need not wait. */
+  /** A worker has given back an item without running it. If that was the probe, the next one need not wait. */
   jobReturned(began: number): void {
     this.#streak?.probeReturned(began)
   }
 
   /**
-   * While the pool is failing, returns the job that may run now, if any. `jobs` lists the waiting ones, oldest first.
+   * While the pool is failing, returns the item that may run now, if any. `items` lists the waiting ones, oldest first.
    * Call it several times a second.
    */
-  nextProbe<J>(
+  nextProbe<T>(
     now: number,
-    jobs: () => Iterable<J>,
-    describe: (job: J) => ProbeCandidate,
+    items: () => Iterable<T>,
+    describe: (item: T) => ProbeCandidate,
     pool: () => Iterable<Worker>
-  ): J | undefined {
+  ): T | undefined {
     if (!this.isFailing(now)) return undefined
     if (!this.#trustsLongProbe || !this.#streak!.isOutlived(now))
-      return this.#streak!.nextProbe(now, jobs, describe, pool)
+      return this.#streak!.nextProbe(now, items, describe, pool)
     this.#trustsLongProbe = false
     this.#streak = undefined
     return undefined

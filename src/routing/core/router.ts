@@ -23,7 +23,7 @@ import type { Waiter, WaitQueue } from './wait-queue.ts'
 const LACK_MEMORY_MS = 5_000
 const MAX_LACKS = 256
 const MAX_DEPARTED = 4_096
-/** The instances that are asked before a job counts as invalid. */
+/** The instances that are asked before an item counts as invalid. */
 const MAX_OFFERS = 32
 /** The names, and the operations of each, that are remembered after their instances have gone. */
 const MAX_ANNOUNCED = 4_096
@@ -190,7 +190,7 @@ export class Router {
   }
 
   /**
-   * Restricts a job to its `Candidates`, and a request to the targets whose timeout circuit admits it. In a healthy pool
+   * Restricts an item to its `Candidates`, and a request to the targets whose timeout circuit admits it. In a healthy pool
    * of equal workers, this returns `constraints` itself.
    */
   narrow(
@@ -246,7 +246,7 @@ export class Router {
     return this.#matching(name, constraints).some((member) => mayHandle(member, operation, now))
   }
 
-  /** Whether a job that these nodes have rejected can be offered to an instance that has not seen it. */
+  /** Whether an item that these nodes have rejected can be offered to an instance that has not seen it. */
   hasUntried(route: Route, now: number, constraints: RouteConstraints | undefined, tried: readonly string[]): boolean {
     if (isPinned(constraints) || tried.length >= MAX_OFFERS) return false
     return this.#matching(route.name, constraints).some(
@@ -277,7 +277,7 @@ export class Router {
     group.exceptionsUntil = Math.max(group.exceptionsUntil, now + LACK_MEMORY_MS)
   }
 
-  /** Reports the result of a handler, for outlier detection. Leave out the jobs that had no choice of worker. */
+  /** Reports the result of a handler, for outlier detection. Leave out the items that had no choice of worker. */
   handled({ target }: Member, { operation }: Route, failed: boolean, now: number): void {
     const { group, members } = target
     if (group.targets.size < 2 || members.length === 0) return
@@ -299,12 +299,12 @@ export class Router {
     if (target.members.length > 0) target.group.flows.of(operation.type).outliers.jobSucceeded(target, began)
   }
 
-  /** Counts a failure against the member's pool. Leave out the jobs that cannot wait while it is failing. */
-  jobFailed({ target }: Member, { operation }: Route, job: unknown, began: number, now: number): void {
+  /** Counts a failure against the member's pool. Leave out the items that cannot wait while it is failing. */
+  jobFailed({ target }: Member, { operation }: Route, item: unknown, began: number, now: number): void {
     const { group, members } = target
     if (members.length === 0) return
     const { outliers } = group.flows.of(operation.type)
-    outliers.jobFailed(target, job, began, now, () => poolOf(group, operation, now))
+    outliers.jobFailed(target, item, began, now, () => poolOf(group, operation, now))
   }
 
   lastRetryDelay({ name, operation }: Route): number {
@@ -324,14 +324,18 @@ export class Router {
     return this.#lookUp(name)?.flows.of(operation.type).outliers.isFailing(now) === true
   }
 
-  /** Picks the job that may probe a failing pool now, if any. */
-  nextProbe<J extends ProbeCandidate>({ name, operation }: Route, now: number, jobs: () => Iterable<J>): J | undefined {
+  /** Picks the item that may probe a failing pool now, if any. */
+  nextProbe<T extends ProbeCandidate>(
+    { name, operation }: Route,
+    now: number,
+    items: () => Iterable<T>
+  ): T | undefined {
     const group = this.#lookUp(name)
     if (group === undefined) return undefined
     // Routing then consults the detector, which passes the probes from worker to worker.
     group.exceptionsUntil = Math.max(group.exceptionsUntil, now + LACK_MEMORY_MS)
     const pool = () => poolOf(group, operation, now)
-    return group.flows.of(operation.type).outliers.nextProbe(now, jobs, (job) => job, pool)
+    return group.flows.of(operation.type).outliers.nextProbe(now, items, (item) => item, pool)
   }
 
   /** Reports a request that timed out, after `ended`. */
@@ -446,7 +450,7 @@ export class Router {
   /**
    * Calls `resume` when a slot may be free. The caller must then `choose` synchronously or, with `late`, soon after, at
    * the risk of losing the slot. To cancel, call `leave` on the result. Returns undefined if the name is unknown.
-   * Callers with different values of `sender` take turns.
+   * Callers with different values of `sender` are served round robin.
    */
   wait(
     name: string,

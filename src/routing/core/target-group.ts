@@ -49,7 +49,7 @@ export interface Member {
   inFlight: number
   /** It is back after its node had left the view, so that process never died. */
   rejoined: boolean
-  /** Its node has announced that it takes no more jobs, as at the start of a drain. */
+  /** Its node has announced that it takes no more items, as at the start of a drain. */
   withdrawn: boolean
   /** The ids of the operations that it has announced. Undefined if they are unknown. */
   operations: ReadonlySet<number> | undefined

@@ -31,9 +31,9 @@ export class Waiter {
   }
 }
 
-/** Senders take turns, and the waiters of one sender keep their order. Woken waiters take precedence over new callers. */
+/** Senders are served round robin, and the waiters of one sender keep their order. Woken waiters take precedence over new callers. */
 export class WaitQueue {
-  /** In the order of their turns. No queue is empty. */
+  /** In round-robin order. No queue is empty. */
   readonly #bySender = new Map<string, RemovableQueue<Waiter>>()
   length = 0
   /** Waiters that were woken and have not claimed their slot. */

@@ -7,8 +7,8 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
-import { INTERRUPTED, type Job, RETURNED } from '../../../agent/job.ts'
 import { type StepHost, Steps } from '../../../agent/steps.ts'
+import { INTERRUPTED, RETURNED, type WorkItem } from '../../../agent/work-item.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { digestOf } from '../../../delivery/sender/digest.ts'
@@ -31,7 +31,7 @@ export function leaseKeyOf(id: string, caller: string): string {
 }
 
 /** The message or request that the handler runs. */
-export function deliveryOf(context: ReceiveContext | CallContext): Job {
+export function deliveryOf(context: ReceiveContext | CallContext): WorkItem {
   return context instanceof CallContext ? context.call : context.inbound
 }
 

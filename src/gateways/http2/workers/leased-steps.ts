@@ -1,9 +1,9 @@
 /** Runs the steps and children of an HTTP worker's job, each of which spans several requests. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
-import { ATTEMPT_OVER } from '../../../agent/job.ts'
 import type { Steps } from '../../../agent/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
+import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
 
 const MAX_OPEN_CALLS = 16_384
 

@@ -1,4 +1,4 @@
-/** The sender's side of pool balancing: holds returned jobs until a worker offers a slot. */
+/** The sender's side of pool balancing: holds returned items until a worker offers a slot. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -12,21 +12,21 @@ import { admits, flowAt, type Member, type Target } from '../../routing/core/tar
 import type { Resolver } from '../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../events.ts'
-import { flowKeyOf, limitTypeOf, routeOf, type WaitingJob } from './waiting-job.ts'
+import { flowKeyOf, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
-/** Reservations opened at a time beyond one for each job, so that one job does not occupy a whole large pool. */
+/** Reservations opened at a time beyond one for each item, so that one item does not occupy a whole large pool. */
 const SPARE_RESERVATIONS = 16
-/** A backlog is reported when its oldest job has waited this long. */
+/** A backlog is reported when its oldest item has waited this long. */
 const REPORT_AFTER_MS = 60_000
 
-/** Tells a waiting job how to continue. */
-export interface JobOwner<J> {
-  /** Sends the job to `member`, or by ordinary routing if no worker is available. */
-  dispatch(job: J, member: Member | undefined): void
+/** Tells a waiting item how to continue. */
+export interface BacklogOwner<T> {
+  /** Sends the item to `member`, or by ordinary routing if no worker is available. */
+  dispatch(item: T, member: Member | undefined): void
   /** Fails the current attempt. */
-  fail(job: J, error: unknown): void
+  fail(item: T, error: unknown): void
 }
 
 /** The call that carries a reservation. Its first part is the offer. */
@@ -35,7 +35,7 @@ export interface ReservationCall {
   cancel(reason: MeshError): void
 }
 
-export interface JobPoolsComponents {
+export interface PoolBacklogsComponents {
   readonly clock: Clock
   readonly router: Router
   readonly resolver: Pick<Resolver, 'failed' | 'widen'>
@@ -44,21 +44,21 @@ export interface JobPoolsComponents {
 }
 
 /**
- * The sender's side of late binding (`protocols/jobs`). Jobs are pushed to workers until one is returned. From then on
- * the jobs of that flow wait here, oldest first, and go to the worker that offers a slot. Pushing resumes when the
+ * The sender's side of late binding (`protocols/jobs`). Items are pushed to workers until one is returned. From then on
+ * the items of that flow wait here, oldest first, and go to the worker that offers a slot. Pushing resumes when the
  * backlog is empty.
  */
-export class JobPools {
-  readonly #components: JobPoolsComponents
-  readonly #pools = new Map<string, JobPool>()
+export class PoolBacklogs {
+  readonly #components: PoolBacklogsComponents
+  readonly #pools = new Map<string, PoolBacklog>()
   #tickets = 0
 
-  constructor(components: JobPoolsComponents) {
+  constructor(components: PoolBacklogsComponents) {
     this.#components = components
   }
 
-  /** The number of waiting jobs of each flow. */
-  backlogs(): [agent: string, jobs: number][] {
+  /** The number of waiting items of each flow. */
+  backlogs(): [agent: string, items: number][] {
     return Array.from(this.#pools.values(), (pool) => [pool.agent, pool.size])
   }
 
@@ -66,24 +66,24 @@ export class JobPools {
     return ++this.#tickets
   }
 
-  /** Whether a job must wait behind a backlog. A job for one particular worker waits only to keep its order. */
+  /** Whether an item must wait behind a backlog. An item for one particular worker waits only to keep its order. */
   mustWait(template: Template, constraints: RouteConstraints | undefined): boolean {
     if (this.#pools.size === 0 || !this.#pools.has(flowKeyOf(template))) return false
     return template.ordering === 'causal' || !isPinned(constraints)
   }
 
-  add<J extends WaitingJob>(job: J, owner: JobOwner<J>): void {
-    const key = flowKeyOf(job.template)
+  add<T extends WaitingItem>(item: T, owner: BacklogOwner<T>): void {
+    const key = flowKeyOf(item.template)
     let pool = this.#pools.get(key)
     if (pool === undefined) {
-      pool = new JobPool(job.template, this.#components, () => this.#pools.delete(key))
+      pool = new PoolBacklog(item.template, this.#components, () => this.#pools.delete(key))
       this.#pools.set(key, pool)
     }
-    pool.add(new Entry(job, owner))
+    pool.add(new Entry(item, owner))
   }
 
-  /** Records that a job goes to a member. Returns the argument for `returned`. */
-  sent({ template, ticket }: WaitingJob, member: Member): number {
+  /** Records that an item goes to a member. Returns the argument for `returned`. */
+  sent({ template, ticket }: WaitingItem, member: Member): number {
     return template.ordering === 'causal' ? markOf(this.#components.router, member.target, template).sent(ticket) : 0
   }
 
@@ -93,8 +93,8 @@ export class JobPools {
     if (this.#pools.size > 0) this.#pools.get(flowKeyOf(template))?.schedule()
   }
 
-  /** Records that a member has returned a job unstarted. */
-  returned({ template }: WaitingJob, { target }: Member, previous: number): void {
+  /** Records that a member has returned an item unstarted. */
+  returned({ template }: WaitingItem, { target }: Member, previous: number): void {
     if (template.ordering !== 'causal') return
     markOf(this.#components.router, target, template).returned(previous)
     this.#pools.get(flowKeyOf(template))?.cancelReservation(target)
@@ -111,31 +111,31 @@ export class JobPools {
 }
 
 class Entry implements BacklogEntry {
-  readonly job: WaitingJob
-  readonly owner: JobOwner<WaitingJob>
+  readonly item: WaitingItem
+  readonly owner: BacklogOwner<WaitingItem>
   readonly ticket: number
-  /** It must not go to a worker that has taken a later job. A retry has already lost its position. */
+  /** It must not go to a worker that has taken a later item. A retry has already lost its position. */
   ordered: boolean
 
-  constructor(job: WaitingJob, owner: JobOwner<WaitingJob>) {
-    this.job = job
+  constructor(item: WaitingItem, owner: BacklogOwner<WaitingItem>) {
+    this.item = item
     this.owner = owner
-    this.ticket = job.ticket
-    this.ordered = job.template.ordering === 'causal' && job.attempts === 1 && !isPinned(job.wanted)
+    this.ticket = item.ticket
+    this.ordered = item.template.ordering === 'causal' && item.attempts === 1 && !isPinned(item.wanted)
   }
 
   get gone(): boolean {
-    return this.job.gone
+    return this.item.gone
   }
 }
 
 const UNUSED = new MeshError('ERR_ABORTED', 'The reservation is no longer needed.')
 
 /** The backlog of one flow and its reservations. It exists while the backlog is not empty. */
-class JobPool {
+class PoolBacklog {
   readonly agent: string
   readonly #template: Template
-  readonly #components: JobPoolsComponents
+  readonly #components: PoolBacklogsComponents
   readonly #onClose: () => void
   readonly #backlog = new Backlog<Entry>()
   readonly #reservations = new Map<Target, ReservationCall>()
@@ -149,12 +149,12 @@ class JobPool {
   #closed = false
   #reported = false
   readonly #openedAt: number
-  /** The route of the jobs without constraints and setbacks. It is valid for one pass over the backlog. */
+  /** The route of the items without constraints and setbacks. It is valid for one pass over the backlog. */
   #commonRoute: RouteConstraints | undefined
-  /** No worker takes a job that may be held, so the next review hands it back. */
+  /** No worker takes an item that may be held, so the next review hands it back. */
   #isFailing = false
 
-  constructor(template: Template, components: JobPoolsComponents, onClose: () => void) {
+  constructor(template: Template, components: PoolBacklogsComponents, onClose: () => void) {
     this.agent = template.name
     this.#template = template
     this.#components = components
@@ -198,7 +198,7 @@ class JobPool {
 
   stop(error: MeshError): void {
     this.#close()
-    for (const { job, owner } of this.#backlog.take(Infinity, () => true)) owner.fail(job, error)
+    for (const { item, owner } of this.#backlog.take(Infinity, () => true)) owner.fail(item, error)
   }
 
   #close(): void {
@@ -244,7 +244,7 @@ class JobPool {
 
   #report(): void {
     const { clock, emit } = this.#components
-    const oldest = this.#backlog.first()?.job
+    const oldest = this.#backlog.first()?.item
     if (this.#reported || oldest === undefined) return
     this.#reported = clock.monotonic() - Math.max(oldest.since, this.#openedAt) >= REPORT_AFTER_MS
     if (this.#reported) emit(jobsWaiting(this.#template, 'busy', this.size))
@@ -257,13 +257,13 @@ class JobPool {
     this.#isFailing = router.isFailing(this.#template, now)
   }
 
-  #memberFor(target: Target, job: WaitingJob): Member | undefined {
+  #memberFor(target: Target, item: WaitingItem): Member | undefined {
     const { router, clock } = this.#components
-    const isCommon = job.wanted === undefined && !job.failedOn?.length
-    return memberFor(target, isCommon ? this.#commonRoute : routeOf(router, job, clock.monotonic()))
+    const isCommon = item.wanted === undefined && !item.failedOn?.length
+    return memberFor(target, isCommon ? this.#commonRoute : routeOf(router, item, clock.monotonic()))
   }
 
-  /** Hands the jobs that none of `targets` can take back to ordinary routing, which retries or reports them. */
+  /** Hands the items that none of `targets` can take back to ordinary routing, which retries or reports them. */
   #releaseStranded(targets: readonly Target[], error: MeshError | undefined): void {
     const hasWorker = (entry: Entry): boolean => targets.some((target) => this.#mayTake(target, entry))
     const stranded = this.#backlog.take(Infinity, (entry) => {
@@ -272,16 +272,16 @@ class JobPool {
       entry.ordered = false
       return !hasWorker(entry)
     })
-    for (const { job, owner } of stranded) {
-      if (error === undefined) owner.dispatch(job, undefined)
-      else owner.fail(job, error)
+    for (const { item, owner } of stranded) {
+      if (error === undefined) owner.dispatch(item, undefined)
+      else owner.fail(item, error)
     }
   }
 
   #mayTake(target: Target, entry: Entry): boolean {
-    if (this.#isFailing && entry.job.mayBeHeld) return false
+    if (this.#isFailing && entry.item.mayBeHeld) return false
     if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
-    return this.#memberFor(target, entry.job) !== undefined
+    return this.#memberFor(target, entry.item) !== undefined
   }
 
   #mark(target: Target): OrderMark {
@@ -306,16 +306,19 @@ class JobPool {
     if (this.#reservations.has(target) || this.#refusals.has(target) || this.#mark(target).returning) return false
     const oldest = this.#backlog.find((entry) => this.#mayTake(target, entry))
     if (oldest === undefined) return false
-    void this.#awaitOffer(target, oldest.job)
+    void this.#awaitOffer(target, oldest.item)
     return true
   }
 
-  async #awaitOffer(target: Target, { template, since }: WaitingJob): Promise<void> {
+  async #awaitOffer(target: Target, { template, since }: WaitingItem): Promise<void> {
     const { clock, reserve } = this.#components
-    const jobs = Math.min(MAX_SLOTS, this.#backlog.length)
+    const items = Math.min(MAX_SLOTS, this.#backlog.length)
     let call: ReservationCall | undefined
     try {
-      call = reserve(target.locality.peer, reservationTemplate(template), { jobs, age: clock.monotonic() - since })
+      call = reserve(target.locality.peer, reservationTemplate(template), {
+        jobs: items,
+        age: clock.monotonic() - since
+      })
       this.#reservations.set(target, call)
       const offer = await call.reader!.next()
       if (this.#reservations.get(target) !== call) return
@@ -332,7 +335,7 @@ class JobPool {
 
   #refused(target: Target, error: MeshError): void {
     if (error.code === 'ERR_NO_RESPONDERS') this.#pushOnly.add(target)
-    // The rules forbid the oldest job. Sending it gives its caller the error.
+    // The rules forbid the oldest item. Sending it gives its caller the error.
     else if (error.code === 'ERR_FORBIDDEN' || error.code === 'ERR_UNTRUSTED') this.#send(target, 1)
     else {
       this.#refusals.set(target, error)
@@ -341,18 +344,18 @@ class JobPool {
     }
   }
 
-  /** Sends the oldest jobs that the worker may take. Returns how many of them use up an offered slot. */
+  /** Sends the oldest items that the worker may take. Returns how many of them use up an offered slot. */
   #send(target: Target, limit: number): number {
     let movable = 0
     this.#beginPass()
     const mayTake = (entry: Entry): boolean => this.#mayTake(target, entry)
-    // Only different jobs show whether the pool is failing, so retries wait until new jobs have decided that.
+    // Only different items show whether the pool is failing, so retries wait until new items have decided that.
     const first = this.#components.router.hasStreak(this.#template)
-      ? this.#backlog.take(limit, (entry) => !entry.job.failedOn?.length && mayTake(entry))
+      ? this.#backlog.take(limit, (entry) => !entry.item.failedOn?.length && mayTake(entry))
       : []
-    for (const { job, owner } of first.concat(this.#backlog.take(limit - first.length, mayTake))) {
-      if (!isPinned(job.wanted)) movable++
-      owner.dispatch(job, this.#memberFor(target, job))
+    for (const { item, owner } of first.concat(this.#backlog.take(limit - first.length, mayTake))) {
+      if (!isPinned(item.wanted)) movable++
+      owner.dispatch(item, this.#memberFor(target, item))
     }
     return movable
   }
@@ -375,7 +378,7 @@ function memberFor(target: Target, constraints: RouteConstraints | undefined): M
 /** Links intern attribute sets by identity, so each template has one reservation template. */
 const reservationTemplates = new WeakMap<Template, Template>()
 
-/** A reservation has its job's attributes and protection, so the worker judges both by the same rules. */
+/** A reservation has its item's attributes and protection, so the worker judges both by the same rules. */
 function reservationTemplate(template: Template): Template {
   let derived = reservationTemplates.get(template)
   if (derived === undefined) {

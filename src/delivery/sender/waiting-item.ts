@@ -6,7 +6,7 @@ import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Router } from '../../routing/core/router.ts'
 import type { BacklogEntry } from '../core/backlog.ts'
 
-export interface WaitingJob extends BacklogEntry {
+export interface WaitingItem extends BacklogEntry {
   readonly template: Template
   /** When it was submitted, in monotonic ms. */
   readonly since: number
@@ -22,26 +22,26 @@ export interface WaitingJob extends BacklogEntry {
   readonly boundTo?: 'persistent' | 'ephemeral' | undefined
 }
 
-/** The job's constraints, narrowed to the workers that should get it. A total order stays with one instance. */
-export function routeOf(router: Router, job: WaitingJob, now: number): RouteConstraints | undefined {
-  const { template, wanted } = job
-  return template.group === undefined ? router.narrow(template, now, wanted, job.failedOn) : wanted
+/** The item's constraints, narrowed to the workers that should get it. A total order stays with one instance. */
+export function routeOf(router: Router, item: WaitingItem, now: number): RouteConstraints | undefined {
+  const { template, wanted } = item
+  return template.group === undefined ? router.narrow(template, now, wanted, item.failedOn) : wanted
 }
 
-/** Whether an instance that may take the job handles its type, as far as this node knows. */
-export function isHandled(router: Router, job: WaitingJob, now: number): boolean {
-  const { template, wanted } = job
+/** Whether an instance that may take the item handles its type, as far as this node knows. */
+export function isHandled(router: Router, item: WaitingItem, now: number): boolean {
+  const { template, wanted } = item
   const owner =
     template.group === undefined || wanted?.peer ? undefined : router.group(template.name)?.owner(wanted?.key ?? '')
   return router.handles(template, now, owner === undefined ? wanted : { instance: owner.instance })
 }
 
-/** The type whose concurrency limit a message uses. Low jobs have their own, so that no other job waits behind them. */
+/** The type whose concurrency limit a message uses. Low items have their own, so that no other item waits behind them. */
 export function limitTypeOf({ attributes, flow, lane }: Template): string {
   return lane === 'bulk' && urgencyOf(attributes) === 'low' ? flow : attributes.type
 }
 
-/** Identifies the jobs of one pattern, agent, type and urgency. */
+/** Identifies the items of one pattern, agent, type and urgency. */
 export function flowKeyOf({ attributes, flow }: Template): string {
   return `${attributes.guarantee?.job === undefined ? attributes.routing?.pattern : 'job'}\0${flow}`
 }

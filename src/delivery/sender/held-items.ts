@@ -1,4 +1,4 @@
-/** Holds the jobs of a failing pool, and releases them: one at a time as probes, and all once a probe has succeeded. */
+/** Holds the items of a failing pool, and releases them: one at a time as probes, and all once a probe has succeeded. */
 
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Template } from '../../messaging/templates.ts'
@@ -8,62 +8,62 @@ import { Backlog, type BacklogEntry } from '../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../events.ts'
 
 const REVIEW_MS = 100
-/** A shorter hold follows a few bad jobs in a row, and is not reported. */
+/** A shorter hold follows a few bad items in a row, and is not reported. */
 const REPORT_AFTER_MS = 1_000
 
-export interface HeldJob extends BacklogEntry, ProbeCandidate {
+export interface HeldItem extends BacklogEntry, ProbeCandidate {
   release(isProbe: boolean): void
 }
 
-export interface HeldJobsComponents {
+export interface HeldItemsComponents {
   readonly clock: Clock
   readonly router: Router
   readonly emit: (event: JobsWaitingEvent) => void
 }
 
-/** The jobs of one agent and type. */
+/** The items of one agent and type. */
 interface Hold {
   readonly key: string
   readonly template: Template
-  readonly jobs: Backlog<HeldJob>
+  readonly items: Backlog<HeldItem>
   /** When to raise the event, in monotonic ms. */
   reportAt: number
   timer: Timer | undefined
 }
 
 /** The router's `OutlierDetector` makes the decisions. A hold lasts while its pool is failing. */
-export class HeldJobs {
-  readonly #components: HeldJobsComponents
+export class HeldItems {
+  readonly #components: HeldItemsComponents
   readonly #holds = new Map<string, Hold>()
   #stopped = false
 
-  constructor(components: HeldJobsComponents) {
+  constructor(components: HeldItemsComponents) {
     this.#components = components
   }
 
-  /** Whether a job has to be added. It must not overtake the jobs that are about to be released. */
+  /** Whether an item has to be added. It must not overtake the items that are about to be released. */
   applies(route: Route): boolean {
     if (this.#holds.size > 0 && this.#holds.has(keyOf(route))) return true
     const { router, clock } = this.#components
     return router.hasStreak(route) && router.isFailing(route, clock.monotonic()) && !this.#stopped
   }
 
-  add(template: Template, job: HeldJob): void {
+  add(template: Template, item: HeldItem): void {
     const key = keyOf(template)
     let hold = this.#holds.get(key)
     if (hold === undefined) {
       const reportAt = this.#components.clock.monotonic() + REPORT_AFTER_MS
-      this.#holds.set(key, (hold = { key, template, jobs: new Backlog(), reportAt, timer: undefined }))
+      this.#holds.set(key, (hold = { key, template, items: new Backlog(), reportAt, timer: undefined }))
       this.#reviewLater(hold)
     }
-    hold.jobs.add(job)
+    hold.items.add(item)
   }
 
-  *backlogs(): Iterable<[agent: string, jobs: number, reason: 'failing']> {
-    for (const { template, jobs } of this.#holds.values()) yield [template.name, jobs.count(), 'failing']
+  *backlogs(): Iterable<[agent: string, items: number, reason: 'failing']> {
+    for (const { template, items } of this.#holds.values()) yield [template.name, items.count(), 'failing']
   }
 
-  /** Releases all jobs, so that their owners fail them. */
+  /** Releases all items, so that their owners fail them. */
   stop(): void {
     this.#stopped = true
     for (const hold of this.#holds.values()) this.#end(hold)
@@ -75,26 +75,26 @@ export class HeldJobs {
 
   #review(hold: Hold): void {
     const { clock, router, emit } = this.#components
-    const { template, jobs } = hold
+    const { template, items } = hold
     const now = clock.monotonic()
     if (!router.isFailing(template, now)) {
       this.#end(hold)
       return
     }
     this.#reviewLater(hold)
-    if (jobs.first() === undefined) return
+    if (items.first() === undefined) return
     if (now >= hold.reportAt) {
       hold.reportAt = Number.POSITIVE_INFINITY
-      emit(jobsWaiting(template, 'failing', jobs.count()))
+      emit(jobsWaiting(template, 'failing', items.count()))
     }
-    const probe = router.nextProbe(template, now, () => jobs.values())
-    if (probe !== undefined) jobs.take(1, (job) => job === probe)[0]!.release(true)
+    const probe = router.nextProbe(template, now, () => items.values())
+    if (probe !== undefined) items.take(1, (item) => item === probe)[0]!.release(true)
   }
 
-  #end({ key, timer, jobs }: Hold): void {
+  #end({ key, timer, items }: Hold): void {
     timer?.cancel()
     this.#holds.delete(key)
-    for (const job of jobs.take(Infinity, () => true)) if (!job.gone) job.release(false)
+    for (const item of items.take(Infinity, () => true)) if (!item.gone) item.release(false)
   }
 }
 

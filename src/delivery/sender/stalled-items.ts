@@ -1,4 +1,4 @@
-/** Holds the jobs that no worker can take, until one can or their time limit has passed. */
+/** Holds the items that no worker can take, until one can or their time limit has passed. */
 
 import type { ErrorCode } from '../../../protocols/errors.ts'
 import { backoff, RETRY_MAX } from '../../base/core/retry.ts'
@@ -9,19 +9,19 @@ import type { Resolver } from '../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../core/backlog.ts'
 import { LOST_FOLDER_GRACE_MS, NO_HANDLER_GRACE_MS, STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { type JobsWaitingEvent, jobsWaiting, type WaitReason } from '../events.ts'
-import { HeldJobs } from './held-jobs.ts'
-import { flowKeyOf, isHandled, routeOf, type WaitingJob } from './waiting-job.ts'
+import { HeldItems } from './held-items.ts'
+import { flowKeyOf, isHandled, routeOf, type WaitingItem } from './waiting-item.ts'
 
 /** How often a stall is checked at first, and for as long as its workers are unreachable. */
 const CHECK_MS = 250
 /** A shorter stall is part of an ordinary restart and is not reported. */
 const REPORT_AFTER_MS = 1_000
-/** How long the clock of a stall outlives its last job. It covers an attempt to connect and its backoff. */
+/** How long the clock of a stall outlives its last item. It covers an attempt to connect and its backoff. */
 const LINGER_MS = 15_000
 
 type StallReason = Exclude<WaitReason, 'busy' | 'delay' | 'failing'>
 
-/** The time limit that a job has reached. */
+/** The time limit that an item has reached. */
 export interface StallLimit {
   readonly code: ErrorCode
   readonly reason: string
@@ -29,13 +29,13 @@ export interface StallLimit {
   readonly cause: unknown
 }
 
-export interface StallOwner<J> {
-  /** A worker may be able to take the job. */
-  resume(job: J): void
-  expire(job: J, limit: StallLimit): void
+export interface StallOwner<T> {
+  /** A worker may be able to take the item. */
+  resume(item: T): void
+  expire(item: T, limit: StallLimit): void
 }
 
-export interface StalledJobsComponents {
+export interface StalledItemsComponents {
   readonly clock: Clock
   readonly router: Router
   readonly resolver: Pick<Resolver, 'resolve' | 'widen'>
@@ -43,36 +43,36 @@ export interface StalledJobsComponents {
 }
 
 class Entry implements BacklogEntry {
-  readonly job: WaitingJob
-  readonly owner: StallOwner<WaitingJob>
+  readonly item: WaitingItem
+  readonly owner: StallOwner<WaitingItem>
 
-  constructor(job: WaitingJob, owner: StallOwner<WaitingJob>) {
-    this.job = job
+  constructor(item: WaitingItem, owner: StallOwner<WaitingItem>) {
+    this.item = item
     this.owner = owner
   }
 
   get ticket(): number {
-    return this.job.ticket
+    return this.item.ticket
   }
 
   get gone(): boolean {
-    return this.job.gone
+    return this.item.gone
   }
 }
 
-/** The jobs of one flow that need the same workers. Times are monotonic ms. */
+/** The items of one flow that need the same workers. Times are monotonic ms. */
 interface Stall {
   readonly key: string
   readonly template: Template
-  readonly jobs: Backlog<Entry>
+  readonly items: Backlog<Entry>
   reason: StallReason
   cause: unknown
   /** When the flow last made progress, and when it got its current reason. */
   readonly since: number
   reasonSince: number
-  /** When a job was last known to be held up. */
+  /** When an item was last known to be held up. */
   seenAt: number
-  /** No job reaches its limit before then. */
+  /** No item reaches its limit before then. */
   deadline: number
   reported: StallReason | undefined
   checks: number
@@ -80,51 +80,51 @@ interface Stall {
 }
 
 /**
- * The clock belongs to the stall and not to each job, so that jobs that reach it one after the other, such as those of
+ * The clock belongs to the stall and not to each item, so that items that reach it one after the other, such as those of
  * one key, do not each wait for the whole limit.
  *
- * Invariant: jobs resume in the order of sending, also across the types of an agent.
+ * Invariant: items resume in the order of sending, also across the types of an agent.
  */
-export class StalledJobs {
-  /** The jobs that have workers, but whose pool is failing. */
-  readonly held: HeldJobs
-  readonly #components: StalledJobsComponents
+export class StalledItems {
+  /** The items that have workers, but whose pool is failing. */
+  readonly held: HeldItems
+  readonly #components: StalledItemsComponents
   /** By agent and key. */
   readonly #stalls = new Map<string, Map<string, Stall>>()
   #stopped = false
 
-  constructor(components: StalledJobsComponents) {
+  constructor(components: StalledItemsComponents) {
     this.#components = components
-    this.held = new HeldJobs(components)
+    this.held = new HeldItems(components)
   }
 
-  /** The number of jobs in each stall. */
-  *backlogs(): Iterable<[agent: string, jobs: number, reason: WaitReason]> {
+  /** The number of items in each stall. */
+  *backlogs(): Iterable<[agent: string, items: number, reason: WaitReason]> {
     for (const [agent, stalls] of this.#stalls) {
-      for (const { jobs, reason } of stalls.values()) if (jobs.length > 0) yield [agent, jobs.count(), reason]
+      for (const { items, reason } of stalls.values()) if (items.length > 0) yield [agent, items.count(), reason]
     }
     yield* this.held.backlogs()
   }
 
-  add<J extends WaitingJob>(job: J, owner: StallOwner<J>, cause: unknown): void {
-    this.#enter(this.#note(job, cause), job, owner)
+  add<T extends WaitingItem>(item: T, owner: StallOwner<T>, cause: unknown): void {
+    this.#enter(this.#note(item, cause), item, owner)
   }
 
-  /** Adds the job if earlier ones wait for the same workers. */
-  join<J extends WaitingJob>(job: J, owner: StallOwner<J>): boolean {
-    const stall = this.#stallOf(job)
+  /** Adds the item if earlier ones wait for the same workers. */
+  join<T extends WaitingItem>(item: T, owner: StallOwner<T>): boolean {
+    const stall = this.#stallOf(item)
     if (stall === undefined || firstOf(stall) === undefined) return false
-    this.#enter(stall, job, owner)
+    this.#enter(stall, item, owner)
     return true
   }
 
-  /** Runs the clock for a job that a worker could not take and that tries again by itself. Returns any limit reached. */
-  missed(job: WaitingJob, cause: unknown): StallLimit | undefined {
-    const stall = this.#note(job, cause)
-    return stall.seenAt >= this.#deadlineOf(stall, job) ? this.#limitOf(stall, job) : undefined
+  /** Runs the clock for an item that a worker could not take and that tries again by itself. Returns any limit reached. */
+  missed(item: WaitingItem, cause: unknown): StallLimit | undefined {
+    const stall = this.#note(item, cause)
+    return stall.seenAt >= this.#deadlineOf(stall, item) ? this.#limitOf(stall, item) : undefined
   }
 
-  /** A worker has taken a job of this flow, which stops the clocks that no job is waiting on. */
+  /** A worker has taken an item of this flow, which stops the clocks that no item is waiting on. */
   progressed(template: Template): void {
     if (this.#stalls.size === 0) return
     for (const stall of this.#stalls.get(template.name)?.values() ?? []) {
@@ -132,8 +132,8 @@ export class StalledJobs {
     }
   }
 
-  causeOf(job: WaitingJob): unknown {
-    return this.#stallOf(job)?.cause
+  causeOf(item: WaitingItem): unknown {
+    return this.#stallOf(item)?.cause
   }
 
   /** The instances of the agent, or their types, have changed. */
@@ -141,15 +141,15 @@ export class StalledJobs {
     const stalls = [...(this.#stalls.get(agent)?.values() ?? [])]
     this.#resume(
       stalls.filter((stall) => {
-        const job = firstOf(stall)
+        const item = firstOf(stall)
         // The other keys of the stall may have a new owner.
-        const mayMove = job?.wanted?.key !== undefined && stall.reason === 'unreachable'
-        return job !== undefined && (mayMove || this.#reasonOf(job) !== stall.reason)
+        const mayMove = item?.wanted?.key !== undefined && stall.reason === 'unreachable'
+        return item !== undefined && (mayMove || this.#reasonOf(item) !== stall.reason)
       })
     )
   }
 
-  /** Resumes all jobs, so that their owners fail them. */
+  /** Resumes all items, so that their owners fail them. */
   stop(): void {
     this.#stopped = true
     const stalls = [...this.#stalls.values()].flatMap((byKey) => [...byKey.values()])
@@ -158,31 +158,31 @@ export class StalledJobs {
     this.held.stop()
   }
 
-  /** Why no worker can take the job. Undefined if one can. */
-  #reasonOf(job: WaitingJob): StallReason | undefined {
+  /** Why no worker can take the item. Undefined if one can. */
+  #reasonOf(item: WaitingItem): StallReason | undefined {
     const { router, clock } = this.#components
-    const { name } = job.template
+    const { name } = item.template
     const now = clock.monotonic()
-    if (!router.hosts(name, job.wanted))
-      return job.boundTo !== undefined && router.has(name) ? 'worker-lost' : 'no-worker'
-    if (!isHandled(router, job, now)) return 'no-handler'
-    return router.reachable(name, now, routeOf(router, job, now)) ? undefined : 'unreachable'
+    if (!router.hosts(name, item.wanted))
+      return item.boundTo !== undefined && router.has(name) ? 'worker-lost' : 'no-worker'
+    if (!isHandled(router, item, now)) return 'no-handler'
+    return router.reachable(name, now, routeOf(router, item, now)) ? undefined : 'unreachable'
   }
 
-  #keyOf({ template, wanted = {} }: WaitingJob): string {
+  #keyOf({ template, wanted = {} }: WaitingItem): string {
     const { key, peer, instance, coordinated } = wanted
     const owner = key === undefined || peer ? undefined : this.#components.router.group(template.name)?.owner(key)
     return [flowKeyOf(template), template.group, peer, instance, coordinated, owner?.instance].join('\0')
   }
 
-  #stallOf(job: WaitingJob): Stall | undefined {
-    return this.#stalls.size === 0 ? undefined : this.#stalls.get(job.template.name)?.get(this.#keyOf(job))
+  #stallOf(item: WaitingItem): Stall | undefined {
+    return this.#stalls.size === 0 ? undefined : this.#stalls.get(item.template.name)?.get(this.#keyOf(item))
   }
 
-  #note(job: WaitingJob, cause: unknown): Stall {
+  #note(item: WaitingItem, cause: unknown): Stall {
     const now = this.#components.clock.monotonic()
-    const reason = this.#reasonOf(job) ?? 'unreachable'
-    const stall = this.#stallOf(job) ?? this.#create(job, reason, now)
+    const reason = this.#reasonOf(item) ?? 'unreachable'
+    const stall = this.#stallOf(item) ?? this.#create(item, reason, now)
     if (stall.reason !== reason) {
       stall.reason = reason
       stall.reasonSince = stall.deadline = now
@@ -192,12 +192,12 @@ export class StalledJobs {
     return stall
   }
 
-  #create(job: WaitingJob, reason: StallReason, now: number): Stall {
-    const { template } = job
+  #create(item: WaitingItem, reason: StallReason, now: number): Stall {
+    const { template } = item
     const stall: Stall = {
-      key: this.#keyOf(job),
+      key: this.#keyOf(item),
       template,
-      jobs: new Backlog(),
+      items: new Backlog(),
       reason,
       cause: undefined,
       since: now,
@@ -215,13 +215,13 @@ export class StalledJobs {
     return stall
   }
 
-  #enter(stall: Stall, job: WaitingJob, owner: StallOwner<WaitingJob>): void {
-    if (stall.jobs.length === 0 && stall.checks > 0) {
+  #enter(stall: Stall, item: WaitingItem, owner: StallOwner<WaitingItem>): void {
+    if (stall.items.length === 0 && stall.checks > 0) {
       stall.checks = 0
       this.#checkAfter(stall, CHECK_MS)
     }
-    stall.jobs.add(new Entry(job, owner))
-    stall.deadline = Math.min(stall.deadline, this.#deadlineOf(stall, job))
+    stall.items.add(new Entry(item, owner))
+    stall.deadline = Math.min(stall.deadline, this.#deadlineOf(stall, item))
   }
 
   #checkAfter(stall: Stall, ms: number): void {
@@ -232,48 +232,48 @@ export class StalledJobs {
   #check(stall: Stall): void {
     const { clock, resolver, emit } = this.#components
     const now = clock.monotonic()
-    const job = firstOf(stall)
-    if (job === undefined && now - stall.seenAt >= LINGER_MS) {
+    const item = firstOf(stall)
+    if (item === undefined && now - stall.seenAt >= LINGER_MS) {
       this.#delete(stall)
       return
     }
-    const isBrief = job !== undefined && stall.reason === 'unreachable'
+    const isBrief = item !== undefined && stall.reason === 'unreachable'
     const interval = isBrief ? CHECK_MS : backoff(CHECK_MS, stall.checks++, RETRY_MAX)
     this.#checkAfter(stall, stall.deadline > now ? Math.min(interval, stall.deadline - now) : CHECK_MS)
-    if (job === undefined) {
+    if (item === undefined) {
       stall.deadline = Number.POSITIVE_INFINITY
       return
     }
     stall.seenAt = now
     if (stall.reported !== stall.reason && now - stall.reasonSince >= REPORT_AFTER_MS) {
       stall.reported = stall.reason
-      emit(jobsWaiting(stall.template, stall.reason, stall.jobs.count(), job.wanted?.peer))
+      emit(jobsWaiting(stall.template, stall.reason, stall.items.count(), item.wanted?.peer))
     }
     if (now >= stall.deadline) this.#expire(stall, now)
-    if (this.#reasonOf(job) !== stall.reason) this.#resume([stall])
-    else if (stall.reason === 'no-handler' || stall.reason === 'unreachable') void resolver.widen(job.template.name)
+    if (this.#reasonOf(item) !== stall.reason) this.#resume([stall])
+    else if (stall.reason === 'no-handler' || stall.reason === 'unreachable') void resolver.widen(item.template.name)
     // A lookup adds what it finds to the router, which calls `changed`.
-    else resolver.resolve(job.template.name, undefined, job.wanted).catch(() => {})
+    else resolver.resolve(item.template.name, undefined, item.wanted).catch(() => {})
   }
 
   #expire(stall: Stall, now: number): void {
     stall.deadline = Number.POSITIVE_INFINITY
-    const expired = stall.jobs.take(Infinity, ({ job }) => {
-      const deadline = this.#deadlineOf(stall, job)
+    const expired = stall.items.take(Infinity, ({ item }) => {
+      const deadline = this.#deadlineOf(stall, item)
       if (deadline > now) stall.deadline = Math.min(stall.deadline, deadline)
       return deadline <= now
     })
-    for (const { job, owner } of expired) owner.expire(job, this.#limitOf(stall, job))
+    for (const { item, owner } of expired) owner.expire(item, this.#limitOf(stall, item))
   }
 
   #resume(stalls: readonly Stall[]): void {
     const now = this.#components.clock.monotonic()
     const entries = stalls.flatMap((stall) => {
       stall.seenAt = now
-      return stall.jobs.take(Infinity, () => true)
+      return stall.items.take(Infinity, () => true)
     })
     if (stalls.length > 1) entries.sort((a, b) => a.ticket - b.ticket)
-    for (const { job, owner } of entries) if (!job.gone) owner.resume(job)
+    for (const { item, owner } of entries) if (!item.gone) owner.resume(item)
   }
 
   #delete(stall: Stall): void {
@@ -283,8 +283,8 @@ export class StalledJobs {
     if (this.#stalls.get(name)?.size === 0) this.#stalls.delete(name)
   }
 
-  /** How long the job may wait. A durable job has a limit only if waiting is unlikely to help. */
-  #patienceOf({ reason }: Stall, { template, boundTo }: WaitingJob): number {
+  /** How long the item may wait. A durable item has a limit only if waiting is unlikely to help. */
+  #patienceOf({ reason }: Stall, { template, boundTo }: WaitingItem): number {
     if (!template.durable) return STALL_LIMIT_MS
     if (reason === 'worker-lost' && boundTo === 'ephemeral') return STALL_LIMIT_MS
     if (isReplicated(template)) return reason === 'worker-lost' ? LOST_FOLDER_GRACE_MS : Number.POSITIVE_INFINITY
@@ -293,14 +293,14 @@ export class StalledJobs {
     return isUnknown ? NO_HANDLER_GRACE_MS : Number.POSITIVE_INFINITY
   }
 
-  #deadlineOf(stall: Stall, job: WaitingJob): number {
-    return Math.max(job.template.durable ? stall.reasonSince : stall.since, job.since) + this.#patienceOf(stall, job)
+  #deadlineOf(stall: Stall, item: WaitingItem): number {
+    return Math.max(item.template.durable ? stall.reasonSince : stall.since, item.since) + this.#patienceOf(stall, item)
   }
 
-  #limitOf(stall: Stall, job: WaitingJob): StallLimit {
+  #limitOf(stall: Stall, item: WaitingItem): StallLimit {
     const { reason, cause } = stall
-    const { template, boundTo, wanted } = job
-    const waited = `for ${this.#patienceOf(stall, job) / 1_000} s`
+    const { template, boundTo, wanted } = item
+    const waited = `for ${this.#patienceOf(stall, item) / 1_000} s`
     if (reason === 'no-handler') {
       return {
         code: 'ERR_NO_HANDLER',
@@ -318,8 +318,8 @@ export class StalledJobs {
   }
 }
 
-function firstOf({ jobs }: Stall): WaitingJob | undefined {
-  return jobs.first()?.job
+function firstOf({ items }: Stall): WaitingItem | undefined {
+  return items.first()?.item
 }
 
 function isReplicated({ attributes }: Template): boolean {
