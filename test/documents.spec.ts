@@ -122,8 +122,8 @@ describe('the documents', () => {
   })
 
   it('are listed in the README and shipped in the package', () => {
-    const table = rows(readRepositoryFile('README.md'), /^\[[^\]]+\]\(docs\//)
-    assert.deepEqual(table.map(([page]) => page!.match(/\((.+)\)/)![1]).sort(), PAGES.sort())
+    const list = readRepositoryFile('README.md').split('\n## Documentation')[1]!.split('\n## ')[0]!
+    assert.deepEqual(list.match(/docs\/[\w-]+\.md/g)!.sort(), PAGES.sort())
     assert(JSON.parse(readRepositoryFile('package.json')).files.includes('docs'))
   })
 

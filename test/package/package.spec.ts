@@ -270,7 +270,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
   })
 
   it("runs the README's program", async () => {
-    assert.equal(await node('readme.js'), 'hello world')
+    assert.equal(await node('readme.js'), 'v1 planned the report, and v2 wrote it')
   })
 
   it("runs in an application's esbuild bundle", () => checkBundles(project))
@@ -450,7 +450,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     })
 
     it("runs the README's program", async () => {
-      assert.equal(await inCore('readme.js'), 'hello world')
+      assert.equal(await inCore('readme.js'), 'v1 planned the report, and v2 wrote it')
     })
 
     it("runs in an application's esbuild bundle", () => checkBundles(core))

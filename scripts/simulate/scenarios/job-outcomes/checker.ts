@@ -1,4 +1,11 @@
-/** Checks that the outcome of a job agrees with what its runs did. */
+/**
+ * Checks that the outcome of a job agrees with what its runs did:
+ *
+ * - A job has succeeded only if a run returned. An exactly-once job may instead have committed once, and then has the
+ *   error `ERR_UNFINISHED` and the result of that commit.
+ * - No job of an outage's backlog fails, and the backlog is done soon after the outage.
+ * - Any other job fails only by its own fault, and a job that keeps blocking its workers is given up.
+ */
 
 import type { SimulationRun } from '../../simulation-run.ts'
 import { isReplicated, type Job, MAX_CRASHES, MAX_RETRIES, type Run, runsThat } from './model.ts'

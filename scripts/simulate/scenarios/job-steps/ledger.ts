@@ -1,4 +1,8 @@
-/** Records what the handlers do, like the service that bills their calls, and checks the guarantees of steps. */
+/**
+ * Records what the handlers do, like the service that bills their calls, and checks the guarantees of steps. Only a
+ * step in flight on a lost worker or in a cancelled job may repeat, with the same idempotency key. A resolved step
+ * keeps its value, a child is submitted once, no job starts during a pause, and a deployment charges no retry.
+ */
 
 import { isDeepStrictEqual } from 'node:util'
 import type { JobRecord } from '../../../../src/index.ts'

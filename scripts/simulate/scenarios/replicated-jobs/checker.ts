@@ -1,4 +1,11 @@
-/** Checks a history of replicated jobs. The simulation and the torture test share it. */
+/**
+ * Checks a history of replicated jobs. The simulation and the torture test share it.
+ *
+ * - No accepted job is lost, no data, result or progress changes, and every job finishes once the faults end.
+ * - No exactly-once commit repeats, and a job that succeeds without a return has the error `ERR_UNFINISHED`.
+ * - Progress has no gaps, jobs with one key run in order, and no delayed job starts early.
+ * - A change of leader does not repeat a running job whose worker stays reachable.
+ */
 
 import { Violation } from '../../violation.ts'
 import type { HistoryEntry, JobEvent } from './history.ts'

@@ -1,4 +1,12 @@
-/** The guarantees of replicated topics, checked against a recorded history. */
+/**
+ * The guarantees of replicated topics, checked against a recorded history:
+ *
+ * - Each accepted publication is stored once, under its sequence number and in its publisher's order.
+ * - Each acknowledged subscription and queue group gets every publication, or `ERR_GAP` after an eviction.
+ * - Work is repeated only after a crash, a pause, a partition, or a fault of the voters other than a change of leader.
+ *   An at-most-once subscription gets nothing twice.
+ * - Every backlog drains once the faults end.
+ */
 
 import { matches } from '../../../../src/base/core/topic-pattern.ts'
 import { Violation } from '../../violation.ts'
